@@ -24,10 +24,8 @@ export function createLocksmithProxy(rotation: LocksmithRotation): Locksmith {
       const getMember = (locksmith: Locksmith) => (create(locksmith) as Record<string, unknown>)[name]
       if (typeof value === 'object' && value !== null) return [name, proxyPrimitive(getMember as (locksmith: Locksmith) => object)]
       if (typeof value !== 'function') return [name, value]
-      return [
-        name,
-        (...args: unknown[]) => rotation.call(args, (locksmith, tracked) => (getMember(locksmith) as Methods[string])(...tracked)),
-      ]
+      const invoke = (locksmith: Locksmith, tracked: readonly unknown[]) => (getMember(locksmith) as Methods[string])(...tracked)
+      return [name, (...args: unknown[]) => rotation.call(args, invoke)]
     }
     return Object.freeze(Object.fromEntries(Object.entries(create(rotation.locksmith)).map(proxyMember))) as T
   }

@@ -74,11 +74,8 @@ export class ProviderRegistry<Provider extends object, Recorder extends Telemetr
       return
     }
     const state = { nameOf }
-    const recorder = this.createRecorder(
-      provider,
-      createAttributeResolver((name) => state.nameOf?.(name)),
-      existing,
-    )
+    const getAttributes = createAttributeResolver((name) => state.nameOf?.(name))
+    const recorder = this.createRecorder(provider, getAttributes, existing)
     this.entries.set(provider, Object.assign(state, { recorder }))
   }
 }

@@ -158,14 +158,8 @@ function checkMaxHoldMs(value: unknown): number {
 
 function checkSignal(value: unknown): AbortSignal {
   const signal = value as Partial<AbortSignal> | null
-  if (
-    typeof signal !== 'object' ||
-    signal === null ||
-    typeof signal.addEventListener !== 'function' ||
-    typeof signal.aborted !== 'boolean'
-  ) {
-    throw new LockOptionError('signal', value, 'must be an AbortSignal')
-  }
+  const isSignal = typeof signal === 'object' && typeof signal?.addEventListener === 'function' && typeof signal.aborted === 'boolean'
+  if (!isSignal) throw new LockOptionError('signal', value, 'must be an AbortSignal')
   return signal as AbortSignal
 }
 

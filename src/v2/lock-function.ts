@@ -70,11 +70,8 @@ export function createLockFunction(options?: V2OptionsInput): LockFunction {
 
 async function acquire({ locksmith, ttlMs, waitMs, usesSetnxProtocol }: V2Settings, input: unknown): Promise<Release> {
   // halocksmith 2 also accepted keys that are not strings, such as numbers.
-  const key = checkName(
-    readOption('key', input, () => String(input ?? '')),
-    'key',
-    true,
-  )
+  const text = readOption('key', input, () => String(input ?? ''))
+  const key = checkName(text, 'key', true)
   const names = getLockNames(key, usesSetnxProtocol)
   try {
     const lock = await locksmith.acquire(names, { ttlMs, waitMs, autoExtend: false })

@@ -14,14 +14,7 @@ export function parseDuration(option: string, text: string): number {
   const match = new RegExp(PATTERN, 'i').exec(text.trim())
   if (match === null || match[0] === '') throw createError('must be a duration such as 90, 90s, 5m or 1h30m')
   const [, seconds, ...parts] = match
-  if (seconds !== undefined) return checkRange(Number(seconds) * 1_000, createError)
-  return checkRange(
-    UNITS_MS.reduce((sumMs, unitMs, i) => sumMs + Number(parts[i] ?? 0) * unitMs, 0),
-    createError,
-  )
-}
-
-function checkRange(ms: number, createError: (reason: string) => Error): number {
+  const ms = seconds === undefined ? UNITS_MS.reduce((sum, unitMs, i) => sum + Number(parts[i] ?? 0) * unitMs, 0) : Number(seconds) * 1_000
   if (ms > MAX_DURATION_MS) throw createError('must be at most one year (365d)')
   return Math.round(ms)
 }

@@ -44,13 +44,8 @@ export function parseRunArgs(parsed: ParsedArgs): RunArgs {
   if (values.keep !== undefined && !values.once) throw new UsageError('--keep has no effect without --once')
   const everyMs = parseDurationOption(values, 'every')
   if (everyMs === 0) throw new UsageError('--every must be greater than 0s')
-  return {
-    ...parseLockArgs(name, values),
-    command,
-    mode: mode === 'every' ? 'once' : mode,
-    keepMs: parseDurationOption(values, 'keep') ?? 0,
-    everyMs,
-  }
+  const lockArgs = parseLockArgs(name, values)
+  return { ...lockArgs, command, mode: mode === 'every' ? 'once' : mode, keepMs: parseDurationOption(values, 'keep') ?? 0, everyMs }
 }
 
 export function parseHoldArgs({ values, positionals }: ParsedArgs): HoldArgs {

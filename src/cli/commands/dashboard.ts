@@ -28,9 +28,8 @@ export async function dashboardCommand(locksmith: Locksmith, parsed: ParsedArgs)
   const token = getAccessToken(host)
   const { createDashboard } = await import('../../dashboard/index.js')
   const hosts = [...(LOOPBACK.test(host) ? [] : [host, hostname()]), ...parseHostList(values['allow-host'] as string | undefined)]
-  const server = createServer(
-    withFlagNames(() => createDashboard(locksmith, { allowRelease: values['allow-release'] === true, token, hosts })),
-  )
+  const allowRelease = values['allow-release'] === true
+  const server = createServer(withFlagNames(() => createDashboard(locksmith, { allowRelease, token, hosts })))
   server.listen(port, host)
   await once(server, 'listening')
   process.stdout.write(`${formatUrl(host, (server.address() as AddressInfo).port, token)}\n`)

@@ -39,10 +39,7 @@ export async function releaseCommand(locksmith: Locksmith, { values, positionals
       }
     }
     const count = await locksmith.forceRelease(name, selector === undefined ? undefined : held[0])
-    return {
-      code: EXIT.success,
-      output: `released ${escapeControls(name)}: notified ${count} ${count === 1 ? 'holder' : 'holders'}`,
-    }
+    return { code: EXIT.success, output: `released ${escapeControls(name)}: notified ${count} ${count === 1 ? 'holder' : 'holders'}` }
   }
 }
 

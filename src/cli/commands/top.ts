@@ -151,10 +151,8 @@ class TopScreen {
   }
 
   private getSelectedIndex(): number {
-    return Math.max(
-      0,
-      this.groups.findIndex(({ name }) => name === this.selectedName),
-    )
+    const index = this.groups.findIndex(({ name }) => name === this.selectedName)
+    return Math.max(0, index)
   }
 
   private draw(): void {

@@ -66,9 +66,8 @@ function describePermissions(dir: string): Finding {
   const ownUid = process.getuid?.()
   // Windows uses ACLs, which Node.js does not expose.
   if (ownUid === undefined) return note('directory permissions are managed by Windows ACLs')
-  return note(
-    `the directory is owned by ${uid === ownUid ? 'the current user' : `user ${uid}`} and has mode ${(mode & 0o7777).toString(8)}`,
-  )
+  const owner = uid === ownUid ? 'the current user' : `user ${uid}`
+  return note(`the directory is owned by ${owner} and has mode ${(mode & 0o7777).toString(8)}`)
 }
 
 function checkDiskSpace(dir: string): Finding {
@@ -77,11 +76,8 @@ function checkDiskSpace(dir: string): Finding {
   const type = getFileSystemType(realpathSync(dir))
   const summary = `the file system${type === undefined ? '' : ` (${type})`} has ${formatBytes(freeBytes)} free`
   if (freeBytes >= MIN_FREE_BYTES) return note(summary)
-  return warning(
-    summary,
-    'If the disk fills up, no lock can be acquired. Held locks remain held.',
-    'Free up disk space, or use another directory.',
-  )
+  const risk = 'If the disk fills up, no lock can be acquired. Held locks remain held.'
+  return warning(summary, risk, 'Free up disk space, or use another directory.')
 }
 
 /** Returns the file system type, such as `ext4`, or undefined if it is unknown, as on systems other than Linux. */
@@ -114,10 +110,8 @@ function describeProcesses(processes: ProcessCounts | undefined): Finding[] {
   const { alive, killed } = processes
   const usage = note(`${alive || 'no'} other ${alive > 1 ? 'processes are' : 'process is'} using the directory`)
   if (killed === 0) return [usage]
-  return [
-    usage,
-    note(killed === 1 ? '1 process was killed, and its locks are free' : `${killed} processes were killed, and their locks are free`),
-  ]
+  const text = killed === 1 ? '1 process was killed, and its locks are free' : `${killed} processes were killed, and their locks are free`
+  return [usage, note(text)]
 }
 
 function describeDatabase({ sqlite, format, usesWal }: SqliteDatabaseInfo): Finding[] {

@@ -89,13 +89,8 @@ function checkReplication(settings: PostgresRow | undefined, [countRow]: readonl
   const risk = 'A failover can lose recent locks, and other processes can then acquire them while their holders are still running.'
   if (countRow === undefined) {
     const remedy = 'Have an administrator run: GRANT SELECT ON pg_stat_replication, pg_replication_slots TO <role>'
-    return [
-      unchecked(
-        `whether the server has replicas${isSynchronous ? `, or whether its synchronous replicas are connected: ${standbys}` : ''}`,
-        risk,
-        remedy,
-      ),
-    ]
+    const synchronous = isSynchronous ? `, or whether its synchronous replicas are connected: ${standbys}` : ''
+    return [unchecked(`whether the server has replicas${synchronous}`, risk, remedy)]
   }
   if (replicas === '0' && !isSynchronous) return []
   if (replicas === '0') {
@@ -120,13 +115,8 @@ async function checkPooler(first: DriverConnection, second: DriverConnection | u
     return [note('connected through a pooler in transaction mode')]
   }
   if (second !== undefined) return []
-  return [
-    unchecked(
-      'for a connection pooler: failed to open a second connection',
-      'Locking requires two connections.',
-      'Check max_connections and the connection limit of the role.',
-    ),
-  ]
+  const remedy = 'Check max_connections and the connection limit of the role.'
+  return [unchecked('for a connection pooler: failed to open a second connection', 'Locking requires two connections.', remedy)]
 }
 
 async function getBackendPid(connection: DriverConnection): Promise<string> {

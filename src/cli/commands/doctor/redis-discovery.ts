@@ -87,11 +87,8 @@ export async function discoverServers({ servers, sentinelName }: RedisSettings):
     }
   } catch (error) {
     await closeAll(responding)
-    return {
-      servers: [],
-      findings: [...findings, problem((error as Error).message, 'No lock can be acquired.', 'Check the Redis servers.')],
-      canLock: false,
-    }
+    const finding = problem((error as Error).message, 'No lock can be acquired.', 'Check the Redis servers.')
+    return { servers: [], findings: [...findings, finding], canLock: false }
   }
   return { servers: await Promise.all(responding.map(withInfo)), findings, canLock: true }
 }

@@ -14,13 +14,8 @@ const CLOCK_SKEW_RISK = 'Clock skew does not affect locking, but log timestamps 
 export async function checkRedisSettings({ client, label, info }: DiscoveredServer): Promise<Finding[]> {
   if (typeof info !== 'string') {
     if (isCommandDenied(info)) return [createInfoDeniedFinding(`${label}: ${info.message}`)]
-    return [
-      warning(
-        `no response from ${label}: ${info.message}`,
-        'The server may be unavailable when it is needed.',
-        'Start the server, or check the network and its ACL rules.',
-      ),
-    ]
+    const remedy = 'Start the server, or check the network and its ACL rules.'
+    return [warning(`no response from ${label}: ${info.message}`, 'The server may be unavailable when it is needed.', remedy)]
   }
   const field = (name: string): string => new RegExp(`^${name}:(.*?)\\r?$`, 'm').exec(info)?.[1] ?? ''
   const fsyncReply = await client.command(['CONFIG', 'GET', 'appendfsync']).catch(() => undefined)
@@ -41,14 +36,8 @@ function checkVersion(label: string, field: InfoReader): Finding[] {
     return [unchecked(`the version of ${label}`, 'The server may lack required commands.', 'Use Redis 6 or later, or Valkey.')]
   const version = note(`${label} is ${valkey === '' ? `Redis ${redis}` : `Valkey ${valkey}`}`)
   if (valkey !== '' || Number.parseInt(redis, 10) >= MIN_REDIS_VERSION) return [version]
-  return [
-    version,
-    problem(
-      `${label} is older than Redis ${MIN_REDIS_VERSION}`,
-      'The server lacks required commands.',
-      'Upgrade to Redis 6 or later, or Valkey.',
-    ),
-  ]
+  const remedy = 'Upgrade to Redis 6 or later, or Valkey.'
+  return [version, problem(`${label} is older than Redis ${MIN_REDIS_VERSION}`, 'The server lacks required commands.', remedy)]
 }
 
 function checkEviction(label: string, field: InfoReader): Finding[] {
