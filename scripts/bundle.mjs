@@ -22,7 +22,7 @@ const CHUNKS = {
   core: ['locksmith/locksmith', 'util/process/at-exit'],
   redis: ['store/redis/open'],
   nodes: ['store/redis/topology/discovering-store'],
-  documents: ['store/documents/document-store', 'store/documents/backend', 'util/process/optional-require'],
+  documents: ['store/documents/document-store', 'store/documents/backend', 'store/documents/keys', 'util/process/optional-require'],
   file: ['store/file/open'],
   cli: ['cli/program'],
   'cli-list': ['cli/commands/list'],

@@ -267,11 +267,15 @@ export interface LockStore {
   readonly detectsProcessExit?: boolean | undefined
   /** @deprecated Use `detectsProcessExit`. */
   readonly knowsDeath?: boolean | undefined
-  /**
-   * Declares which optional arguments the store supports: `releaseByHolder` for the `id` of {@link forceRelease}, and `conditionalForget`
-   * for the `text` of {@link forget}. If one is absent, the argument is supported if the method declares at least two parameters.
-   */
-  readonly capabilities?: { readonly releaseByHolder?: boolean | undefined; readonly conditionalForget?: boolean | undefined } | undefined
+  /** Declares which optional arguments the store supports. An undeclared one is supported if its method has at least two parameters. */
+  readonly capabilities?:
+    | {
+        /** Whether {@link forceRelease} supports its `id` argument. */
+        readonly releaseByHolder?: boolean | undefined
+        /** Whether {@link forget} supports its `text` argument. */
+        readonly conditionalForget?: boolean | undefined
+      }
+    | undefined
   /** In a database store, returns the row that records the holder. While a transaction locks that row, no other request is granted. */
   readonly guardRow?: ((name: string) => GuardRow) | undefined
   /**

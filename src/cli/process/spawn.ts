@@ -28,7 +28,9 @@ export function prestartCommandThread(): Worker {
     Atomics.notify(exitCount, 0)
   }
   process.on('SIGCHLD', onChildExit)
-  thread = new Worker(join(__dirname, '..', 'cli/process/command-thread.js'), {
+  // In the build, this code is in dist/chunks/.
+  const script = join(__dirname, '../cli/process/command-thread.js')
+  thread = new Worker(script, {
     workerData: { exitCount },
     // Omits NODE_OPTIONS, which may preload modules.
     env: {},
