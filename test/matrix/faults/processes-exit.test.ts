@@ -71,7 +71,7 @@ test('a process exits while holding one lock and waiting for another: both becom
   await second.acquire({ name: 'waited for', handle: 'w' })
   const waiting = await enqueueInOrder(observer, 'waited for', [{ worker: first }])
   await exit(first)
-  await expect(waiting[0]).rejects.toThrow('has ended (0)')
+  await expect(waiting[0]).rejects.toThrow('exited (0)')
   await observer.waitUntilFree('held')
   await second.release('w')
   expect(await observer.getHolderPids('waited for')).toEqual([])

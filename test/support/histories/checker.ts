@@ -56,8 +56,8 @@ export class HistoryChecker {
     const { checkedWaits: judged, maxOvertaken: most } = this.#fairness
     const { writes, rejected: refused } = this.#fence
     const answers = Object.entries(this.#calls.resultCounts).map(([answer, count]) => `${answer} ${count}`)
-    const order = this.#run.overtaken === undefined ? '' : `; ${judged} waits in order, overtaken ${most} times at most`
-    return `${entries} holds, ${maxInside} permits at once at most; ${answers.join(', ')}; writes ${writes}, refused as stale ${refused}${order}`
+    const order = this.#run.overtaken === undefined ? '' : `; ${judged} waits checked for fairness, overtaken at most ${most} times`
+    return `${entries} holds, at most ${maxInside} permits in use; ${answers.join(', ')}; writes ${writes}, rejected as stale ${refused}${order}`
   }
 
   /** Number of entries into a critical section. */
@@ -78,7 +78,7 @@ export class HistoryChecker {
 /** Checks a complete history. */
 export function checkHistory(events: readonly HistoryEvent[]): HistoryChecker {
   const run = events.find((event) => event.kind === 'run')
-  if (run === undefined) throw new Error('a history begins with a record of the kind "run"')
+  if (run === undefined) throw new Error('the history has no "run" record')
   const checker = new HistoryChecker(run)
   checker.add(events)
   checker.finish()

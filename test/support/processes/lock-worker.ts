@@ -82,7 +82,7 @@ export class LockWorker {
   ) {
     process.onMessage((message) => this.settle(message))
     void process.exited.then(({ code, signal }) => {
-      this.#exitError = new Error(`the lock worker ${process.pid} has ended (${signal ?? code})\n${process.output}`)
+      this.#exitError = new Error(`lock worker ${process.pid} exited (${signal ?? code})\n${process.output}`)
       for (const { reject } of this.#calls.values()) reject(this.#exitError)
     })
   }

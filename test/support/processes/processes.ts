@@ -126,14 +126,14 @@ export class Worker {
     const index = this.#unread.findIndex((message) => message.type === type)
     const [unread] = index === -1 ? [] : this.#unread.splice(index, 1)
     if (unread) return unread
-    if (this.#ended) throw this.error(`has ended without a message '${type}'`)
+    if (this.#ended) throw this.error(`exited without sending a '${type}' message`)
     let timer: NodeJS.Timeout | undefined
     let waiter: MessageWaiter | undefined
     try {
       return await new Promise<Message>((resolve, reject) => {
         waiter = { type, resolve, reject }
         this.#waiters.add(waiter)
-        timer = setTimeout(() => reject(this.error(`sent no message '${type}' within ${timeoutMs} ms`)), timeoutMs)
+        timer = setTimeout(() => reject(this.error(`sent no '${type}' message within ${timeoutMs} ms`)), timeoutMs)
       })
     } finally {
       clearTimeout(timer)
@@ -177,7 +177,7 @@ export class Worker {
   }
 
   private error(problem: string): Error {
-    return new Error(`process ${this.pid} ${problem}${this.#output && `; it printed:\n${this.#output}`}`)
+    return new Error(`process ${this.pid} ${problem}${this.#output && `; output:\n${this.#output}`}`)
   }
 }
 

@@ -160,9 +160,9 @@ export class TestRedis {
     await eventually(
       async () => {
         const unexpected = (await this.leftovers(prefix)).filter((leftover) => !isAllowed(leftover))
-        if (unexpected.length > 0) throw new Error(`left in Redis: ${unexpected.map((leftover) => JSON.stringify(leftover)).join(', ')}`)
+        if (unexpected.length > 0) throw new Error(`unexpected keys: ${unexpected.map((leftover) => JSON.stringify(leftover)).join(', ')}`)
       },
-      { description: 'nothing left in Redis', timeoutMs: withinMs },
+      { description: 'Redis has no unexpected keys', timeoutMs: withinMs },
     )
   }
 

@@ -19,7 +19,7 @@ export async function expectNoMoreResources(before: Counts, withinMs = 1_000): P
   await eventually(
     () => {
       const increases = getIncreases(before, activeResources())
-      if (Object.keys(increases).length > 0) throw new Error(`left behind: ${JSON.stringify(increases)}`)
+      if (Object.keys(increases).length > 0) throw new Error(`leaked resources: ${JSON.stringify(increases)}`)
     },
     { description: 'no leaked resources', timeoutMs: withinMs },
   )

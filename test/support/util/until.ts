@@ -34,7 +34,7 @@ export async function until<T>(condition: () => T | Promise<T>, options: UntilOp
     countedMs += Math.min(nowMs - lastMs, everyMs + POLL_OVERHEAD_MS)
     lastMs = nowMs
     if (countedMs > timeoutMs || nowMs - startedMs > timeoutMs * MAX_SLOWDOWN) {
-      throw new Error(`not within ${timeoutMs} ms: ${what}; it was ${formatValue(value)} at last`)
+      throw new Error(`timed out after ${timeoutMs} ms: ${what}; last value: ${formatValue(value)}`)
     }
     await delay(everyMs)
   }
@@ -58,9 +58,12 @@ export async function eventually<T>(assertion: () => T | Promise<T>, options: Un
     },
     { description: 'no error', ...options },
   ).catch((timeout: Error) => {
-    throw new Error(`${timeout.message.split('; it was')[0]}; at last: ${lastError instanceof Error ? lastError.message : lastError}`, {
-      cause: lastError,
-    })
+    throw new Error(
+      `${timeout.message.split('; last value:')[0]}; last error: ${lastError instanceof Error ? lastError.message : lastError}`,
+      {
+        cause: lastError,
+      },
+    )
   })
   return result.value
 }

@@ -120,20 +120,20 @@ describe('reports no violation', () => {
 describe('reports on every topology', () => {
   const healed: HistoryEvent = { kind: 'healed', processes: ['a'], names: ['n'], recoverMs: 1_000, atNs: 0n }
   test.each<[string, HistoryEvent[], RegExp]>([
-    ['a duplicate token', [...hold('a.1', 1, 0, 10), ...hold('b.1', 1, 20, 30)], /used before: b.1 on 'n' with token 1/],
-    ['an accepted stale write', [write('b.1', 2, 12), write('a.1', 1, 13)], /a stale write of a.1 to 'n' was accepted: 1 after 2/],
-    ['a call that never settled', [request('a.1', 1)], /the acquire of a.1 on 'n' .* never settled/],
+    ['a duplicate token', [...hold('a.1', 1, 0, 10), ...hold('b.1', 1, 20, 30)], /duplicate fencing token: b.1 on 'n' with token 1/],
+    ['an accepted stale write', [write('b.1', 2, 12), write('a.1', 1, 13)], /a stale write by a.1 to 'n' was accepted: token 1 after 2/],
+    ['a call that never settled', [request('a.1', 1)], /the acquire call of a.1 on 'n' .* never settled/],
     [
       'a call that exceeded its time bound',
       [request('a.1', 0), settled('a.1', 'timed out', 11_001)],
-      /took 11001 ms, with a bound of 1000/,
+      /took 11001 ms, with a time limit of 1000/,
     ],
-    ['a result that no call may return', [request('a.1', 0), settled('a.1', 'TypeError: x', 1)], /was told: TypeError: x/],
-    ['a result that belongs to another kind of call', [request('a.1', 0), settled('a.1', 'busy', 1)], /was told: busy/],
-    ['a lock that was never acquired again after recovery', [healed], /process a had 'n' never again/],
-    ['a lock that was acquired too late after recovery', [healed, ...hold('a.1', 1, 1_001, 1_002)], /again only after 1001 ms/],
-    ['a process that exited with an error', [exited(1)], /ended with 1/],
-    ['a process that did not exit by itself', [exited(null)], /not by itself/],
+    ['a result that no call may return', [request('a.1', 0), settled('a.1', 'TypeError: x', 1)], /had an invalid result: TypeError: x/],
+    ['a result that belongs to another kind of call', [request('a.1', 0), settled('a.1', 'busy', 1)], /had an invalid result: busy/],
+    ['a lock that was never acquired again after recovery', [healed], /process a, lock 'n': never reacquired/],
+    ['a lock that was acquired too late after recovery', [healed, ...hold('a.1', 1, 1_001, 1_002)], /not reacquired until 1001 ms/],
+    ['a process that exited with an error', [exited(1)], /exited with code 1/],
+    ['a process that did not exit by itself', [exited(null)], /did not exit on its own/],
     ['a process with unexpected output', [exited(0, 'a warning')], /printed: a warning/],
   ])('%s', (_, events, expected) => {
     expect(findViolations(events, LOSSY)).toEqual([expect.stringMatching(expected)])
@@ -144,7 +144,7 @@ describe('reports only where mutual exclusion is guaranteed', () => {
   const semaphore = { exclusive: false, limit: 3 }
   const readWrite = { limit: undefined }
   test.each<[string, HistoryEvent[], RegExp]>([
-    ['overlapping holds', [...hold('a.1', 1, 0, 10), ...hold('b.1', 2, 9, 20)], /entered beside a/],
+    ['overlapping holds', [...hold('a.1', 1, 0, 10), ...hold('b.1', 2, 9, 20)], /acquired while held by a/],
     [
       'a hold that overlaps a renewed lease',
       [
@@ -152,7 +152,7 @@ describe('reports only where mutual exclusion is guaranteed', () => {
         { kind: 'look', name: 'n', holder: 'a.1', untilNs: at(9), atNs: at(4) },
         ...hold('b.1', 2, 8, 20),
       ],
-      /entered beside a/,
+      /acquired while held by a/,
     ],
     [
       'four permits in use with a limit of 3',
@@ -162,10 +162,10 @@ describe('reports only where mutual exclusion is guaranteed', () => {
     [
       'a reader that overlaps a writer',
       [...hold('a.1', 1, 0, 10, readWrite), ...hold('b.1', 2, 9, 20, { ...readWrite, exclusive: false })],
-      /entered beside a/,
+      /acquired while held by a/,
     ],
-    ['a decreasing token', [...hold('a.1', 2, 0, 10), ...hold('b.1', 1, 11, 20)], /the token is not above 2/],
-    ['a rejected write of the current holder', [...hold('b.1', 2, 11, 20), write('b.1', 2, 15, false)], /refused while it was inside/],
+    ['a decreasing token', [...hold('a.1', 2, 0, 10), ...hold('b.1', 1, 11, 20)], /fencing token is not greater than 2/],
+    ['a rejected write of the current holder', [...hold('b.1', 2, 11, 20), write('b.1', 2, 15, false)], /rejected while it held the lock/],
   ])('%s', (_, events, expected) => {
     expect(findViolations(events)).toEqual([expect.stringMatching(expected)])
     expect(findViolations(events, LOSSY)).toEqual([])
@@ -184,7 +184,7 @@ describe('the fairness rule', () => {
 
   test.each([0, 2])('reports a waiter that is overtaken more often than the bound of %i', (overtaken) => {
     expect(findViolations([...waiter(), ...others], { overtaken })).toEqual([
-      expect.stringMatching(`a.1 waited .* 3 that came later .* at most ${overtaken}`),
+      expect.stringMatching(`a.1 waited .* overtaken by 3 later claims .*limit: ${overtaken}`),
     ])
   })
 
@@ -212,7 +212,7 @@ describe('the fairness rule', () => {
 
   test('also applies to a waiter that never got the lock', () => {
     const starved = (untilMs: number) => [request('a.1', 0), queued('a.1', 1), settled('a.1', 'timed out', untilMs), ...others]
-    expect(findViolations(starved(900), { overtaken: 2 })).toEqual([expect.stringMatching(/3 that came later/)])
+    expect(findViolations(starved(900), { overtaken: 2 })).toEqual([expect.stringMatching(/overtaken by 3 later claims/)])
     // The waiter's grant may have preceded the others and still been in transit when it timed out.
     expect(findViolations(starved(50), { overtaken: 2 })).toEqual([])
   })
@@ -252,5 +252,5 @@ describe('incremental checking', () => {
 })
 
 test('throws if the history has no run record', () => {
-  expect(() => checkHistory(VALID_HOLDS)).toThrow('begins with a record of the kind "run"')
+  expect(() => checkHistory(VALID_HOLDS)).toThrow('has no "run" record')
 })

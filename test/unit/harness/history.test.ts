@@ -59,8 +59,8 @@ describe('the history check accepts', () => {
 
 describe('the history check rejects', () => {
   test.each<[string, HoldRecord[], number, RegExp]>([
-    ['overlapping exclusive holds', history({ from: 1, to: 3, token: 1 }, { from: 2, to: 4, token: 2 }), 1, /^entered beside h0/],
-    ['a hold after one that never ended', history({ from: 1, token: 1 }, { from: 2, to: 4, token: 2 }), 1, /^entered beside h0/],
+    ['overlapping exclusive holds', history({ from: 1, to: 3, token: 1 }, { from: 2, to: 4, token: 2 }), 1, /^acquired while held by h0/],
+    ['a hold after one that never ended', history({ from: 1, token: 1 }, { from: 2, to: 4, token: 2 }), 1, /^acquired while held by h0/],
     [
       'four permits in use with a limit of 3',
       history({ from: 1, to: 3, token: 1, permits: 2, ...shared }, { from: 2, to: 4, token: 2, permits: 2, ...shared }),
@@ -71,28 +71,33 @@ describe('the history check rejects', () => {
       'a reader that enters while a writer holds the lock',
       history({ from: 1, to: 3, token: 1 }, { from: 2, to: 4, token: 2, ...shared }),
       Number.POSITIVE_INFINITY,
-      /beside/,
+      /acquired while held/,
     ],
     [
       'a writer that enters while a reader holds the lock',
       history({ from: 1, to: 3, token: 1, ...shared }, { from: 2, to: 4, token: 2 }),
       Number.POSITIVE_INFINITY,
-      /beside/,
+      /acquired while held/,
     ],
-    ['a decreasing token', history({ from: 1, to: 2, token: 9 }, { from: 3, to: 4, token: 8 }), 1, /^the token is not above 9/],
-    ['a duplicate token', history({ from: 1, to: 4, token: 9, ...shared }, { from: 3, to: 4, token: 9, ...shared }), 2, /used before/],
+    ['a decreasing token', history({ from: 1, to: 2, token: 9 }, { from: 3, to: 4, token: 8 }), 1, /^fencing token is not greater than 9/],
+    [
+      'a duplicate token',
+      history({ from: 1, to: 4, token: 9, ...shared }, { from: 3, to: 4, token: 9, ...shared }),
+      2,
+      /duplicate fencing token/,
+    ],
     [
       'a reader whose token is below that of the previous writer',
       history({ from: 1, to: 2, token: 9 }, { from: 3, to: 4, token: 8, ...shared }),
       Number.POSITIVE_INFINITY,
-      /not above 9/,
+      /not greater than 9/,
     ],
-    ['an exit without an entry', history({ from: 1, to: 4, token: 1 }).slice(0, 1), 1, /^left without/],
+    ['an exit without an entry', history({ from: 1, to: 4, token: 1 }).slice(0, 1), 1, /^released without/],
     [
       'a holder that enters twice',
       history({ from: 1, to: 4, token: 1, holder: 'h', ...shared }, { from: 2, token: 2, holder: 'h', ...shared }),
       3,
-      /^entered twice/,
+      /^acquired twice/,
     ],
   ])('%s', (_, records, limit, violation) => {
     expect(checkIntervals(records, limit).violations).toContainEqual(expect.stringMatching(violation))

@@ -20,7 +20,7 @@ test('detects a leaked timer', async () => {
   const timer = setInterval(() => {}, 60_000)
   expect(getIncreases(before, activeResources())).toEqual({ Timeout: 1 })
   // Not compared with `before`: a timer of the test runner may have fired since, which would offset the leaked one.
-  await expect(expectNoMoreResources({}, 5)).rejects.toThrow(/left behind: .*"Timeout":\d/)
+  await expect(expectNoMoreResources({}, 5)).rejects.toThrow(/leaked resources: .*"Timeout":\d/)
   clearInterval(timer)
   await expectNoMoreResources(before)
 })

@@ -12,7 +12,7 @@ test('accepts an async condition', async () => {
 
 test('reports the description and the last value on timeout', async () => {
   const timingOut = until(() => 0, { timeoutMs: 5, intervalMs: 1, description: 'a waiter' })
-  await expect(timingOut).rejects.toThrow('not within 5 ms: a waiter; it was 0 at last')
+  await expect(timingOut).rejects.toThrow('timed out after 5 ms: a waiter; last value: 0')
 })
 
 test('rejects immediately if the condition throws', async () => {
@@ -31,5 +31,8 @@ test('eventually() resolves to the return value of the assertion', async () => {
 test('eventually() rejects with the last error on timeout', async () => {
   const lastError = new Error('one waiter, not two')
   const failing = eventually(() => Promise.reject(lastError), { timeoutMs: 5, intervalMs: 1, description: 'two waiters' })
-  await expect(failing).rejects.toMatchObject({ message: 'not within 5 ms: two waiters; at last: one waiter, not two', cause: lastError })
+  await expect(failing).rejects.toMatchObject({
+    message: 'timed out after 5 ms: two waiters; last error: one waiter, not two',
+    cause: lastError,
+  })
 })

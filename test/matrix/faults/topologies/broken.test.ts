@@ -56,7 +56,7 @@ async function run(
 describe.concurrent('the verdict rejects', () => {
   test('a lock that any client can release', { timeout: HISTORY_TEST_TIMEOUT_MS }, async (context) => {
     const { violations } = await run(context, [RELEASED_BY_OTHERS], [50, 100])
-    expect(violations).toContainEqual(expect.stringMatching(/^entered beside/))
+    expect(violations).toContainEqual(expect.stringMatching(/^acquired while held by/))
   })
 
   test('a queue that is not served in order', { timeout: HISTORY_TEST_TIMEOUT_MS }, async (context) => {
@@ -64,6 +64,6 @@ describe.concurrent('the verdict rejects', () => {
     expect(violations).toEqual([])
     // Local handoff lets a process's own claims go first. Check the history as if strict order had been guaranteed.
     const { violations: orderViolations } = checkHistory(events.map((event) => (event.kind === 'run' ? { ...event, overtaken: 0 } : event)))
-    expect(orderViolations).toContainEqual(expect.stringMatching(/came later went before: at most 0 may$/))
+    expect(orderViolations).toContainEqual(expect.stringMatching(/overtaken by \d+ later claims \(limit: 0\)$/))
   })
 })

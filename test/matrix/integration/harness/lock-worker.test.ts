@@ -90,11 +90,11 @@ describe('a lock in another process', () => {
 
   test('reports remote errors, and the exit of its process', async () => {
     const worker = await spawn()
-    await expect(worker.getState('none')).rejects.toThrow("this worker has no lock 'none'")
+    await expect(worker.getState('none')).rejects.toThrow("unknown lock handle 'none'")
     const pending = worker.block(60_000)
     await worker.process.kill()
-    await expect(pending).rejects.toThrow(/has ended \(SIGKILL\)/)
-    await expect(worker.getState('none')).rejects.toThrow(/has ended/)
+    await expect(pending).rejects.toThrow(/exited \(SIGKILL\)/)
+    await expect(worker.getState('none')).rejects.toThrow(/exited/)
   })
 
   test('lets its process exit after close() and leave()', async () => {
@@ -132,12 +132,12 @@ describe('lock cycles in several processes', () => {
 
   test('detect a lock without mutual exclusion', async () => {
     const { history } = await run({ exclusive: false }, {})
-    expect(checkIntervals(history, 1).violations).toContainEqual(expect.stringMatching(/^entered beside/))
+    expect(checkIntervals(history, 1).violations).toContainEqual(expect.stringMatching(/^acquired while held by/))
   })
 
   test('detect tokens that do not increase', async () => {
     const { history } = await run({ tokens: 'falling' }, { workMs: 0 })
-    expect(checkIntervals(history, 1).violations).toContainEqual(expect.stringMatching(/^the token is not above/))
+    expect(checkIntervals(history, 1).violations).toContainEqual(expect.stringMatching(/^fencing token is not greater than/))
   })
 
   test('end a hold as soon as the lock is lost, and count the loss', async () => {
@@ -163,6 +163,6 @@ describe('lock cycles in several processes', () => {
   })
 
   test('are rejected without a count or a duration', async () => {
-    await expect((await spawn()).runCycles({ names: ['n'] })).rejects.toThrow('cycles or forMs must be given')
+    await expect((await spawn()).runCycles({ names: ['n'] })).rejects.toThrow('cycles or forMs is required')
   })
 })

@@ -77,7 +77,7 @@ describe('the check for leftover keys', () => {
     await writeToken('__halocksmith:{}')
     await redis.command('SET', 'other', '1')
     await redis.expectOnlyTokens()
-    await expect(redis.expectEmpty('', /^__halocksmith:/, 0)).rejects.toThrow(/left in Redis: {"key":"other","type":"string"/)
+    await expect(redis.expectEmpty('', /^__halocksmith:/, 0)).rejects.toThrow(/unexpected keys: {"key":"other","type":"string"/)
     await redis.expectEmpty('', /^(__halocksmith:|other)/)
   })
 
@@ -96,7 +96,7 @@ describe('the check for leftover keys', () => {
   ])('rejects %s', async (_, writeLeftover) => {
     await writeLeftover(redis)
     await expect(redis.expectOnlyTokens('__halocksmith:', 0)).rejects.toThrow(
-      /nothing left in Redis; at last: left in Redis: {"key":"__halo/,
+      /Redis has no unexpected keys; last error: unexpected keys: {"key":"__halo/,
     )
   })
 

@@ -42,13 +42,13 @@ export class CallRule {
     return [...this.#pending.values()].flatMap((invocation) => {
       if (msSince(invocation, atNs) <= invocation.boundMs + HANG_THRESHOLD_MS) return []
       this.#pending.delete(invocation.holder)
-      return [`${formatCall(invocation)} hangs: not settled ${HANG_THRESHOLD_MS} ms after its bound of ${invocation.boundMs} ms`]
+      return [`${formatCall(invocation)} hangs: still pending ${HANG_THRESHOLD_MS} ms after its time limit of ${invocation.boundMs} ms`]
     })
   }
 
   /** Reports the calls that are still pending after all processes have exited. */
   unsettled(): string[] {
-    return [...this.#pending.values()].map((invocation) => `${formatCall(invocation)} was never settled`)
+    return [...this.#pending.values()].map((invocation) => `${formatCall(invocation)} never settled`)
   }
 
   #checkResult({ holder, answer, atNs }: CompletionRecord): string[] {
@@ -57,10 +57,10 @@ export class CallRule {
     if (invocation === undefined) return []
     this.#pending.delete(holder)
     this.resultCounts[answer] = (this.resultCounts[answer] ?? 0) + 1
-    if (!VALID_RESULTS[invocation.call].includes(answer)) return [`${formatCall(invocation)} was told: ${answer}`]
+    if (!VALID_RESULTS[invocation.call].includes(answer)) return [`${formatCall(invocation)} had an invalid result: ${answer}`]
     const tookMs = msSince(invocation, atNs)
     return tookMs > invocation.boundMs + HANG_THRESHOLD_MS
-      ? [`${formatCall(invocation)} took ${tookMs} ms, with a bound of ${invocation.boundMs} ms`]
+      ? [`${formatCall(invocation)} took ${tookMs} ms, with a time limit of ${invocation.boundMs} ms`]
       : []
   }
 }
@@ -68,4 +68,4 @@ export class CallRule {
 const msSince = ({ atNs }: InvocationRecord, nowNs: bigint): number => Math.round(Number(nowNs - atNs) / NS_PER_MS)
 
 const formatCall = ({ call, names, holder, atNs }: InvocationRecord): string =>
-  `the ${call} of ${holder} on '${names.join("', '")}' at ${atNs}`
+  `the ${call} call of ${holder} on '${names.join("', '")}' at ${atNs}`

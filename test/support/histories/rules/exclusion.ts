@@ -70,9 +70,9 @@ export class ExclusionRule {
     const { limit = Number.POSITIVE_INFINITY } = record
     this.maxPermitsInUse = Math.max(this.maxPermitsInUse, permits)
     if (this.exclusive) {
-      if (state.inside.has(record.holder)) violations.push(`entered twice: ${formatHold(record)}`)
+      if (state.inside.has(record.holder)) violations.push(`acquired twice by the same holder: ${formatHold(record)}`)
       if (others.some((other) => other.exclusive || record.exclusive)) {
-        violations.push(`entered beside ${others.map(formatHold).join(' and ')}: ${formatHold(record)}`)
+        violations.push(`acquired while held by ${others.map(formatHold).join(' and ')}: ${formatHold(record)}`)
       } else if (permits > limit) violations.push(`${permits} permits of ${limit} in use: ${formatHold(record)}`)
     }
     state.inside.set(record.holder, record)
@@ -82,10 +82,10 @@ export class ExclusionRule {
   #checkToken(state: LockState, record: HoldRecord, isHeld: boolean): string[] {
     const { fencingToken, exclusive, limit } = record
     const violations: string[] = []
-    if (state.tokens.has(fencingToken)) violations.push(`the token was used before: ${formatHold(record)}`)
+    if (state.tokens.has(fencingToken)) violations.push(`duplicate fencing token: ${formatHold(record)}`)
     const mustExceed = exclusive || limit === 1 ? state.largest : state.largestExclusive
     if (this.exclusive && isHeld && fencingToken <= mustExceed)
-      violations.push(`the token is not above ${mustExceed}: ${formatHold(record)}`)
+      violations.push(`fencing token is not greater than ${mustExceed}: ${formatHold(record)}`)
     state.tokens.add(fencingToken)
     state.largest = Math.max(state.largest, fencingToken)
     if (exclusive) state.largestExclusive = Math.max(state.largestExclusive, fencingToken)
@@ -98,7 +98,7 @@ export class ExclusionRule {
   #leave(record: HoldRecord): string[] {
     if (this.#killed.has(getProcessLabel(record.holder))) return []
     const { inside } = this.#getState(record.name)
-    if (inside.get(record.holder)?.fencingToken !== record.fencingToken) return [`left without being inside: ${formatHold(record)}`]
+    if (inside.get(record.holder)?.fencingToken !== record.fencingToken) return [`released without being held: ${formatHold(record)}`]
     inside.delete(record.holder)
     return []
   }

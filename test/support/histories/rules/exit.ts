@@ -9,7 +9,7 @@ export class ExitRule {
     const { process, code, output } = event
     const printed = this.#unexpected(output)
     return [
-      ...(code === 0 ? [] : [`process ${process} ended ${code === null ? 'not by itself' : `with ${code}`}`]),
+      ...(code === 0 ? [] : [`process ${process} ${code === null ? 'did not exit on its own' : `exited with code ${code}`}`]),
       ...(printed === '' ? [] : [`process ${process} printed: ${printed}`]),
     ]
   }

@@ -109,7 +109,7 @@ export class FairnessRule {
     this.maxOvertaken = Math.max(this.maxOvertaken, count)
     if (count <= this.#limit) return []
     return [
-      `${holder} waited for '${waiter.queued.name}' from ${waiter.queued.atNs}, and ${count} that came later went before: at most ${this.#limit} may`,
+      `${holder} waited for '${waiter.queued.name}' from ${waiter.queued.atNs} and was overtaken by ${count} later claims (limit: ${this.#limit})`,
     ]
   }
 }

@@ -26,9 +26,9 @@ export class FencingRule {
     if (!accepted) {
       this.rejected++
       if (!this.exclusive || !this.exclusionRule.isHolding(write)) return []
-      return [`a write of ${holder} to '${name}' with token ${fencingToken} was refused while it was inside`]
+      return [`a write by ${holder} to '${name}' with token ${fencingToken} was rejected while it held the lock`]
     }
     this.#maxTokens.set(name, Math.max(maxToken, fencingToken))
-    return fencingToken < maxToken ? [`a stale write of ${holder} to '${name}' was accepted: ${fencingToken} after ${maxToken}`] : []
+    return fencingToken < maxToken ? [`a stale write by ${holder} to '${name}' was accepted: token ${fencingToken} after ${maxToken}`] : []
   }
 }

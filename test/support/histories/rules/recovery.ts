@@ -18,12 +18,12 @@ export class RecoveryRule {
     const pair = formatPair(getProcessLabel(event.holder), event.name)
     if (!this.#missing.delete(pair)) return []
     const tookMs = Number(event.atNs - this.#healed.atNs) / NS_PER_MS
-    return tookMs > this.#healed.recoverMs ? [`${pair} again only after ${tookMs.toFixed(0)} ms`] : []
+    return tookMs > this.#healed.recoverMs ? [`${pair}: not reacquired until ${tookMs.toFixed(0)} ms after the last fault`] : []
   }
 
   missing(): string[] {
-    return [...this.#missing].map((pair) => `${pair} never again`)
+    return [...this.#missing].map((pair) => `${pair}: never reacquired after the last fault`)
   }
 }
 
-const formatPair = (process: string, name: string): string => `process ${process} had '${name}'`
+const formatPair = (process: string, name: string): string => `process ${process}, lock '${name}'`

@@ -39,7 +39,7 @@ const RETRY_DELAY_MS = 10
  */
 export async function runCycles(locksmith, job, stop) {
   const { names, recipe, options = {}, claims = 1, cycles = Infinity, forMs = Infinity, workMs = 0, thinkMs = 0 } = job
-  if (cycles === Infinity && forMs === Infinity) throw new Error('cycles or forMs must be given, or it never ends')
+  if (cycles === Infinity && forMs === Infinity) throw new Error('cycles or forMs is required, or the loop would never end')
   const history = job.witnessFile === undefined ? undefined : new HistoryWriter(job.witnessFile)
   const startMs = performance.now()
   /** @type {CycleReport} */

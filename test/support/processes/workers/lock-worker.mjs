@@ -32,7 +32,7 @@ const now = () => process.hrtime.bigint()
 /** @param {string} handle */
 function getLock(handle) {
   const lock = held.get(handle)
-  if (!lock) throw new Error(`this worker has no lock '${handle}'`)
+  if (!lock) throw new Error(`unknown lock handle '${handle}'`)
   return lock
 }
 
@@ -140,7 +140,7 @@ onMessage(async ({ type, id, method, params }) => {
   if (type !== 'call') return
   try {
     const call = methods[method]
-    if (!call) throw new Error(`a lock worker has no method '${method}'`)
+    if (!call) throw new Error(`unknown lock worker method '${method}'`)
     send({ type: 'result', id, value: await call(params ?? {}) })
   } catch (error) {
     send({ type: 'result', id, error: serializeError(error) })

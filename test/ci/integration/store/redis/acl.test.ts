@@ -114,7 +114,8 @@ const SCENARIOS: Record<string, (a: Locksmith, b: Locksmith, prefix: string) => 
     const results = [await first, await others[0], await a.once('once', () => 'never')]
     await (await others[1]).release()
     const forgotten = [await a.forget('once'), await a.forget('once')]
-    if (`${[...results, ...forgotten]}` !== 'result,result,result,true,false') throw new Error(`it was ${results}, ${forgotten}`)
+    if (`${[...results, ...forgotten]}` !== 'result,result,result,true,false')
+      throw new Error(`unexpected results: ${results}, ${forgotten}`)
   },
   'steal while another claim waits': async (a, b) => {
     const lock = await a.acquire('steal')
