@@ -37,9 +37,9 @@ export class Observer {
 
   /** Resolves to the PIDs of a lock's waiters, in queue order, when there are exactly `count`. */
   async waitForWaiters(name: string, count: number, timeoutMs = 10_000): Promise<number[]> {
-    const what = `${count} claims wait for '${name}'`
+    const description = `${count} claims wait for '${name}'`
     const pending = await this.waitFor(name, (snapshot) => snapshot.pending.length === count && snapshot.pending, {
-      description: what,
+      description,
       timeoutMs,
     })
     return pending.map(({ pid }) => pid ?? 0)

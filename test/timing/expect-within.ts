@@ -5,7 +5,7 @@ import { settles } from '../support/util/settles.js'
 /** Resolves to the result of `work`, and asserts a time limit that the library guarantees. Machine stalls do not count toward the limit. */
 export async function expectWithin<T>(limitMs: number, work: () => Promise<T>): Promise<T> {
   const startMs = performance.now()
-  const { result, stallMs: standstillMs } = await measureStall(() => settles(work()))
-  expect(performance.now() - startMs).toBeLessThan(limitMs + standstillMs)
+  const { result, stallMs } = await measureStall(() => settles(work()))
+  expect(performance.now() - startMs).toBeLessThan(limitMs + stallMs)
   return result
 }

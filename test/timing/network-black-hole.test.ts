@@ -23,8 +23,8 @@ const REQUEST_TIMEOUT_MS = 2_000
  */
 async function expectSettledWithin<T>(limitMs: number, promise: Promise<T>): Promise<T> {
   const startedMs = performance.now()
-  const { result, stallMs: standstillMs } = await measureStall(() => promise)
-  expect(performance.now() - startedMs).toBeLessThan(limitMs + standstillMs)
+  const { result, stallMs } = await measureStall(() => promise)
+  expect(performance.now() - startedMs).toBeLessThan(limitMs + stallMs)
   return result
 }
 

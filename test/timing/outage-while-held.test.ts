@@ -18,12 +18,12 @@ const CASES = [
 const openFixture = useFaultFixtures()
 
 for (const { outage, vias } of CASES) {
-  const { label: what, silent, dedicatedServer: own, begin, end } = outage
+  const { label, silent, dedicatedServer, begin, end } = outage
   // The failure of a renewal must be detected well before the lease expires.
   const ttlMs = silent ? 6_000 : 4_000
 
-  test.concurrent.for(vias)(`${what}, %s: becomes unknown, then lost at the deadline`, async (via, context) => {
-    const fixture = await openFixture(context, own)
+  test.concurrent.for(vias)(`${label}, %s: becomes unknown, then lost at the deadline`, async (via, context) => {
+    const fixture = await openFixture(context, dedicatedServer)
     const [locksmith, other] = [await fixture.createLocksmith({ via, ttlMs }), await fixture.createLocksmith({ direct: true })]
     const requestedAtMs = performance.now()
     const lock = await locksmith.acquire(fixture.name)
@@ -55,8 +55,8 @@ for (const { outage, vias } of CASES) {
     expect(fixture.events.kinds).toEqual(['granted', 'waiting', 'unknown', 'lost', 'granted'])
   })
 
-  test.concurrent.for(vias)(`${what}, %s: becomes unknown, then held again if the server recovers in time`, async (via, context) => {
-    const fixture = await openFixture(context, own)
+  test.concurrent.for(vias)(`${label}, %s: becomes unknown, then held again if the server recovers in time`, async (via, context) => {
+    const fixture = await openFixture(context, dedicatedServer)
     // Clients wait up to two seconds between connection attempts.
     const leaseMs = silent ? 8_000 : 9_000
     const locksmith = await fixture.createLocksmith({ via, ttlMs: leaseMs })

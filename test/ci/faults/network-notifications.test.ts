@@ -246,12 +246,12 @@ async function openForged(fixture: FaultFixture, via: ClientKind) {
     await fixture.redis.command('PUBLISH', channel, retryHintFor(held))
     await checked.hit()
   }
-  return { mine: ownLock, theirs: otherLock, waiting, held, id, session, channel, say: publish }
+  return { ownLock, otherLock, waiting, held, id, session, channel, publish }
 }
 
 test.concurrent.for(CLIENT_KINDS)('%s: malformed and forged messages are ignored', async (via, context) => {
   const fixture = await openFixture(context)
-  const { mine: ownLock, theirs: otherLock, waiting, held, id, session, channel, say: publish } = await openForged(fixture, via)
+  const { ownLock, otherLock, waiting, held, id, session, channel, publish } = await openForged(fixture, via)
   const { signal } = ownLock
   let granted = false
   void waiting.then(() => (granted = true))
@@ -276,7 +276,7 @@ test.concurrent.for(CLIENT_KINDS)('%s: malformed and forged messages are ignored
 
 test.concurrent('thousands of bogus messages do not block the holder or the waiter', async (context) => {
   const fixture = await openFixture(context)
-  const { mine: ownLock, theirs: otherLock, waiting, id, session, channel, say: publish } = await openForged(fixture, 'our own connection')
+  const { ownLock, otherLock, waiting, id, session, channel, publish } = await openForged(fixture, 'our own connection')
   const flood = Array.from({ length: 3_000 }, (_, i) => signMessage(session, grant(`${i.toString(36)}0`, i)))
   const publisher = await fixture.redis.connect()
   await Promise.all(flood.map((message) => publisher.command('PUBLISH', channel, message)))
@@ -291,7 +291,7 @@ test.concurrent('thousands of bogus messages do not block the holder or the wait
 
 test.concurrent('messages to other channels and sessions have no effect', async (context) => {
   const fixture = await openFixture(context)
-  const { mine: ownLock, theirs: otherLock, waiting, id, session, say: publish } = await openForged(fixture, 'our own connection')
+  const { ownLock, otherLock, waiting, id, session, publish } = await openForged(fixture, 'our own connection')
   const { keys } = fixture
   for (const channel of [
     keys.inboxPrefix,

@@ -33,8 +33,8 @@ async function takeTurns(locksmiths: readonly Locksmith[], name: string, rounds:
 }
 
 test('keeps locking with two of five servers down, and stops with three down until one returns', async ({ skip }) => {
-  const { servers, createLocksmith: make } = await startQuorumServers(5, skip)
-  const [locksmithA, locksmithB] = [make(), make()]
+  const { servers, createLocksmith } = await startQuorumServers(5, skip)
+  const [locksmithA, locksmithB] = [createLocksmith(), createLocksmith()]
   await takeTurns([locksmithA, locksmithB], 'before', 3)
   await at(servers, 0).kill()
   await at(servers, 1).pause()
@@ -58,8 +58,8 @@ test('keeps locking with two of five servers down, and stops with three down unt
 })
 
 test('requires more than half of an even number of servers', async ({ skip }) => {
-  const { servers, createLocksmith: make } = await startQuorumServers(4, skip)
-  const [locksmithA, locksmithB] = [make(), make()]
+  const { servers, createLocksmith } = await startQuorumServers(4, skip)
+  const [locksmithA, locksmithB] = [createLocksmith(), createLocksmith()]
   await takeTurns([locksmithA, locksmithB], 'four of four', 1)
   await at(servers, 3).kill()
   await takeTurns([locksmithA, locksmithB], 'three of four', 3)
@@ -115,8 +115,8 @@ test('does not wait for one of three servers that is slow, flapping or unrespons
 })
 
 test('keeps lease durations and increasing tokens when server clocks are seconds apart', async ({ skip }) => {
-  const { servers, createLocksmith: make } = await startQuorumServers(3, skip)
-  const [locksmithA, locksmithB] = [make(), make()]
+  const { servers, createLocksmith } = await startQuorumServers(3, skip)
+  const [locksmithA, locksmithB] = [createLocksmith(), createLocksmith()]
   const ttlMs = 20_000
   const held = await locksmithA.acquire('apart', { ttlMs })
   const waiting = locksmithB.acquire('apart', { ttlMs, waitMs: 15_000 })
@@ -128,7 +128,7 @@ test('keeps lease durations and increasing tokens when server clocks are seconds
   expect(held.state).toBe('held')
   expect(held.remainingMs).toBeGreaterThan(ttlMs - 5_000)
   expect(held.remainingMs).toBeLessThanOrEqual(ttlMs)
-  expect(await make().tryAcquire('apart')).toBeNull()
+  expect(await createLocksmith().tryAcquire('apart')).toBeNull()
   await held.release()
   const next = await waiting
   await skewClocks()
@@ -139,11 +139,11 @@ test('keeps lease durations and increasing tokens when server clocks are seconds
 })
 
 test('acquires the lock without polling when it is released on two of three servers', async ({ skip }) => {
-  const { nodes, createLocksmith: make } = await startQuorumServers(3, skip)
-  const waiter = make()
+  const { nodes, createLocksmith } = await startQuorumServers(3, skip)
+  const waiter = createLocksmith()
   await (await waiter.acquire('warm')).release()
   await stopPolling()
-  const holders = await Promise.all(nodes.map((node) => make({ nodes: [node] }).acquire('ghost')))
+  const holders = await Promise.all(nodes.map((node) => createLocksmith({ nodes: [node] }).acquire('ghost')))
   const waiting = waiter.acquire('ghost')
   await waitForWaiters(waiter, 'ghost')
   await Promise.all(holders.slice(0, 2).map((held) => held.release()))
@@ -151,25 +151,27 @@ test('acquires the lock without polling when it is released on two of three serv
 })
 
 test('acquires the lock without polling when its lease expires on two of three servers', async ({ skip }) => {
-  const { nodes, createLocksmith: make } = await startQuorumServers(3, skip)
-  const waiter = make()
+  const { nodes, createLocksmith } = await startQuorumServers(3, skip)
+  const waiter = createLocksmith()
   await (await waiter.acquire('warm')).release()
   await stopPolling()
   const ttlsMs = [60_000, 1_500, 1_500]
-  await Promise.all(nodes.map((node, i) => make({ nodes: [node] }).acquire('ghost', { ttlMs: ttlsMs[i] as number, autoExtend: false })))
+  await Promise.all(
+    nodes.map((node, i) => createLocksmith({ nodes: [node] }).acquire('ghost', { ttlMs: ttlsMs[i] as number, autoExtend: false })),
+  )
   expect((await settles(waiter.acquire('ghost'))).state).toBe('held')
 })
 
 test('quarantines a server that restarts empty until its longest possible lease has expired', async ({ skip }) => {
-  const { servers, createLocksmith: make } = await startQuorumServers(3, skip)
-  const [locksmithA, locksmithB] = [make(), make()]
+  const { servers, createLocksmith } = await startQuorumServers(3, skip)
+  const [locksmithA, locksmithB] = [createLocksmith(), createLocksmith()]
   await takeTurns([locksmithA, locksmithB], 'warm', 1)
   await at(servers, 2).pause()
   const held = await locksmithA.acquire('held', { ttlMs: 40_000, autoExtend: false })
   // The only majority for a second grant would be a server that never saw the lock and a server that lost it.
   await at(servers, 1).restart()
   at(servers, 2).resume()
-  const later = make()
+  const later = createLocksmith()
   for (const locksmith of [locksmithB, later]) {
     expect(await locksmith.tryAcquire('held').catch((error) => error.code)).toSatisfy(
       (result) => result === null || result === 'LOCK_UNAVAILABLE',
@@ -188,8 +190,8 @@ test('quarantines a server that restarts empty until its longest possible lease 
 })
 
 test('quarantines a server whose data was deleted', async ({ skip }) => {
-  const { servers, createLocksmith: make } = await startQuorumServers(3, skip)
-  const [locksmithA, locksmithB] = [make(), make()]
+  const { servers, createLocksmith } = await startQuorumServers(3, skip)
+  const [locksmithA, locksmithB] = [createLocksmith(), createLocksmith()]
   await takeTurns([locksmithA, locksmithB], 'warm', 1)
   await at(servers, 2).pause()
   await locksmithA.acquire('held', { autoExtend: false })
@@ -201,8 +203,8 @@ test('quarantines a server whose data was deleted', async ({ skip }) => {
 })
 
 test('keeps a long-held lock across a rolling restart', async ({ skip }) => {
-  const { servers, nodes, createLocksmith: make } = await startQuorumServers(3, skip)
-  const locksmith = make()
+  const { servers, nodes, createLocksmith } = await startQuorumServers(3, skip)
+  const locksmith = createLocksmith()
   const held = await locksmith.acquire('long')
   const { fencingToken } = held
   for (const [index, server] of servers.entries()) {
@@ -220,14 +222,14 @@ test('keeps a long-held lock across a rolling restart', async ({ skip }) => {
     await eventually(expectLockOnServer, { description: `the lock is on ${nodes[index]}` })
   }
   expect([held.state, held.fencingToken]).toEqual(['held', fencingToken])
-  expect(await make().tryAcquire('long')).toBeNull()
+  expect(await createLocksmith().tryAcquire('long')).toBeNull()
   expect(await held.release()).toEqual({ released: true })
   await takeTurns([locksmith], 'long', 1)
 })
 
 test('releases what a hung server grants to an aborted claim', async ({ skip }) => {
-  const { servers, createLocksmith: make } = await startQuorumServers(3, skip)
-  const locksmith = make()
+  const { servers, createLocksmith } = await startQuorumServers(3, skip)
+  const locksmith = createLocksmith()
   await takeTurns([locksmith], 'late', 1)
   const hung = at(servers, 2)
   await hung.pause()
@@ -260,8 +262,8 @@ test('does not return a grant that took longer than its lease', async ({ skip })
 })
 
 test('allows concurrent readers and an exclusive writer', async ({ skip }) => {
-  const { createLocksmith: make } = await startQuorumServers(3, skip)
-  const [locksmithA, locksmithB] = [make().readWriteLock('book'), make().readWriteLock('book')]
+  const { createLocksmith } = await startQuorumServers(3, skip)
+  const [locksmithA, locksmithB] = [createLocksmith().readWriteLock('book'), createLocksmith().readWriteLock('book')]
   const readers = await Promise.all([locksmithA.read.acquire(), locksmithB.read.acquire()])
   expect(await locksmithB.write.tryAcquire()).toBeNull()
   const writer = locksmithB.write.acquire()
@@ -273,8 +275,8 @@ test('allows concurrent readers and an exclusive writer', async ({ skip }) => {
 })
 
 test('rejects minReplicas and semaphores with several permits, and gives the reason', async ({ skip }) => {
-  const { createLocksmith: make } = await startQuorumServers(3, skip)
-  const locksmith = make()
+  const { createLocksmith } = await startQuorumServers(3, skip)
+  const locksmith = createLocksmith()
   const error = await getRejection(locksmith.semaphore('many', 2).acquire())
   expect(error).toMatchObject({ code: 'LOCK_OPTION', option: 'limit' })
   expect(error.message).toMatch(/must be 1 on a Redis quorum: .*; got 2/)
@@ -283,8 +285,8 @@ test('rejects minReplicas and semaphores with several permits, and gives the rea
 })
 
 test('grants the lock to the claims of several locksmiths in FIFO order', async ({ skip }) => {
-  const { createLocksmith: make } = await startQuorumServers(3, skip)
-  const locksmiths = [make({ handOverLimit: 0 }), make({ handOverLimit: 0 }), make({ handOverLimit: 0 })]
+  const { createLocksmith } = await startQuorumServers(3, skip)
+  const locksmiths = [createLocksmith({ handOverLimit: 0 }), createLocksmith({ handOverLimit: 0 }), createLocksmith({ handOverLimit: 0 })]
   const held = await (locksmiths[0] as Locksmith).acquire('order')
   const order: number[] = []
   const claims: Promise<void>[] = []

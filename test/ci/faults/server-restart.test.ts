@@ -6,14 +6,14 @@ import { LOSSLESS_DISRUPTIONS, RESTART_WITH_DATA_LOSS } from '../../support/faul
 
 const openFixture = useFaultFixtures()
 
-for (const { label: what, inject: happens } of [...LOSSLESS_DISRUPTIONS, RESTART_WITH_DATA_LOSS]) {
+for (const { label, inject } of [...LOSSLESS_DISRUPTIONS, RESTART_WITH_DATA_LOSS]) {
   test.concurrent.for(CLIENT_KINDS)(
-    `${what}, %s, while the lock is free: has no visible effect, and tokens keep increasing`,
+    `${label}, %s, while the lock is free: has no visible effect, and tokens keep increasing`,
     async (via, context) => {
       const fixture = await openFixture(context, { args: PERSISTENCE_ARGS })
       const locksmith = await fixture.createLocksmith({ via })
       const tokens: number[] = []
-      for (const before of [async () => {}, happens]) {
+      for (const before of [async () => {}, inject]) {
         await before(fixture)
         const lock = await locksmith.acquire(fixture.name, { waitMs: 15_000 })
         tokens.push(lock.fencingToken)
@@ -24,14 +24,14 @@ for (const { label: what, inject: happens } of [...LOSSLESS_DISRUPTIONS, RESTART
   )
 }
 
-for (const { label: what, inject: happens } of LOSSLESS_DISRUPTIONS) {
-  test.concurrent.for(CLIENT_KINDS)(`${what}, %s, while the lock is held: the lock stays held`, async (via, context) => {
+for (const { label, inject } of LOSSLESS_DISRUPTIONS) {
+  test.concurrent.for(CLIENT_KINDS)(`${label}, %s, while the lock is held: the lock stays held`, async (via, context) => {
     const fixture = await openFixture(context, { args: PERSISTENCE_ARGS })
     const locksmith = await fixture.createLocksmith({ via, ttlMs: 8_000 })
     const lock = await locksmith.acquire(fixture.name)
     const { signal } = lock
     const before = await fixture.state()
-    await happens(fixture)
+    await inject(fixture)
     // A successful renewal after the fault shows that the lock is still held.
     await fixture.eventually(async () => expect(Number((await fixture.state()).ends)).toBeGreaterThan(Number(before.ends)))
     lock.assertHeld()

@@ -143,8 +143,8 @@ test('rejects with LOCK_UNAVAILABLE while the store is unreachable, and succeeds
 })
 
 test('rejects on independent servers and leaves the lock unchanged', async ({ skip }) => {
-  const { createLocksmith: make } = await startQuorumServers(3, skip)
-  const locksmith = make()
+  const { createLocksmith: openLocksmith } = await startQuorumServers(3, skip)
+  const locksmith = openLocksmith()
   const lock = await locksmith.acquire('page')
   expect(await getRejection(lock.downgrade())).toMatchObject({ code: 'LOCK_OPTION', option: 'downgrade' })
   expect(lock.state).toBe('held')

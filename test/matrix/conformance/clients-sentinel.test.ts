@@ -34,16 +34,16 @@ test('commands and subscriptions of all libraries follow a failover', async () =
     }
     const primary = await replicas.set.failover()
     const waitForFailover = async ({ name, client, received }: (typeof connections)[number]) => {
-      const what = `${name} follows the failover`
+      const description = `${name} follows the failover`
       await until(
         () =>
           client.command(['SET', name, 'x']).then(
             async () => (await primary.command('GET', name)) === 'x',
             () => false,
           ),
-        { description: what, timeoutMs: 10_000 },
+        { description, timeoutMs: 10_000 },
       )
-      await until(() => received.includes('restored'), { description: what })
+      await until(() => received.includes('restored'), { description })
     }
     await Promise.all(connections.map(waitForFailover))
     expect(await primary.command('PUBLISH', 'c', 'moved')).toBe(connections.length)

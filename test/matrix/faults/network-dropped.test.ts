@@ -61,12 +61,12 @@ async function openWithExternalClient(context: TestContext, { connect }: (typeof
     await dispose()
   })
   await fixture.warmUp(locksmith)
-  return { lab: fixture, locksmith, ownerPing }
+  return { fixture, locksmith, ownerPing }
 }
 
 // Not concurrent: GLIDE's second client has to connect within GLIDE's own request timeout.
 test.for(ONE_PER_ADAPTER)('$name: acquires locks although the external client’s connection was dropped', async (library, context) => {
-  const { lab: fixture, locksmith } = await openWithExternalClient(context, library)
+  const { fixture, locksmith } = await openWithExternalClient(context, library)
   drop(fixture)
   await settles(locksmith.acquire(fixture.name))
   drop(fixture)
@@ -74,7 +74,7 @@ test.for(ONE_PER_ADAPTER)('$name: acquires locks although the external client’
 })
 
 test.concurrent.for(ONE_PER_ADAPTER)('$name: wakes a waiter although its subscriber connection was dropped', async (library, context) => {
-  const { lab: fixture, locksmith } = await openWithExternalClient(context, library)
+  const { fixture, locksmith } = await openWithExternalClient(context, library)
   const other = await fixture.createLocksmith({ direct: true })
   const held = await other.acquire(fixture.name)
   const waiting = locksmith.acquire(fixture.name)

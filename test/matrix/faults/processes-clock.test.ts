@@ -56,15 +56,15 @@ const DATES = {
   'in 2300': 1e13,
 }
 test.for(Object.entries(DATES))('%s: fencing tokens that the process proposes to a quorum still increase', async ([, byMs], { skip }) => {
-  const { createLocksmith: make } = await startQuorumServers(3, skip)
-  const [before, other] = [make(), make()]
+  const { createLocksmith } = await startQuorumServers(3, skip)
+  const [before, other] = [createLocksmith(), createLocksmith()]
   const { fencingToken } = await before.using('k', async (lock) => lock)
   const tokens = [fencingToken]
   for (const steppedMs of [byMs, 0]) {
     stepWallClock(steppedMs)
     // One locksmith has seen the last token, one has only seen a token of another name, and one is new.
     await other.using('another', () => {})
-    for (const locksmith of [before, other, make()]) tokens.push((await locksmith.using('k', async (lock) => lock)).fencingToken)
+    for (const locksmith of [before, other, createLocksmith()]) tokens.push((await locksmith.using('k', async (lock) => lock)).fencingToken)
   }
   expect(tokens).toEqual([...new Set(tokens)].sort((a, b) => a - b))
   expect(tokens.every(Number.isSafeInteger)).toBe(true)

@@ -106,9 +106,9 @@ describe('during an upgrade', () => {
 })
 
 test('new servers vote immediately if all are reachable, even with concurrent first claims', async ({ skip }) => {
-  const { createLocksmith: make } = await startQuorumServers(5, skip)
+  const { createLocksmith } = await startQuorumServers(5, skip)
   // A quarantined server would not vote for a full 30 s lease.
-  const locks = Array.from({ length: 5 }, () => make().using('first', { waitMs: 20_000 }, (lock) => lock.fencingToken))
+  const locks = Array.from({ length: 5 }, () => createLocksmith().using('first', { waitMs: 20_000 }, (lock) => lock.fencingToken))
   expect(new Set(await Promise.all(locks)).size).toBe(5)
 })
 
@@ -131,9 +131,9 @@ test('new servers wait for at most one lease', async ({ skip }) => {
 })
 
 test('a new server that missed its admission votes if a peer recorded that all servers were new', async ({ skip }) => {
-  const { servers, createLocksmith: make } = await startQuorumServers(3, skip)
+  const { servers, createLocksmith } = await startQuorumServers(3, skip)
   const third = at(servers, 2)
-  await (await make().acquire('x')).release()
+  await (await createLocksmith().acquire('x')).release()
   const peers = String(await at(servers, 0).command('HGET', VOTER, 'peers')).split(' ')
   const runId = String(await until(() => third.command('HGET', VOTER, 'run')))
   // Restore the server's state from before its admission.
@@ -141,13 +141,13 @@ test('a new server that missed its admission votes if a peer recorded that all s
   await third.command('HSET', VOTER, 'blank', peers.find((peer) => peer.startsWith(runId)) as string)
   await at(servers, 1).kill()
   // The first server alone is not a majority.
-  await (await make().acquire('x', { waitMs: 10_000 })).release()
+  await (await createLocksmith().acquire('x', { waitMs: 10_000 })).release()
 })
 
 test('an added server does not vote until any lease that it may have lost has expired', async ({ skip }) => {
-  const { servers, nodes, createLocksmith: make } = await startQuorumServers(4, skip)
-  await (await make({ nodes: nodes.slice(0, 3) }).acquire('x')).release()
-  await (await make().acquire('x')).release()
+  const { servers, nodes, createLocksmith } = await startQuorumServers(4, skip)
+  await (await createLocksmith({ nodes: nodes.slice(0, 3) }).acquire('x')).release()
+  await (await createLocksmith().acquire('x')).release()
   const [[until, longest], [seconds]] = (await Promise.all([
     eventually(async () => {
       const record = (await at(servers, 3).command('HMGET', VOTER, 'until', 'longest')) as string[]

@@ -31,11 +31,11 @@ async function openWithExternalClient(
   context: TestContext,
   connect: Case['connect'],
   ownServer?: DedicatedServerOptions,
-): Promise<{ lab: FaultFixture; raw: RawClient }> {
+): Promise<{ fixture: FaultFixture; raw: RawClient }> {
   const fixture = await openFixture(context, ownServer)
   const { raw, dispose } = await connect(fixture.proxy.port)
   context.onTestFinished(dispose)
-  return { lab: fixture, raw }
+  return { fixture, raw }
 }
 
 /** A second application that selected the same database, and bypasses the proxy. */
@@ -49,7 +49,7 @@ async function openSecond(fixture: FaultFixture, { connect, select }: Pick<Case,
 test.concurrent.for(CASES)(
   '$name, by $method: locks stay in the selected database after the connection is dropped',
   async (testCase, context) => {
-    const { lab: fixture, raw } = await openWithExternalClient(context, testCase.connect)
+    const { fixture, raw } = await openWithExternalClient(context, testCase.connect)
     await testCase.select(raw, SELECTED_DATABASE)
     const locksmith = await fixture.createLocksmith({ client: raw, ttlMs: 9_000 })
     const second = await openSecond(fixture, testCase, context)
@@ -68,7 +68,7 @@ test.concurrent.for(CASES)(
 test.concurrent.for(CASES)(
   '$name, by $method: selecting while a lock is held leaves all locks in the original database',
   async (testCase, context) => {
-    const { lab: fixture, raw } = await openWithExternalClient(context, testCase.connect)
+    const { fixture, raw } = await openWithExternalClient(context, testCase.connect)
     const locksmith = await fixture.createLocksmith({ client: raw, ttlMs: 3_000 })
     const other = await fixture.createLocksmith({ direct: true })
     const lock = await locksmith.acquire(fixture.name)

@@ -30,8 +30,8 @@ const HOLDERS: Record<string, AcquireLocks> = {
   },
 }
 
-for (const [what, acquireLocks] of Object.entries(HOLDERS)) {
-  test.concurrent(`back an hour: without renewals, ${what} can be acquired again after the lease, and tokens increase`, async (context) => {
+for (const [label, acquireLocks] of Object.entries(HOLDERS)) {
+  test.concurrent(`back an hour: without renewals, ${label} can be acquired again after the lease, and tokens increase`, async (context) => {
     const fixture = await openFixture(context)
     const [locks, next] = [await acquireLocks(fixture), await fixture.createLocksmith()]
     await fixture.warmUp(next)
@@ -46,7 +46,7 @@ for (const [what, acquireLocks] of Object.entries(HOLDERS)) {
     expect(semaphore.fencingToken).toBe(lastToken + 2)
   })
 
-  test.concurrent(`back an hour while a claim waits for ${what}: the claim is granted after the lease`, async (context) => {
+  test.concurrent(`back an hour while a claim waits for ${label}: the claim is granted after the lease`, async (context) => {
     const fixture = await openFixture(context)
     const next = await fixture.createLocksmith()
     // Connect before the leases start, because they must not expire before the clock step.
@@ -65,11 +65,11 @@ for (const [what, acquireLocks] of Object.entries(HOLDERS)) {
   })
 }
 
-for (const [what, step] of Object.entries({
+for (const [label, step] of Object.entries({
   'back an hour': stepBack,
   'back a second': (fixture: FaultFixture) => stepBack(fixture, 1_000),
 })) {
-  test.concurrent(`${what}: a renewed lock stays held, and its release grants the next waiter`, async (context) => {
+  test.concurrent(`${label}: a renewed lock stays held, and its release grants the next waiter`, async (context) => {
     const fixture = await openFixture(context)
     const locksmith = await fixture.createLocksmith({ ttlMs: 4_000 })
     const semaphore = locksmith.semaphore(fixture.name, 2)

@@ -157,8 +157,8 @@ test.concurrent('out of memory: waiters keep their queue positions and acquire t
 })
 
 test.concurrent('out of memory on all servers of a quorum: a held lock is extended and granted to the next waiter', async ({ skip }) => {
-  const { servers, createLocksmith: make } = await startQuorumServers(3, skip)
-  const [locksmith, other] = [make(), make()]
+  const { servers, createLocksmith } = await startQuorumServers(3, skip)
+  const [locksmith, other] = [createLocksmith(), createLocksmith()]
   const lock = await locksmith.acquire('k')
   const waiting = other.acquire('k')
   await settles(untilWaiting(locksmith))

@@ -110,17 +110,17 @@ for (const outage of [SERVER_KILLED, CONNECTION_RESET, SERVER_PAUSED, BLACK_HOLE
   )
 }
 
-const CUTS: readonly { what: string; vias: readonly ClientKind[]; cut: (fixture: FaultFixture) => void }[] = [
-  { what: 'a connection', vias: CLIENT_KINDS, cut: ({ proxy }) => proxy.resetConnections() },
+const CUTS: readonly { label: string; vias: readonly ClientKind[]; cut: (fixture: FaultFixture) => void }[] = [
+  { label: 'a connection', vias: CLIENT_KINDS, cut: ({ proxy }) => proxy.resetConnections() },
   {
-    what: 'only the subscriber connection',
+    label: 'only the subscriber connection',
     vias: ['ioredis 6'],
     cut: ({ proxy }) => proxy.resetConnections(({ subscribed }) => subscribed),
   },
 ]
 
-for (const { what, vias, cut } of CUTS) {
-  test.for(vias)(`${what} is cut repeatedly, %s: the claim polls after each reconnect`, async (via, context) => {
+for (const { label, vias, cut } of CUTS) {
+  test.for(vias)(`${label} is cut repeatedly, %s: the claim polls after each reconnect`, async (via, context) => {
     await stopPolling()
     const fixture = await openFixture(context)
     const { lock, locksmith } = await setUpHeldLock(fixture, { via })

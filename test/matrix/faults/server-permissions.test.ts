@@ -94,22 +94,22 @@ const MISSING: Record<string, { permissions: string[]; pattern: RegExp }> = {
   'the lock keys': { permissions: ['~app:*', '&*', '+@all'], pattern: /NOPERM.*~lab\d+:\*/ },
 }
 
-for (const [what, { permissions, pattern }] of Object.entries(MISSING)) {
+for (const [label, { permissions, pattern }] of Object.entries(MISSING)) {
   // Adapters only distinguish two kinds of error: one for the command, and one from inside the script.
-  const vias = ['evalsha', 'a command that the script calls later'].includes(what) ? CLIENT_KINDS : CLIENT_KINDS.slice(0, 1)
-  test.concurrent.for(vias)(`%s: names the missing permission for ${what}`, async (via, context) => {
+  const vias = ['evalsha', 'a command that the script calls later'].includes(label) ? CLIENT_KINDS : CLIENT_KINDS.slice(0, 1)
+  test.concurrent.for(vias)(`%s: names the missing permission for ${label}`, async (via, context) => {
     const fixture = await openFixture(context, ADMIN)
     const error = await expectAcquireRejection(fixture, await loginOptions(fixture, via, await addUser(fixture, ...permissions)))
     expect(error.message).toMatch(pattern)
   })
 }
 
-for (const [what, permissions, warned] of [
+for (const [label, permissions, warned] of [
   ['any channel', ['~*', '+@all'], true],
   ['SUBSCRIBE', [...ALL_PERMISSIONS, '-subscribe'], true],
   ['PUBLISH', [...ALL_PERMISSIONS, '-publish'], false],
 ] as const) {
-  test.concurrent.for(CLIENT_KINDS)(`%s: waiting still works without permission for ${what}`, async (via, context) => {
+  test.concurrent.for(CLIENT_KINDS)(`%s: waiting still works without permission for ${label}`, async (via, context) => {
     const fixture = await openFixture(context, ADMIN)
     const options = { ...(await loginOptions(fixture, via, await addUser(fixture, ...permissions))), ttlMs: 1_000 }
     const locksmith = await fixture.createLocksmith(options)

@@ -52,12 +52,13 @@ export class HistoryChecker {
 
   /** A one-line summary of what was checked. */
   get summary(): string {
-    const { entries, maxPermitsInUse: maxInside } = this.#exclusion
-    const { checkedWaits: judged, maxOvertaken: most } = this.#fairness
-    const { writes, rejected: refused } = this.#fence
-    const answers = Object.entries(this.#calls.resultCounts).map(([answer, count]) => `${answer} ${count}`)
-    const order = this.#run.overtaken === undefined ? '' : `; ${judged} waits checked for fairness, overtaken at most ${most} times`
-    return `${entries} holds, at most ${maxInside} permits in use; ${answers.join(', ')}; writes ${writes}, rejected as stale ${refused}${order}`
+    const { entries, maxPermitsInUse } = this.#exclusion
+    const { checkedWaits, maxOvertaken } = this.#fairness
+    const { writes, rejected } = this.#fence
+    const results = Object.entries(this.#calls.resultCounts).map(([result, count]) => `${result} ${count}`)
+    const order =
+      this.#run.overtaken === undefined ? '' : `; ${checkedWaits} waits checked for fairness, overtaken at most ${maxOvertaken} times`
+    return `${entries} holds, at most ${maxPermitsInUse} permits in use; ${results.join(', ')}; writes ${writes}, rejected as stale ${rejected}${order}`
   }
 
   /** Number of entries into a critical section. */

@@ -34,15 +34,15 @@ export class MemoryBackend implements DocumentBackend {
 
   async update<Result>(name: string, step: (present: DocumentSnapshot) => DocumentUpdate<Result>): Promise<Result> {
     const isListening = (session: string) => this.listeners.has(session)
-    const { result, document: text, messages } = step({ document: this.documents.get(name), nowMs: this.nowMs, isListening })
-    if (text === null) this.documents.delete(name)
-    else if (text !== undefined) this.documents.set(name, text)
+    const { result, document, messages } = step({ document: this.documents.get(name), nowMs: this.nowMs, isListening })
+    if (document === null) this.documents.delete(name)
+    else if (document !== undefined) this.documents.set(name, document)
     for (const message of messages) void Promise.resolve().then(() => this.listeners.get(message.session)?.onMessage(message.payload))
     return result
   }
 
   async list({ name, prefix = '' }: StoreFilter) {
-    const documents = [...this.documents].map(([key, text]) => ({ name: key, document: text }))
+    const documents = [...this.documents].map(([key, document]) => ({ name: key, document }))
     const isListening = (session: string) => this.listeners.has(session)
     const matching = documents.filter((entry) => (name === undefined ? entry.name.startsWith(prefix) : entry.name === name))
     return { nowMs: this.nowMs, entries: matching, isListening }

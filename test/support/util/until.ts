@@ -23,7 +23,7 @@ type Truthy<T> = Exclude<T, false | 0 | '' | null | undefined>
  * @throws Error after `timeoutMs`, with the description and the last value; errors from the condition are rethrown immediately
  */
 export async function until<T>(condition: () => T | Promise<T>, options: UntilOptions = {}): Promise<Truthy<T>> {
-  const { description: what = `${condition}`, timeoutMs = 5_000, intervalMs: everyMs = 5 } = options
+  const { description = `${condition}`, timeoutMs = 5_000, intervalMs = 5 } = options
   const startedMs = performance.now()
   let lastMs = startedMs
   let countedMs = 0
@@ -31,12 +31,12 @@ export async function until<T>(condition: () => T | Promise<T>, options: UntilOp
     const value = await condition()
     if (value) return value as Truthy<T>
     const nowMs = performance.now()
-    countedMs += Math.min(nowMs - lastMs, everyMs + POLL_OVERHEAD_MS)
+    countedMs += Math.min(nowMs - lastMs, intervalMs + POLL_OVERHEAD_MS)
     lastMs = nowMs
     if (countedMs > timeoutMs || nowMs - startedMs > timeoutMs * MAX_SLOWDOWN) {
-      throw new Error(`timed out after ${timeoutMs} ms: ${what}; last value: ${formatValue(value)}`)
+      throw new Error(`timed out after ${timeoutMs} ms: ${description}; last value: ${formatValue(value)}`)
     }
-    await delay(everyMs)
+    await delay(intervalMs)
   }
 }
 

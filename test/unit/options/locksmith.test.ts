@@ -9,8 +9,8 @@ import { FakeStore } from '../../support/store/fake-store.js'
 
 /** Resolves the options and opens the store, as `createLocksmith()` does. */
 function setUp(options: LocksmithOptions) {
-  const { storeConfig: place, ...settings } = resolveLocksmithOptions(options)
-  return { ...settings, ...openStore(place) }
+  const { storeConfig, ...settings } = resolveLocksmithOptions(options)
+  return { ...settings, ...openStore(storeConfig) }
 }
 
 describe('locksmith options', () => {

@@ -37,9 +37,9 @@ async function deploy(): Promise<QuorumDeployment> {
  * Injects one fault each into one or two servers. A server that restarted empty is quarantined for a while, and two more faults then leave
  * no majority.
  */
-function createMinorityFault(what: string, ...faults: readonly ServerFault[]): Fault<QuorumDeployment> {
+function createMinorityFault(label: string, ...faults: readonly ServerFault[]): Fault<QuorumDeployment> {
   return {
-    description: `${what}: ${faults.map((fault) => fault.description).join(' and ')}`,
+    description: `${label}: ${faults.map((fault) => fault.description).join(' and ')}`,
     async inject({ persistent }, random: Random) {
       const victims = random.shuffle(persistent)
       const recoveries = await Promise.all(faults.map((fault, i) => fault.inject(victims[i] as ProxiedServer)))

@@ -213,7 +213,7 @@ class Run<S extends Deployment> {
    * unreachable expires with its lease, and is removed when the name is next used.
    */
   async #expectNothingLeft(): Promise<void> {
-    const { allowedKeys: ownKeys = [] } = this.deployment
+    const { allowedKeys = [] } = this.deployment
     await eventually(
       async () => {
         const cleaner = await this.#pool.startContender(0)
@@ -221,7 +221,7 @@ class Run<S extends Deployment> {
         for (const server of await this.deployment.primaries()) {
           const redis = new TestRedis()
           redis.server = server
-          await redis.expectEmpty('', (leftover) => isExpectedResidue(leftover) || ownKeys.includes(leftover.key), 0)
+          await redis.expectEmpty('', (leftover) => isExpectedResidue(leftover) || allowedKeys.includes(leftover.key), 0)
         }
       },
       { timeoutMs: CLEANUP_TIMEOUT_MS, intervalMs: this.topology.ttlMs / 2 },

@@ -88,10 +88,10 @@ test('readers share the lock, writers are exclusive, and none starves', async ()
   const witnessFile = createTempFile('witness')
   const job = { names: ['n'], claims: 3, cycles: 60, witnessFile }
   expectNoFailures(await startCycles(workers, (i) => ({ ...job, recipe: i % 2 ? writer : reader, workMs: i % 2 ? 0 : 1 })))
-  const { entries, maxPermitsInUse: maxInside, violations } = checkIntervals(readHoldRecords(witnessFile), Number.POSITIVE_INFINITY)
+  const { entries, maxPermitsInUse, violations } = checkIntervals(readHoldRecords(witnessFile), Number.POSITIVE_INFINITY)
   expect(violations).toEqual([])
   expect(entries).toBe(4 * 60)
-  expect(maxInside).toBeGreaterThan(1)
+  expect(maxPermitsInUse).toBeGreaterThan(1)
   await redis.expectOnlyTokens()
 })
 

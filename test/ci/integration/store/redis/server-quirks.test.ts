@@ -86,10 +86,10 @@ describe.each([
 })
 
 test('a quorum of servers that reject undeclared keys wakes waiters', async ({ skip }) => {
-  const { servers, createLocksmith: makeQuorumLocksmith } = await startQuorumServers(3, skip)
+  const { servers, createLocksmith: createQuorumLocksmith } = await startQuorumServers(3, skip)
   const ports = await Promise.all(servers.map((server) => startRewritingProxy(server, REJECTS_UNDECLARED_KEYS)))
   const nodes = ports.map((port) => `127.0.0.1:${port}`)
-  const [a, b] = [makeQuorumLocksmith({ nodes }), makeQuorumLocksmith({ nodes })]
+  const [a, b] = [createQuorumLocksmith({ nodes }), createQuorumLocksmith({ nodes })]
   await expectWaiterWoken(a, b, 'k')
 })
 
