@@ -86,7 +86,8 @@ export class Worker {
       child.once('close', (code, signal) => {
         this.#ended = true
         if (pidFile) rmSync(pidFile, { force: true })
-        for (const waiter of this.#waiters) waiter.reject(this.error(`ended (${signal ?? code}) without a message '${waiter.type}'`))
+        for (const waiter of this.#waiters)
+          waiter.reject(this.error(`exited without sending a '${waiter.type}' message (${signal ?? code})`))
         resolve({ code, signal })
       })
     })
