@@ -1,9 +1,12 @@
 import { afterEach, describe, expect, test } from 'vitest'
 import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
+import { Keyspace } from '../../../src/store/redis/protocol/keys.js'
+import { getSessionId } from '../../../src/util/claim-id.js'
 import { REPRESENTATIVE_CLUSTER_LIBRARIES } from '../../support/clients/libraries.js'
 import { getRejection } from '../../support/locksmiths.js'
 import { useCluster } from '../../support/servers/cluster.js'
 import { isLastToken, type Leftover } from '../../support/servers/redis.js'
+import { retryHintFor } from '../../support/store/session-listener.js'
 import { settles } from '../../support/util/settles.js'
 import { eventually, until } from '../../support/util/until.js'
 
@@ -143,7 +146,9 @@ describe.each(REPRESENTATIVE_CLUSTER_LIBRARIES.filter(({ name }) => !name.includ
     await cluster.servers.migrateSlot(`__halocksmith:{${name}}`, to, {
       afterKeys: async () => {
         const before = await readRecordOnTarget()
-        await cluster.on(from).command('PUBLISH', `__halocksmith:inbox:${id.split('.')[0]}`, `c ${id}`)
+        const channel = new Keyspace('__halocksmith:').shardedInboxChannel(name, getSessionId(id))
+        // The hint triggers a poll. The reply shows that the waiter is still subscribed on the source node.
+        expect(await cluster.on(from).command('SPUBLISH', channel, retryHintFor(id))).toBe(1)
         await until(async () => (await readRecordOnTarget()) !== before, { description: 'the waiter has polled again' })
         last = late.acquire(name)
         await waitForWaiters(late, name, 2)
