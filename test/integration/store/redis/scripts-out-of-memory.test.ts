@@ -34,6 +34,16 @@ async function runOperations(kind: Kind, operations: readonly string[]): Promise
   return replies
 }
 
+const server = { command: (args: readonly string[]) => redis.command(...args) }
+
+/** Writes the voter record, without which a quorum node rejects every call with NOVOTE. */
+async function admitVoter(): Promise<void> {
+  await writeVoterRecord(server, VOTER, {
+    maxLeaseMs: 60_000,
+    decision: { basedOn: await readVoterRecord(server, VOTER), quarantineMs: 0, peers: ['note'] },
+  })
+}
+
 async function whileFull<T>(work: () => Promise<T>): Promise<T> {
   await redis.command('CONFIG', 'SET', 'maxmemory', 1)
   try {
@@ -112,12 +122,7 @@ describe.each(Object.keys(scripts) as Kind[])('while memory is full, %s', (kind)
   const cases = Object.entries(CASES).filter(([, [before, then]]) => [...before, ...then].every(isSupported))
 
   test.each(cases)('executes %s', async (_, [before, then, expected]) => {
-    if (kind === 'one of several servers') {
-      await writeVoterRecord(server, VOTER, {
-        maxLeaseMs: 60_000,
-        decision: { basedOn: await readVoterRecord(server, VOTER), quarantineMs: 0, peers: ['note'] },
-      })
-    }
+    if (kind === 'one of several servers') await admitVoter()
     await runOperations(kind, before)
     const replies = await whileFull(async () => {
       // Verify that the server does reject writes that need memory.
@@ -132,11 +137,12 @@ describe.each(Object.keys(scripts) as Kind[])('while memory is full, %s', (kind)
   })
 
   test('rejects a new claim and creates no key', async () => {
-    if (kind === 'one of several servers') return
+    const isQuorumNode = kind === 'one of several servers'
+    if (isQuorumNode) await admitVoter()
     for (const operation of [acquireOperation('n.1'), acquireOperation('n.1', reader)]) {
       expect(await whileFull(() => runOperations(kind, [operation]))).toEqual([expect.stringContaining('OOM')])
     }
-    expect(await redis.keys()).toEqual([])
+    expect(await redis.keys()).toEqual(isQuorumNode ? [VOTER] : [])
   })
 })
 
@@ -145,13 +151,8 @@ test('while memory is full, rejects a new claim even after a cancellation in the
   expect(replies.map(String)).toEqual(['0', expect.stringContaining('OOM')])
 })
 
-const server = { command: (args: readonly string[]) => redis.command(...args) }
-
 test('while memory is full, updates the voter record of a restarted quorum node', async () => {
-  await writeVoterRecord(server, VOTER, {
-    maxLeaseMs: 60_000,
-    decision: { basedOn: await readVoterRecord(server, VOTER), quarantineMs: 0, peers: ['note'] },
-  })
+  await admitVoter()
   await redis.command('HSET', VOTER, 'run', 'another')
   await whileFull(async () => {
     const record = await readVoterRecord(server, VOTER)
