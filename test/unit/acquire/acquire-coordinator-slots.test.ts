@@ -277,6 +277,23 @@ describe('when waitMs elapses', () => {
   })
 })
 
+test('a once claim sends its own request when the preceding once claim is aborted and its slot is incompatible', async () => {
+  const controller = new AbortController()
+  startClaim()
+  startClaim({ acceptCachedResult: true }, { ...WAIT_FOREVER, signal: controller.signal })
+  const entry = startClaim({ acceptCachedResult: true, ttlMs: 10_000 })
+  await store.take('acquire').reply(waitingReply())
+  await store.take('acquire').reply(waitingReply(2))
+  expect(store.pending).toEqual([])
+  controller.abort()
+  await flushPromises()
+  await store.take('release').reply({ status: 'released' })
+  const request = store.take('acquire')
+  expect(request.args[0]).toMatchObject({ id: 'session.3', queue: true, acceptCachedResult: true })
+  await request.reply({ status: 'known', outcome: '42' })
+  expect(entry).toEqual({ outcome: 'resolved', value: { cachedResult: '42' } })
+})
+
 describe('close()', () => {
   test('rejects all claims, cancels the shared slot and stops handoffs', async () => {
     const sharedGrant = await acquireGrant()

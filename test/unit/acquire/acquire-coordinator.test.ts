@@ -230,6 +230,23 @@ describe('a try-acquire', () => {
     expectEmpty()
   })
 
+  test('is canceled and leaves no state if its request fails after it was aborted', async () => {
+    const controller = new AbortController()
+    acquire({ ...NO_WAIT, signal: controller.signal })
+    const request = store.take('acquire')
+    controller.abort()
+    await flushPromises()
+    expect(store.pending).toEqual([])
+    await request.fail(unreachableFailure())
+    for (let i = 0; i < 2; i++) {
+      const release = store.take('release')
+      expect(release.args).toEqual(['a', 'session.1', { withdraw: true }])
+      await release.reply({ status: 'absent' })
+    }
+    expect(coordinator.isIdle).toBe(true)
+    expectEmpty()
+  })
+
   test('is not canceled if it was never sent', async () => {
     subscribing = Promise.reject(unreachableFailure())
     const entry = acquire(NO_WAIT)

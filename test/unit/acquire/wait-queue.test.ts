@@ -136,3 +136,15 @@ test('records when contention was first reported, and resets the time when conte
   queue.setContended(true)
   expect(queue.contention).toBe(sinceMs + 100)
 })
+
+test('counts only the slots that join the queue in the store, and ignores a repeated removal', () => {
+  const [first, second] = [addSlot(enqueue(PERMIT)), addSlot(enqueue(PERMIT))]
+  const trySlot = new QueueSlot(enqueue(PERMIT), false)
+  queue.addSlot(trySlot)
+  expect(queue.queuedSlotCount).toBe(2)
+  const counts = [trySlot, first, first, second].map((slot) => {
+    queue.removeSlot(slot)
+    return queue.queuedSlotCount
+  })
+  expect(counts).toEqual([2, 1, 1, 0])
+})

@@ -278,3 +278,13 @@ describe('events', () => {
     expect(recordEvents('halocksmith:lost', loseTwice)).toEqual([{ ...base, error: lease.lossError }])
   })
 })
+
+test('requestStop() aborts the signal with an error that announces the release, and keeps the lock held', () => {
+  const lease = createLease()
+  const { signal } = lease
+  const cause = new Error('shutdown')
+  lease.requestStop('the locksmith is closing', cause)
+  expect(signal.reason).toBeInstanceOf(LockLostError)
+  expect(signal.reason).toMatchObject({ message: 'Lock "a" is about to be released: the locksmith is closing', key: 'a', cause })
+  expect(lease.state).toBe('held')
+})

@@ -375,3 +375,13 @@ test('serialize() includes the fields needed to restore the lock', () => {
   const lock = hold({ autoExtend: true })
   expect(parseSerializedLocks(lock.serialize())).toEqual([{ name: 'a', id: ID, ttlMs: TTL_MS, autoExtend: true, fencingToken: 7 }])
 })
+
+test('downgrade() rejects and keeps the lock if the store does not implement it', async () => {
+  const lock = hold()
+  await expect(lock.downgrade()).rejects.toMatchObject({
+    code: 'LOCK_OPTION',
+    option: 'store',
+    message: expect.stringContaining('store must implement downgrade()'),
+  })
+  expect(lock.state).toBe('held')
+})
