@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, test } from 'vitest'
-import type { BackendListener } from '../../../../src/store/documents/backend.js'
+import type { BackendListener, DocumentSnapshot, DocumentUpdate } from '../../../../src/store/documents/backend.js'
+import { GUARD_POLL_MS } from '../../../../src/store/rules/lock-state-machine.js'
 import type { ClaimRequest } from '../../../../src/store/store.js'
 import { type DocumentStoreFixture, openDocumentStore, TEST_TIMINGS } from '../../../support/store/documents.js'
 import { MemoryBackend } from '../../../support/store/memory-backend.js'
@@ -135,5 +136,80 @@ describe('a waiter that does not poll for a long time', () => {
       },
     )
     expect(await releaseAfterLongWait()).not.toHaveBeenCalled()
+  })
+})
+
+describe('while a transaction guards the lock', () => {
+  let isGuarded: boolean
+
+  class GuardedBackend extends MemoryBackend {
+    override update<Result>(name: string, apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>): Promise<Result> {
+      return super.update(name, (snapshot) => apply({ ...snapshot, isGuarded }))
+    }
+  }
+
+  beforeEach(async () => {
+    isGuarded = false
+    documents = openDocumentStore(GuardedBackend)
+    await subscribe('a')
+    await documents.store.acquire(claim('a.1'))
+  })
+
+  test('a release grants the lock to the next waiter only after the transaction has ended', async () => {
+    const waiter = await subscribe('b')
+    await documents.store.acquire(claim('b.1'))
+    isGuarded = true
+    await documents.store.release('k', 'a.1')
+    await documents.clock.advance(3 * GUARD_POLL_MS)
+    expect(waiter.granted).not.toHaveBeenCalled()
+    isGuarded = false
+    await documents.clock.advance(GUARD_POLL_MS)
+    expect(waiter.granted).toHaveBeenCalledOnce()
+  })
+
+  test('a release does not start polling if there are no waiters', async () => {
+    isGuarded = true
+    await documents.store.release('k', 'a.1')
+    expect(documents.clock.pending).toBe(0)
+  })
+})
+
+test('the write deadline is the expiry of the current lease, and no longer applies once the lease has expired', async () => {
+  const remainingMs: number[] = []
+  documents = openDocumentStore(
+    class extends MemoryBackend {
+      override update<Result>(name: string, apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>): Promise<Result> {
+        return super.update(name, (snapshot) => {
+          const update = apply(snapshot)
+          remainingMs.push(update.writeDeadlineMs - snapshot.nowMs)
+          return update
+        })
+      }
+    },
+  )
+  await documents.store.acquire(claim('a.1', { ttlMs: 1_000 }))
+  await documents.clock.advance(999)
+  await documents.store.acquire(claim('b.1'))
+  await documents.clock.advance(1)
+  await documents.store.acquire(claim('b.1'))
+  expect(remainingMs).toEqual([Number.POSITIVE_INFINITY, 1, Number.POSITIVE_INFINITY])
+})
+
+test('the poll multiplier of a waiter is its queue position, up to 60', async () => {
+  await subscribe('a')
+  await documents.store.acquire(claim('a.0'))
+  for (let position = 1; position <= 61; position++) {
+    expect(await documents.store.acquire(claim(`a.${position}`))).toMatchObject({ pollMultiplier: Math.min(position, 60) })
+  }
+})
+
+test('keepForMs extends a lease only if the store can detect the exit of the holder', async () => {
+  const lease = { ttlMs: 1_000, keepForMs: 5_000 }
+  const nowMs = documents.clock.now()
+  await subscribe('a')
+  expect(await documents.store.acquire(claim('a.1', lease))).toMatchObject({ status: 'granted', validUntilMs: nowMs + 5_000 })
+  expect(await documents.store.acquire(claim('b.1', { ...lease, name: 'other' }))).toMatchObject({
+    status: 'granted',
+    validUntilMs: nowMs + 1_000,
   })
 })

@@ -31,6 +31,12 @@ describe('an async context', () => {
     expect(request.run('b', () => runInContext(undefined, currentRequest))).toBeUndefined()
   })
 
+  test('is referenced only weakly once it is tied to an owner', () => {
+    const tied = tieContextTo({}, captureContext())
+    expect(tied).toBeInstanceOf(WeakRef)
+    expect(tieContextTo({}, tied)).toBe(tied)
+  })
+
   test('is not inherited by work that starts outside all contexts', async () => {
     const observed = await request.run('a', () =>
       runOutsideContext(() =>

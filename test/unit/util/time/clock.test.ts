@@ -83,6 +83,16 @@ test('neither clock follows the wall clock', () => {
   expect(memoryClock.now() - before[1]).toBeLessThan(DAY_MS)
 })
 
+test('turnBefore() returns an event loop sample only if one was taken by the given time', () => {
+  const timer = systemClock.after(DAY_MS, () => {})
+  const nowMs = systemClock.now()
+  const [sample, sampleBeforeStart] = [systemClock.turnBefore(nowMs), systemClock.turnBefore(-1)]
+  timer.cancel()
+  expect(sample?.atMs).toBeLessThanOrEqual(nowMs)
+  expect(sample?.computedMs).toBeGreaterThanOrEqual(0)
+  expect(sampleBeforeStart).toBeUndefined()
+})
+
 describe('fake timers', () => {
   test('do not affect the system clock', async () => {
     const before = systemClock.now()
