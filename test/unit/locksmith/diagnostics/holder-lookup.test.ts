@@ -1,5 +1,7 @@
 import { expect, test } from 'vitest'
 import { createLocksmith } from '../../../../src/index.js'
+import type { LockInfo } from '../../../../src/locks/lock-info.js'
+import { HolderLookup } from '../../../../src/locksmith/diagnostics/holder-lookup.js'
 import { FakeClock, TestStore } from '../../../../src/testing/index.js'
 import { getRejection } from '../../../support/locksmiths.js'
 
@@ -55,4 +57,13 @@ test('query() reports the total number of waiting claims even though few have a 
   expect(pending.reduce((sum, { claims: count = 1 }) => sum + count, 0)).toBe(claims.length)
   await clock.advance(5_000)
   await Promise.all(claims)
+})
+
+test.each([
+  ['web-1', 1, 'this process'],
+  ['web-1', 2, 'process 2 on "web-1"'],
+  ['web-2', 1, 'process 1 on "web-2"'],
+])('identifies this process by both host and PID: %s, %i', (host, pid, description) => {
+  const lookup = new HolderLookup(async () => ({ held: [] }), new FakeClock(), { label: undefined, host: 'web-1', pid: 1 })
+  expect(lookup.describeProcess({ host, pid } as LockInfo)).toBe(description)
 })

@@ -1,5 +1,5 @@
-import { describe, expect, test } from 'vitest'
-import { createLocksmith } from '../../../../src/index.js'
+import { describe, expect, test, vi } from 'vitest'
+import { createLocksmith, type HeldLock } from '../../../../src/index.js'
 import { FakeClock, TestStore } from '../../../../src/testing/index.js'
 import { collectEvents, getRejection } from '../../../support/locksmiths.js'
 
@@ -11,6 +11,9 @@ const createFixture = () => {
   return { clock, store, locksmith: createLocksmith({ store }), another: createLocksmith({ store }) }
 }
 
+/** A lock that is garbage-collected while held causes a FORGOTTEN warning, which a later test would collect. */
+const releaseAll = (locks: readonly (HeldLock | Promise<HeldLock>)[]) => Promise.all(locks.map(async (lock) => (await lock).release()))
+
 test('warns once per outage, after two seconds', async () => {
   const { clock, store, locksmith } = createFixture()
   const messages = await collectEvents('halocksmith:warning', async () => {
@@ -21,7 +24,7 @@ test('warns once per outage, after two seconds', async () => {
       const other = locksmith.acquire(`${name}2`)
       await clock.advance(60_000)
       await store.reconnect()
-      await Promise.all([claim, other])
+      await releaseAll([claim, other])
       await clock.advance(5_000)
     }
   })
@@ -83,12 +86,30 @@ describe('a claim without a timeout', () => {
       const claims = [locksmith.acquire('b'), another.acquire('a')]
       await clock.advance(60_000)
       await Promise.all([a.release(), b.release()])
-      await Promise.all(claims)
+      await releaseAll(claims)
     })
     expect(messages.map(({ message }) => message.replace(/.*\. Possible deadlock: /, '')).sort()).toEqual([
       'the holder is waiting for "a", which this process holds. Acquire "b" and "a" in one call',
       'the holder is waiting for "b", which this process holds. Acquire "a" and "b" in one call',
     ])
+  })
+
+  test('warns without a deadlock hint if the query for the hint fails', async () => {
+    const { clock, store, locksmith, another } = createFixture()
+    const query = store.query.bind(store)
+    const spy = vi
+      .spyOn(store, 'query')
+      .mockImplementation((filter) => (filter.name === 'b' ? Promise.reject(new Error('failed')) : query(filter)))
+    const messages = await collectEvents('halocksmith:warning', async () => {
+      const held = await another.acquire('a')
+      const unrelated = await locksmith.acquire('b')
+      const claim = locksmith.acquire('a')
+      await clock.advance(60_000)
+      await held.release()
+      await releaseAll([claim, unrelated])
+    })
+    expect(spy).toHaveBeenCalledWith({ name: 'b' })
+    expect(messages).toMatchObject([{ name: 'a', code: 'WAITING', message: expect.stringMatching(/unless renewed\)$/) }])
   })
 
   test('does not warn if it comes from lead(), nor does a claim with a short waitMs', async () => {
@@ -112,7 +133,7 @@ describe('a claim without a timeout', () => {
       const claims = names.map((name) => locksmith.acquire(name))
       await clock.advance(60_000)
       await held.release()
-      await Promise.all(claims)
+      await releaseAll(claims)
     })
     expect(messages).toHaveLength(5)
   })

@@ -1,0 +1,27 @@
+import { expect, test } from 'vitest'
+import { decodeValue, encodeValue } from '../../../../src/locksmith/once/value-codec.js'
+
+/** The serialization of `once()` results that JSON rejects or alters. */
+
+const roundTrip = (value: unknown) => decodeValue(encodeValue(value, true))
+
+test.each([0, -0, 1.5, Number.NaN, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY])('preserves the number %o in a Map', (value) => {
+  expect(roundTrip(new Map([['n', value]]))).toStrictEqual(new Map([['n', value]]))
+})
+
+test('reads and writes the stored form of an ArrayBuffer', () => {
+  const { buffer } = Uint8Array.of(1, 2, 3)
+  const stored = '[["bytes","ArrayBuffer","AQID"]]'
+  expect(encodeValue(buffer, true)).toBe(stored)
+  expect(decodeValue(stored)).toStrictEqual(buffer)
+})
+
+test.each([Error, EvalError, RangeError, ReferenceError, SyntaxError, TypeError, URIError])('preserves the error class %o', (type) => {
+  expect(roundTrip(new type('failed'))).toMatchObject({ constructor: type, name: type.name, message: 'failed' })
+})
+
+test('gives an error without a name the default name', () => {
+  const error = Object.assign(new Error('failed'), { name: undefined })
+  const { name, stack } = roundTrip(error) as Error
+  expect([name, stack]).toEqual(['Error', 'Error: failed'])
+})

@@ -1,0 +1,75 @@
+import { describe, expect, test, vi } from 'vitest'
+import { guard } from '../../../../src/fence/guard.js'
+import { createLocksmith, type HeldLock } from '../../../../src/index.js'
+import { FakeClock, TestStore } from '../../../../src/testing/index.js'
+import { getRejection } from '../../../support/locksmiths.js'
+
+/** Nested claims that share the lock of their enclosing section. */
+
+const REENTRANT = { reentrant: true } as const
+
+/** The store supports `guard()`, and reports the lock's row as locked while `transaction.isOpen`. */
+const createFixture = () => {
+  const clock = new FakeClock()
+  const transaction = { isOpen: false }
+  const guardRow = (key: string) => ({ table: '"public"."locks"', key, isLocked: async () => transaction.isOpen })
+  const store = Object.assign(new TestStore({ clock }), { guardRow })
+  const client = { query: async () => ({ rows: [{ xid: '1' }] }) }
+  const beginAndGuard = (lock: HeldLock) => {
+    transaction.isOpen = true
+    return guard(lock, client)
+  }
+  return { clock, store, transaction, beginAndGuard, locksmith: createLocksmith({ store }) }
+}
+
+describe('a nested claim that is queued behind a guarded transaction', () => {
+  test('runs after the commit', async () => {
+    const { clock, transaction, beginAndGuard, locksmith } = createFixture()
+    const callback = vi.fn(() => 'done')
+    await locksmith.using('a', REENTRANT, async () => {
+      const first = locksmith.using('a', REENTRANT, beginAndGuard)
+      const second = locksmith.using('a', REENTRANT, callback).catch((error) => error)
+      await first
+      await clock.advance(1_000)
+      expect(callback).not.toHaveBeenCalled()
+      transaction.isOpen = false
+      await clock.advance(1_000)
+      expect(await second).toBe('done')
+    })
+  })
+
+  test('rejects with the abort reason if its signal aborts', async () => {
+    const { clock, transaction, beginAndGuard, locksmith } = createFixture()
+    const controller = new AbortController()
+    const reason = new Error('canceled')
+    await locksmith.using('a', REENTRANT, async () => {
+      const first = locksmith.using('a', REENTRANT, beginAndGuard)
+      const second = getRejection(locksmith.using('a', { ...REENTRANT, signal: controller.signal }, () => {}))
+      await first
+      await clock.advance(1_000)
+      controller.abort(reason)
+      await clock.advance(1_000)
+      expect(await second).toBe(reason)
+      transaction.isOpen = false
+    })
+  })
+})
+
+describe('a nested lock', () => {
+  test('serializes the enclosing lock, unless it was released', async () => {
+    const { store, locksmith } = createFixture()
+    const [serialized, fencingToken] = await locksmith.using('a', REENTRANT, async (outer) => {
+      const released = await locksmith.using('a', REENTRANT, (lock) => lock)
+      expect(() => released.serialize()).toThrow('Lock "a" was released')
+      return [await locksmith.using('a', REENTRANT, (lock) => lock.serialize()), outer.fencingToken] as const
+    })
+    const restored = await createLocksmith({ store }).restore(serialized)
+    expect([restored.name, restored.fencingToken, restored.state]).toEqual(['a', fencingToken, 'held'])
+  })
+
+  test('rejects downgrade() and names the lock to downgrade instead', async () => {
+    const { write } = createFixture().locksmith.readWriteLock('a')
+    const downgrading = write.using(REENTRANT, () => write.using(REENTRANT, (lock) => lock.downgrade()))
+    await expect(downgrading).rejects.toThrow('Downgrade the lock of the outermost callback')
+  })
+})
