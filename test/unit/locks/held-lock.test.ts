@@ -17,27 +17,27 @@ const ID = 'AAAAAAAAAAAAAAAAAAAAAA.1'
 
 let clock: FakeClock
 let store: FakeStore
-let keeper: LeaseManager
+let leaseManager: LeaseManager
 let lease: Lease
-let handOver: LockServices['handOff']
+let handOff: LockServices['handOff']
 
 beforeEach(() => {
   clock = new FakeClock()
   store = new FakeStore()
-  keeper = new LeaseManager(createContext(store, clock))
-  handOver = () => false
+  leaseManager = new LeaseManager(createContext(store, clock))
+  handOff = () => false
 })
 
-function hold(terms: Partial<LeaseTerms> = {}, { stray = false } = {}): SingleHeldLock {
+function hold(terms: Partial<LeaseTerms> = {}, { inDoubt = false } = {}): SingleHeldLock {
   const defaults = { name: 'a', claimId: ID, info: '', ttlMs: TTL_MS, autoExtend: false, maxHoldMs: Number.POSITIVE_INFINITY, minHoldMs: 0 }
   const leaseTerms = { ...defaults, ...terms }
   lease = new Lease(
     leaseTerms,
-    { sharedGrant: createSharedGrant(clock.now(), { id: ID, ttlMs: leaseTerms.ttlMs, inDoubt: stray }), fencingToken: 7 },
+    { sharedGrant: createSharedGrant(clock.now(), { id: ID, ttlMs: leaseTerms.ttlMs, inDoubt }), fencingToken: 7 },
     clock,
   )
-  keeper.track(lease)
-  return new SingleHeldLock(lease, { ...createContext(store, clock), leaseManager: keeper, handOff: handOver })
+  leaseManager.track(lease)
+  return new SingleHeldLock(lease, { ...createContext(store, clock), leaseManager, handOff })
 }
 
 test('exposes its name, token, state and remaining time', () => {
@@ -57,7 +57,7 @@ describe('release()', () => {
     await request.reply({ status: 'released' })
     await expect(releasing).resolves.toEqual({ released: true })
     await expectNoTimer(clock)
-    expect(keeper.has(ID)).toBe(false)
+    expect(leaseManager.has(ID)).toBe(false)
     expect(lock.signal.aborted).toBe(false)
   })
 
@@ -180,13 +180,13 @@ describe('release()', () => {
   })
 
   test('cancels an in-doubt request twice, so that a tombstone remains in either order of arrival', async () => {
-    const lock = hold({}, { stray: true })
+    const lock = hold({}, { inDoubt: true })
     void lock.release()
     expect([store.take('release').args[2], store.take('release').args[2]]).toEqual([{ withdraw: true }, { withdraw: true }])
   })
 
   test('cancels an in-doubt request even if the lock was lost', async () => {
-    const lock = hold({}, { stray: true })
+    const lock = hold({}, { inDoubt: true })
     await clock.advance(30_000)
     await expect(lock.release()).resolves.toEqual({ released: false, reason: 'lost' })
     expect([store.take('release').args[2], store.take('release').args[2]]).toEqual([{ withdraw: true }, { withdraw: true }])
@@ -203,9 +203,9 @@ describe('release()', () => {
 describe('release() with handoff', () => {
   test('tries a handoff first and sends no request if it succeeds', async () => {
     const calls: unknown[] = []
-    handOver = (name, sharedGrant) => calls.push([name, sharedGrant.id]) > 0
+    handOff = (name, sharedGrant) => calls.push([name, sharedGrant.id]) > 0
     const lock = hold()
-    const remove = vi.spyOn(keeper, 'untrack')
+    const remove = vi.spyOn(leaseManager, 'untrack')
     await expect(lock.release()).resolves.toEqual({ released: true })
     expect(calls).toEqual([['a', ID]])
     expect(remove).toHaveBeenCalledWith(lease)
@@ -220,7 +220,7 @@ describe('release() with handoff', () => {
     ['if the lock is lost', {}, () => lease.markLost('gone')],
   ])('does not try a handoff %s', async (_, terms, prepare) => {
     const handOffSpy = vi.fn(() => true)
-    handOver = handOffSpy
+    handOff = handOffSpy
     const lock = hold(terms)
     prepare(lock)
     void lock.release()
@@ -235,8 +235,8 @@ describe('release() with handoff', () => {
     lease = new Lease(lease.terms, { sharedGrant, fencingToken: sharedGrant.lastToken }, clock)
     new SingleHeldLock(lease, {
       ...createContext(store, clock),
-      leaseManager: keeper,
-      handOff: handOver,
+      leaseManager,
+      handOff,
     }).serialize()
     expect(sharedGrant.handOff(clock.now() + 2, 0, Number.POSITIVE_INFINITY, { maxCount: 1, maxDurationMs: 1 }, 5_000)).toBeUndefined()
   })
@@ -301,7 +301,7 @@ describe('extend()', () => {
     await renewal.reply({ status: 'held', validUntilMs: clock.now() + TTL_MS })
     await extending
     expect(lock.state).toBe('released')
-    expect(keeper.has(ID)).toBe(false)
+    expect(leaseManager.has(ID)).toBe(false)
   })
 
   test('rejects with LOCK_UNAVAILABLE and keeps the lock if the store is unreachable', async () => {
