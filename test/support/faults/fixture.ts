@@ -57,12 +57,14 @@ export function useFaultFixtures(): OpenFaultFixture {
   })
   afterAll(async () => {
     await (await shared)?.stop()
-    await eventually(() => {
+    const checkForLeaks = () => {
       const leaked = ['Timeout', 'Immediate', 'TCPWRAP', 'PIPEWRAP']
         .flatMap((kind) => resources.origins(kind))
         .filter((stack) => LIBRARY_ORIGIN.test(stack))
       if (leaked.length > 0) throw new Error(`leaked resources: ${leaked.join('\n\n')}`)
-    })
+    }
+    // While a server is loading, ioredis sets a timer of up to 10 s that it does not clear on disconnect.
+    await eventually(checkForLeaks, { timeoutMs: 15_000 })
     resources.stop()
     process.removeListener('warning', onWarning)
     if (foreignWarnings.length > 0) throw new Error(`unexpected warnings: ${foreignWarnings.join('\n')}`)
