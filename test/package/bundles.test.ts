@@ -1,12 +1,10 @@
-import { execFile } from 'node:child_process'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest'
 import { ON_ALL_STORES, unpackRelease } from '../support/released.js'
 import { requirePostgres, requireRedis } from './required-servers.js'
-import { runNode, userEnv } from './run.js'
+import { runNode } from './run.js'
 
 // Bundles applications with each documented bundler and runs them without node_modules.
 
@@ -59,8 +57,7 @@ describe.each([
 
   test.each(ON_ALL_STORES)('warns if the renewal worker was bundled from $commit', async (release) => {
     await bundle(inject('app'), join(unpackRelease(release), '../lease/halocksmith-thread.js'), 'halocksmith-thread')
-    const { file } = await bundle(inject('app'), 'busy.mjs', 'busy')
-    const { stderr } = await promisify(execFile)(process.execPath, [file], { cwd: dir, env: userEnv() })
-    expect(stderr).toMatch(/HALOCKSMITH_NO_THREAD.*bundle it again/)
+    const { file } = await bundle(inject('app'), 'stale-worker.mjs', 'stale')
+    expect(await runNode(dir, file)).toMatch(/HALOCKSMITH_NO_THREAD.*bundle it again/)
   })
 })
