@@ -14,7 +14,8 @@ import { stopAll, Worker } from './harness/workers.mjs'
  * @property {import('./harness/stores.mjs').Store} store empty, and used by this workload only
  * @property {'full' | 'tiny'} scale `tiny` is a smoke test
  * @property {readonly import('./contenders/index.mjs').Contender[]} contenders for this store; halocksmith is first
- * @property {(setups: readonly object[]) => Promise<Worker[]>} startWorkers starts one worker per setup; all are stopped after the workload
+ * @property {(setups: readonly object[], workload?: string) => Promise<Worker[]>} startWorkers starts one worker per setup, by default of
+ *   this workload; all are stopped after the workload
  */
 
 /**
@@ -36,6 +37,7 @@ const WORKLOADS = [
   'capacity',
   'startup',
   'dashboard',
+  'summary',
 ]
 const USAGE = `node bench/main.mjs [--only <workload>,…] [--store <store>,…] [--tiny] [--no-fsync] [--profile <dir>]
 workloads: ${WORKLOADS.join(', ')}
@@ -61,10 +63,10 @@ async function run(name, workload, storeName) {
   /** @type {Worker[]} */
   const started = []
   /** @type {Bench['startWorkers']} */
-  const startWorkers = async (setups) => {
+  const startWorkers = async (setups, workload = name) => {
     const workers = setups.map(() => new Worker(nodeOptions))
     started.push(...workers)
-    await Promise.all(workers.map((worker, i) => worker.call('start', { workload: name, setup: setups[i] })))
+    await Promise.all(workers.map((worker, i) => worker.call('start', { workload, setup: setups[i] })))
     return workers
   }
   try {

@@ -24,7 +24,7 @@ const CONTENDED_PREFIX = 'contended'
 export async function run(bench) {
   const params = PARAMS[bench.scale]
   const { heldRequests, waitingRequests } = await measureSingle(bench, params)
-  const { cyclesPerSecond, heldPercent, waitingPercent } = await measure(bench, params)
+  const { cyclesPerSecond, heldPercent, waitingPercent } = await measureCapacity(bench)
   const cells = {
     [`max cycles/s on ${cpus().length} cores`]: cyclesPerSecond,
     [`${params.locks} held locks: CPU %`]: heldPercent,
@@ -36,11 +36,9 @@ export async function run(bench) {
   return [{ title, columns: Object.keys(cells), rows: [Object.values(cells)] }]
 }
 
-/**
- * @param {import('../main.mjs').Bench} bench
- * @param {typeof PARAMS.full} params
- */
-async function measure(bench, { processes, locks, waiters, warmUpMs, busyMs, windowMs }) {
+/** @param {import('../main.mjs').Bench} bench */
+export async function measureCapacity(bench) {
+  const { processes, locks, waiters, warmUpMs, busyMs, windowMs } = PARAMS[bench.scale]
   const workers = await bench.startWorkers(new Array(processes).fill(getHalocksmith(bench)))
   await callAll(workers, 'runConcurrentCycles', warmUpMs)
   /** @type {import('../harness/concurrent-cycles.mjs').CycleStats[]} */
@@ -57,7 +55,7 @@ async function measure(bench, { processes, locks, waiters, warmUpMs, busyMs, win
   const waitingPercent = await measureCpuPercent(windowMs)
   await stopAll(waiterProcesses)
   await holder.stop()
-  return { cyclesPerSecond, heldPercent, waitingPercent }
+  return { cyclesPerSecond, locks, heldPercent, waiters, waitingPercent }
 }
 
 /**

@@ -12,14 +12,24 @@ const PARAMS = {
 
 /** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
-  const { processes, sizes, windowMs } = PARAMS[bench.scale]
-  const contender = { ...getHalocksmith(bench), factory: 'connectSessions' }
+  const { processes, sizes } = PARAMS[bench.scale]
   const rows = []
   for (const waiters of sizes) {
-    const idle = await measureIdleWaiters(bench, contender, { processes, waiters, queued: waiters, windowMs })
-    rows.push([waiters, idle.waiting, idle.clientCpuPercent, idle.acquired, (idle.drainedMs ?? DRAIN_MS) / idle.acquired])
+    const { waiting, clientCpuPercent, acquired, cycleMs } = await measureQueue(bench, waiters)
+    rows.push([waiters, waiting, clientCpuPercent, acquired, cycleMs])
   }
   const title = `Locksmiths in ${processes} processes wait for a held lock. After its release, each acquires it once.`
   const columns = ['locksmiths', 'queue length', 'client CPU % while held', `acquired within ${DRAIN_MS} ms`, 'ms/cycle']
   return [{ title, columns, rows }]
+}
+
+/**
+ * @param {import('../main.mjs').Bench} bench
+ * @param {number} waiters a multiple of the number of processes
+ */
+export async function measureQueue(bench, waiters) {
+  const { processes, windowMs } = PARAMS[bench.scale]
+  const contender = { ...getHalocksmith(bench), factory: 'connectSessions' }
+  const idle = await measureIdleWaiters(bench, contender, { processes, waiters, queued: waiters, windowMs })
+  return { ...idle, cycleMs: (idle.drainedMs ?? DRAIN_MS) / idle.acquired }
 }

@@ -18,7 +18,7 @@ test.concurrent.for(['file', 'postgres', 'redis'])('every workload prints result
   if (store === 'postgres' && findPostgres() === undefined) context.skip(NO_POSTGRES)
   const { stdout } = await bench('--tiny', '--no-fsync', '--store', store)
   const sections = stdout.split('\n## ').slice(1)
-  const expected = WORKLOADS.filter((name) => store !== 'file' || name !== 'network')
+  const expected = WORKLOADS.filter((name) => name !== { file: 'network', redis: 'summary' }[store])
   context.expect(sections.map((section) => section.split(' ')[0]).sort()).toEqual(expected.sort())
   // The first row of each table is halocksmith or the baseline, and ends with a number.
   for (const section of sections) context.expect(section).toMatch(/-:\|\n\|.*\d \|$/m)
