@@ -8,6 +8,7 @@
 
 import { connect, createServer, type Server, Socket } from 'node:net'
 import { waitAtMost } from '../../util/async/timeout.js'
+import { yieldToEventLoop } from '../../util/async/yielding.js'
 import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { hrtimeClock } from '../../util/time/clock.js'
 import { ExternalSockets } from './external-sockets.js'
@@ -16,8 +17,8 @@ import { SocketPaths } from './socket-paths.js'
 
 /** Limits both the write buffer for a peer that is not reading and the length of an incoming line. */
 const MAX_BUFFER_BYTES = 1_048_576
-/** How long {@link PeerSockets.flush} waits for a peer that is not reading. */
-const FLUSH_TIMEOUT_MS = 20
+/** How long {@link PeerSockets.flush} waits for a peer that is not reading. A few hundred messages fill a socket's buffer. */
+const FLUSH_TIMEOUT_MS = 1_000
 /** An id becomes part of file names. */
 const VALID_ID = /^[\w.-]+$/
 
@@ -95,6 +96,8 @@ export class PeerSockets {
     if (sending.length === 0) return
     const written = Promise.all(sending.map((socket) => new Promise((resolve) => socket.write('', resolve))))
     await withProcessAlive(() => waitAtMost(FLUSH_TIMEOUT_MS, hrtimeClock, written))
+    // Timers run before I/O. If this process was stalled, the timeout has fired before the sockets had a chance to connect and write.
+    await yieldToEventLoop()
   }
 
   close(removeFile: boolean): void {

@@ -35,6 +35,20 @@ test('delivers a message if the sender flushes and then closes immediately', asy
   expect(await received).toBe('it is free')
 })
 
+test('delivers a message if the sender stalls for longer than the timeout before it has connected', async () => {
+  const dir = createTempDir()
+  const received = new Promise<string>((resolve) => createSockets(dir, 'waiter', resolve).listen(noop))
+  const holder = createSockets(dir, 'holder')
+  // Continue in the check phase, so that the event loop polls for I/O before it runs another immediate.
+  await new Promise((resolve) => setImmediate(resolve))
+  holder.send('waiter', 'it is free')
+  const flushed = holder.flush()
+  vi.runOnlyPendingTimers()
+  await flushed
+  holder.close(true)
+  expect(await received).toBe('it is free')
+})
+
 test('does not wait indefinitely for a peer that has exited or does not read', async () => {
   const dir = createTempDir()
   const silent = createServer({ pauseOnConnect: true }).listen(join(dir, 'silent.sock'))
