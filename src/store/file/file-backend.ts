@@ -6,6 +6,7 @@
 import { backoff } from '../../util/async/backoff.js'
 import { sleep } from '../../util/async/timeout.js'
 import { atExit } from '../../util/process/at-exit.js'
+import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { hrtimeClock, type Timer } from '../../util/time/clock.js'
 import type {
   BackendListener,
@@ -18,14 +19,15 @@ import type {
 } from '../documents/backend.js'
 import { fromKey, toKey } from '../documents/keys.js'
 import { closedFailure, StoreFailure, type StoreFilter } from '../store.js'
-import { BusyRetryQueue } from './busy-retry-queue.js'
 import { openSharedDatabase } from './database-files.js'
 import { type DirectoryKind, prepareDirectory, translateFileError } from './directory.js'
-import { BUSY, LockDatabase, type PreparedStatements } from './lock-database.js'
+import { BUSY, LockDatabase } from './lock-database.js'
 import { decodeMessage, encodeMessage } from './message-codec.js'
 import { MutexRecovery } from './mutex-recovery.js'
 import { PeerMonitor } from './peer-monitor.js'
-import { createBusyError, isBusyError } from './sqlite.js'
+import { isBusyError } from './sqlite.js'
+import type { DocumentRow, Tables } from './tables.js'
+import { TransactionQueue } from './transaction-queue.js'
 
 /** The interval of the health check, which verifies the directory and retries failed connections to watched processes. */
 const HEALTH_CHECK_MS = 500
@@ -38,6 +40,10 @@ interface OpenDirectory {
   readonly peers: PeerMonitor
 }
 
+interface Transaction extends OpenDirectory {
+  readonly tables: Tables
+}
+
 export class FileBackend implements DocumentBackend {
   readonly detectsProcessExit = true
   readonly hasMonotonicClock = true
@@ -47,7 +53,7 @@ export class FileBackend implements DocumentBackend {
   private readonly listeners = new Map<string, BackendListener>()
   /** By process id, the sessions that hold a lock for which a local claim is waiting. */
   private readonly sessionsByProcess = new Map<string, Set<string>>()
-  private readonly retryQueue: BusyRetryQueue
+  private readonly queue: TransactionQueue<Transaction>
   private readonly mutexRecovery: MutexRecovery
   private readonly exitChecks = new Map<string, Promise<boolean>>()
   /** Why locally held locks may have been lost. Set until the listeners have been notified. */
@@ -64,12 +70,12 @@ export class FileBackend implements DocumentBackend {
     private readonly onSessionsEnded: SessionExitHandler,
     private readonly prepare: (dir: string) => DirectoryKind = prepareDirectory,
   ) {
-    this.retryQueue = new BusyRetryQueue(dir)
+    this.queue = new TransactionQueue(dir, hrtimeClock, (work, spin) => this.attempt(work, spin))
     this.mutexRecovery = new MutexRecovery(dir)
   }
 
   get lastError(): StoreFailure | undefined {
-    return this.retryQueue.lastError
+    return this.queue.lastError
   }
 
   toLocalTime(timeMs: number): number {
@@ -79,25 +85,20 @@ export class FileBackend implements DocumentBackend {
   async update<Result>(name: string, apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>): Promise<Result> {
     const key = toKey(this.prefix + name)
     let outgoing: [SessionMessage, string | undefined][] = []
-    const result = await this.transact((sql, { database }) => {
-      const nowMs = database.clock.now()
-      const row = sql.get.get(key) as { state: string } | undefined
-      const processes = new Map<string, string | undefined>()
-      const isListening = (session: string) => {
-        if (!processes.has(session)) processes.set(session, getProcess(sql, session))
-        return processes.get(session) !== undefined
-      }
-      const snapshot = { document: row?.state, nowMs, minTokenMs: database.clock.minTokenMs, isListening }
+    const result = await this.queue.run(({ tables, database: { clock } }) => {
+      const nowMs = clock.now()
+      const isListening = (session: string) => tables.getProcess(session) !== undefined
+      const snapshot = { document: tables.getDocument(key), nowMs, minTokenMs: clock.minTokenMs, isListening }
       const { result, document, expiresAtMs, messages } = apply(snapshot)
       if (document === null) {
-        sql.remove.run(key)
-        database.clock.record(nowMs)
+        tables.deleteDocument(key)
+        clock.record(nowMs)
       } else if (document !== undefined) {
         const isPermanent = expiresAtMs === Number.POSITIVE_INFINITY
-        sql.put.run(key, document, isPermanent ? null : expiresAtMs)
-        if (!isPermanent && sql.prune.run(nowMs).changes > 0) database.clock.record(nowMs)
+        tables.putDocument(key, document, isPermanent ? null : expiresAtMs)
+        if (!isPermanent && tables.prune(nowMs)) clock.record(nowMs)
       }
-      outgoing = messages.map((message) => [message, getProcess(sql, message.session)])
+      outgoing = messages.map((message) => [message, tables.getProcess(message.session)])
       return result
     })
     for (const [message, process] of outgoing) this.send(message, process)
@@ -106,31 +107,30 @@ export class FileBackend implements DocumentBackend {
 
   async list({ name, prefix = '' }: StoreFilter, marker: string, cursor?: string): Promise<DocumentPage> {
     const key = toKey(this.prefix + (name ?? prefix))
-    return this.transact((sql, { database }) => {
-      const start = cursor ?? key
-      const next = name === undefined ? (sql.nextPageStart.get(start) as { name: string } | undefined)?.name : undefined
-      const rows = name === undefined ? sql.listPage.all(start, next ?? null, marker) : [{ name: key, ...(sql.get.get(key) as object) }]
-      const matches = (rows as Row[]).filter((row) => row.state !== undefined && row.name.startsWith(key))
-      const sessions = new Set((sql.listSessions.all() as { session: string }[]).map(({ session }) => session))
+    return this.queue.run(({ tables, database }) => {
+      const page = name === undefined ? tables.listPage(cursor ?? key, marker) : undefined
+      const rows = page?.rows ?? [{ name: key, state: tables.getDocument(key) }]
+      const matches = (rows as DocumentRow[]).filter((row) => row.state !== undefined && row.name.startsWith(key))
+      const sessions = new Set(tables.listSessions())
       return {
         nowMs: database.clock.now(),
         entries: matches.map((row) => ({ name: fromKey(row.name).slice(this.prefix.length), document: row.state })),
         isListening: (session: string) => sessions.has(session),
         // Names are sorted, so all names with the prefix are contiguous.
-        nextCursor: next?.startsWith(key) ? next : undefined,
+        nextCursor: page?.next?.startsWith(key) ? page.next : undefined,
       }
     })
   }
 
   async listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
-    await this.transact((sql, { peers }) => void sql.insertSession.run(session, peers.id))
+    await this.queue.run(({ tables, peers }) => tables.insertSession(session, peers.id))
     this.listeners.set(session, listener)
     this.healthTimer ??= hrtimeClock.after(HEALTH_CHECK_MS, () => this.checkHealth())
     return async () => {
       if (this.listeners.get(session) !== listener) return
       this.listeners.delete(session)
       if (this.closed) return
-      await this.transact((sql) => void sql.deleteSession.run(session))
+      await this.queue.run(({ tables }) => tables.deleteSession(session))
       await this.onSessionsEnded([session], true)
     }
   }
@@ -143,9 +143,7 @@ export class FileBackend implements DocumentBackend {
   }
 
   private async watch(sessions: readonly string[]): Promise<void> {
-    const [peers, processes, endedSessions] = await this.transact((sql, { peers }) => {
-      return [peers, this.trackProcesses(sql, sessions), sessions.filter((session) => getProcess(sql, session) === undefined)] as const
-    })
+    const { peers, processes, endedSessions } = await this.queue.run((transaction) => this.trackProcesses(transaction, sessions))
     if (this.opened?.peers !== peers) return
     for (const process of processes) peers.watch(process)
     // These sessions ended after the store's reply, and their exit will not be reported again.
@@ -154,36 +152,31 @@ export class FileBackend implements DocumentBackend {
 
   async checkForExits(sessions: readonly string[]): Promise<boolean> {
     if (sessions.length === 0) return false
-    const [processes, hasEndedSession] = await this.transact((sql) => {
-      return [this.trackProcesses(sql, sessions), sessions.some((session) => getProcess(sql, session) === undefined)] as const
-    })
-    let anyExited = hasEndedSession
-    for (const process of processes) anyExited = (await this.reapIfExited(process)) || anyExited
+    const { processes, endedSessions } = await this.queue.run((transaction) => this.trackProcesses(transaction, sessions))
+    let anyExited = endedSessions.length > 0
+    // The caller awaits each check, which may sleep.
+    for (const process of processes) anyExited = (await withProcessAlive(() => this.reapIfExited(process))) || anyExited
     return anyExited
   }
 
   async close(): Promise<void> {
     if (this.closed) return
+    this.queue.flush()
     this.closed = true
     this.healthTimer?.cancel()
     this.listeners.clear()
+    // Updates that have just been committed send their notifications in a microtask.
+    await Promise.resolve()
     // Flush notifications, or the next holder would learn of its grant only when it polls.
     await this.opened?.peers.flush()
     if (this.opened !== undefined) this.closeDirectory(this.opened)
   }
 
-  /** Attempts the transaction synchronously, so that it works even during process exit, unless earlier transactions are still queued. */
-  private async transact<Result>(work: Work<Result>): Promise<Result> {
-    const result = this.retryQueue.isEmpty ? this.attempt(work, true) : BUSY
-    return result === BUSY ? this.retryQueue.enqueue(() => this.attempt(work)) : (result as Result)
-  }
-
-  private attempt<Result>(work: Work<Result>, spin = false): Result | typeof BUSY {
+  private attempt(work: (transaction: Transaction) => void, spin: boolean): typeof BUSY | undefined {
     if (this.closed) throw closedFailure()
     try {
-      const opened = this.opened?.database.isIntact ? this.opened : this.open()
-      const result = opened.database.tryTransaction((sql) => work(sql, opened), spin)
-      if (result !== BUSY) return result
+      const { database, peers } = this.opened?.database.isIntact ? this.opened : this.open()
+      if (database.tryTransaction((tables) => work({ tables, database, peers }), spin) !== BUSY) return undefined
     } catch (error) {
       if (!isBusyError(error)) throw translateFileError(this.dir, error)
     }
@@ -203,22 +196,28 @@ export class FileBackend implements DocumentBackend {
       (line) => this.onLine(line),
       (process) => void this.onPeerDisconnected(process),
     )
-    const database = openSharedDatabase(this.dir, kind, () => LockDatabase.open(this.dir, kind, peers.id))
-    const opened = { database, peers }
-    const result = database.tryTransaction((sql) => {
-      peers.announce((error) => this.onListenError(error))
-      for (const session of this.listeners.keys()) sql.insertSession.run(session, peers.id)
-    }, true)
-    if (result === BUSY) {
-      peers.close(true)
-      database.close()
-      throw createBusyError()
-    }
+    const opened = { database: this.openDatabase(kind, peers), peers }
     this.opened = opened
     atExit(this.onProcessExit, true)
     void Promise.resolve().then(() => this.reportLoss())
     void this.reapSampledPeers(opened)
     return opened
+  }
+
+  /** Opens the database, and registers this process and its sessions. */
+  private openDatabase(kind: DirectoryKind, peers: PeerMonitor): LockDatabase {
+    let isAnnounced = false
+    const register = (tables: Tables): void => {
+      isAnnounced = true
+      peers.announce((error) => this.onListenError(error))
+      for (const session of this.listeners.keys()) tables.insertSession(session, peers.id)
+    }
+    try {
+      return openSharedDatabase(this.dir, kind, () => LockDatabase.open(this.dir, kind, peers.id, register))
+    } catch (error) {
+      if (isAnnounced) peers.close(true)
+      throw error
+    }
   }
 
   /** Notifies all listeners that their locks may have been lost and, once the directory is open again, that they should resynchronize. */
@@ -237,7 +236,7 @@ export class FileBackend implements DocumentBackend {
     if (this.closed || this.listeners.size === 0) return
     this.healthTimer = hrtimeClock.after(HEALTH_CHECK_MS, () => this.checkHealth())
     try {
-      if (!this.isHealthy()) this.attempt((sql, opened) => this.repair(sql, opened), true)
+      if (!this.isHealthy()) this.attempt((transaction) => this.repair(transaction), true)
       this.opened?.peers.reconnectWatched()
     } catch {
       // The next claim reports the error.
@@ -255,12 +254,12 @@ export class FileBackend implements DocumentBackend {
     return database.checkFiles() && database.isIntact && database.clock.isCurrent && peers.isVisible
   }
 
-  private repair(sql: PreparedStatements, { database, peers }: OpenDirectory): void {
+  private repair({ tables, database, peers }: Transaction): void {
     database.clock.now()
     if (!peers.isVisible) peers.announce((error) => this.onListenError(error))
     for (const session of this.listeners.keys()) {
-      if (getProcess(sql, session) === peers.id) continue
-      sql.insertSession.run(session, peers.id)
+      if (tables.getProcess(session) === peers.id) continue
+      tables.insertSession(session, peers.id)
       const message = `another process assumed this one had exited, and released its locks in ${this.dir}`
       this.pendingLoss = new StoreFailure('unreachable', message)
     }
@@ -311,31 +310,34 @@ export class FileBackend implements DocumentBackend {
    * Resolves to undefined if the process is alive after all: it was still starting when it was checked.
    */
   private reap(process: string): Promise<string[] | undefined> {
-    return this.transact((sql, { peers }) => {
+    return this.queue.run(({ tables, peers }) => {
       if (peers.isLivenessFileLocked(process)) return undefined
-      const rows = sql.listProcessSessions.all(process) as { session: string }[]
-      if (rows.length > 0) sql.deleteProcessSessions.run(process)
+      const sessions = tables.listSessions(process)
+      if (sessions.length > 0) tables.deleteProcessSessions(process)
       else peers.removePeer(process)
-      return rows.map(({ session }) => session)
+      return sessions
     })
   }
 
   /** Whether a process of unknown status is alive. It then repairs its liveness file and its socket within {@link HEALTH_CHECK_MS}. */
   private async reappears(process: string, { peers }: OpenDirectory): Promise<boolean> {
-    if (await this.transact((sql) => sql.listProcessSessions.all(process).length === 0)) return false
+    if (await this.queue.run(({ tables }) => tables.listSessions(process).length === 0)) return false
     await sleep(hrtimeClock, 2 * HEALTH_CHECK_MS)
     return this.opened?.peers === peers && (await peers.getStatus(process)) === 'alive'
   }
 
-  private trackProcesses(sql: PreparedStatements, sessions: readonly string[]): Set<string> {
+  /** Finds the other processes that these sessions belong to, and the sessions that have ended. */
+  private trackProcesses({ tables, peers }: Transaction, sessions: readonly string[]) {
     const processes = new Set<string>()
+    const endedSessions: string[] = []
     for (const session of sessions) {
-      const process = getProcess(sql, session)
-      if (process === undefined || process === this.opened?.peers.id) continue
+      const process = tables.getProcess(session)
+      if (process === undefined) endedSessions.push(session)
+      if (process === undefined || process === peers.id) continue
       processes.add(process)
       this.sessionsByProcess.set(process, (this.sessionsByProcess.get(process) ?? new Set<string>()).add(session))
     }
-    return processes
+    return { peers, processes, endedSessions }
   }
 
   private send(message: SessionMessage, process: string | undefined): void {
@@ -353,7 +355,7 @@ export class FileBackend implements DocumentBackend {
     const deliver = () => this.listeners.get(message.session)?.onMessage(message.payload)
     // A grant expires in the store's time. After a suspend, this process must resynchronize before converting that time.
     if (this.opened?.database.clock.hasClockJumped !== true) deliver()
-    else this.transact((_, { database }) => database.clock.now()).then(deliver, () => undefined)
+    else this.queue.run(({ database }) => database.clock.now()).then(deliver, () => undefined)
   }
 
   private onListenError(error: Error): void {
@@ -374,6 +376,7 @@ export class FileBackend implements DocumentBackend {
 
   /** Deregisters this process on exit, so that other processes do not have to detect the exit. */
   private readonly onProcessExit = (): void => {
+    this.queue.onProcessExit()
     if (this.opened !== undefined) this.closeDirectory(this.opened)
   }
 
@@ -383,7 +386,7 @@ export class FileBackend implements DocumentBackend {
     this.sessionsByProcess.clear()
     let isDeregistered = false
     try {
-      isDeregistered = database.tryTransaction((sql) => void sql.deleteProcessSessions.run(peers.id), true) !== BUSY
+      isDeregistered = database.tryTransaction((tables) => tables.deleteProcessSessions(peers.id), true) !== BUSY
     } catch {
       // Other processes will detect the exit.
     }
@@ -394,15 +397,4 @@ export class FileBackend implements DocumentBackend {
       peers.close(isDeregistered)
     }
   }
-}
-
-type Work<Result> = (sql: PreparedStatements, opened: OpenDirectory) => Result
-
-interface Row {
-  readonly name: string
-  readonly state: string
-}
-
-function getProcess(sql: PreparedStatements, session: string): string | undefined {
-  return (sql.getProcess.get(session) as { process: string } | undefined)?.process
 }

@@ -5,7 +5,6 @@
 
 import { existsSync } from 'node:fs'
 import { hrtimeMs, wallMs } from '../../util/time/native-timers.js'
-import { MARKER_SEARCH_LENGTH } from '../documents/backend.js'
 import { readBootIdentity } from './boot-identity.js'
 import { DatabaseGuard } from './database-guard.js'
 import { copyDirectoryPermissions, createDirectoryFailure, type DirectoryKind } from './directory.js'
@@ -13,6 +12,7 @@ import type { MachineRow } from './legacy-compat.js'
 import { LivenessFiles } from './liveness-files.js'
 import { SharedClock, type SharedClockContext } from './shared-clock.js'
 import { createBusyError, isBusyError, openConnection, readPragma, type SqliteConnection, type SqliteStatement } from './sqlite.js'
+import { Tables } from './tables.js'
 
 /** The format version, stored as `user_version`. Other formats are rejected; a release that changes the format must migrate this one. */
 const FORMAT = 1
@@ -21,10 +21,6 @@ const APPLICATION_ID = 0x68616c6f
 
 /** How long to busy-wait for another process's transaction, which takes tens of microseconds. SQLite's busy handler sleeps for 1 ms. */
 const SPIN_MS = 0.3
-/** How many names are listed per transaction. Listing blocks both other writers and this process's event loop. */
-const LIST_PAGE_SIZE = 250
-/** How many expired rows are deleted with each write of a row that has an expiry time. */
-const PRUNE_BATCH_SIZE = 4
 
 const getSchemaSql = (schema: string): string => `
 CREATE TABLE ${schema}.names (name TEXT PRIMARY KEY, state TEXT NOT NULL, ends_ms REAL) WITHOUT ROWID;
@@ -33,25 +29,7 @@ CREATE TABLE ${schema}.sessions (session TEXT PRIMARY KEY, process TEXT NOT NULL
 CREATE TABLE ${schema}.machine (boot TEXT NOT NULL, base_ms REAL NOT NULL, reserved_ms REAL NOT NULL);
 PRAGMA ${schema}.application_id = ${APPLICATION_ID}; PRAGMA ${schema}.user_version = ${FORMAT}`
 
-const STATEMENTS = {
-  begin: 'BEGIN IMMEDIATE',
-  commit: 'COMMIT',
-  get: 'SELECT state FROM names WHERE name = ?',
-  put: 'INSERT OR REPLACE INTO names VALUES (?, ?, ?)',
-  remove: 'DELETE FROM names WHERE name = ?',
-  prune: `DELETE FROM names WHERE name IN (SELECT name FROM names WHERE ends_ms < ? LIMIT ${PRUNE_BATCH_SIZE})`,
-  // x'' means no upper bound: SQLite sorts every BLOB after every TEXT value.
-  listPage: `SELECT name, state FROM names WHERE name >= ? AND name < coalesce(?, x'') AND (instr(substr(state, 1, ${MARKER_SEARCH_LENGTH}), ?) > 0 OR instr(state, char(10)) > 0)`,
-  nextPageStart: `SELECT name FROM names WHERE name >= ? ORDER BY name LIMIT 1 OFFSET ${LIST_PAGE_SIZE}`,
-  getProcess: 'SELECT process FROM sessions WHERE session = ?',
-  listSessions: 'SELECT session FROM sessions',
-  listProcessSessions: 'SELECT session FROM sessions WHERE process = ?',
-  insertSession: 'INSERT OR REPLACE INTO sessions VALUES (?, ?)',
-  deleteSession: 'DELETE FROM sessions WHERE session = ?',
-  deleteProcessSessions: 'DELETE FROM sessions WHERE process = ?',
-} as const
-
-export type PreparedStatements = Readonly<Record<keyof typeof STATEMENTS, SqliteStatement>>
+type TransactionStatements = Readonly<Record<'begin' | 'commit' | 'dataVersion', SqliteStatement>>
 
 /** Returned instead of a result when another process holds the write lock. */
 export const BUSY = Symbol('busy')
@@ -60,10 +38,14 @@ export const BUSY = Symbol('busy')
 const openDatabases = new Set<LockDatabase>()
 
 export class LockDatabase {
+  /** The `data_version` for which the caches are valid. SQLite changes it when another connection has committed. */
+  private dataVersion: unknown
+
   private constructor(
     private readonly guard: DatabaseGuard,
     private readonly db: SqliteConnection,
-    private readonly sql: PreparedStatements,
+    private readonly sql: TransactionStatements,
+    private readonly tables: Tables,
     readonly clock: SharedClock,
   ) {
     guard.rememberFiles()
@@ -72,9 +54,10 @@ export class LockDatabase {
 
   /**
    * @param id the id of this process or thread
+   * @param register the first transaction. It runs before the mutex is released, or a busy database would have to be opened again
    * @throws an error for which {@link isBusyError} is true, if another process is using the database
    */
-  static open(dir: string, kind: DirectoryKind, id: string): LockDatabase {
+  static open(dir: string, kind: DirectoryKind, id: string, register: (tables: Tables) => void): LockDatabase {
     const guard = new DatabaseGuard(dir, id)
     let db: SqliteConnection | undefined
     let hasEntered = false
@@ -87,7 +70,12 @@ export class LockDatabase {
       db = openConnection(guard.path)
       if (isNew) copyDirectoryPermissions(dir, guard.path)
       const clock = initialize(db, dir, kind)
-      const database = new LockDatabase(guard, db, prepareStatements(db), clock)
+      const sql = prepareStatements(db)
+      const tables = new Tables(db)
+      begin(sql, hrtimeMs() + SPIN_MS)
+      register(tables)
+      sql.commit.run()
+      const database = new LockDatabase(guard, db, sql, tables, clock)
       guard.leave()
       return database
     } catch (error) {
@@ -108,18 +96,20 @@ export class LockDatabase {
   }
 
   /** Runs `work` in a write transaction. @param spin wait up to {@link SPIN_MS} for another process's transaction to finish */
-  tryTransaction<Result>(work: (sql: PreparedStatements) => Result, spin = false): Result | typeof BUSY {
+  tryTransaction<Result>(work: (tables: Tables) => Result, spin = false): Result | typeof BUSY {
     const { sql, guard } = this
     const untilMs = hrtimeMs() + (spin ? SPIN_MS : 0)
     if (!guard.tryEnter(untilMs)) return BUSY
     let inTransaction = false
     try {
-      this.begin(untilMs)
+      begin(sql, untilMs)
       inTransaction = true
-      const result = work(sql)
+      this.validateCaches()
+      const result = work(this.tables)
       sql.commit.run()
       return result
     } catch (error) {
+      this.dataVersion = undefined
       if (inTransaction) rollBack(this.db)
       if (isBusyError(error)) return BUSY
       throw error
@@ -128,15 +118,12 @@ export class LockDatabase {
     }
   }
 
-  /** @throws an error for which {@link isBusyError} is true */
-  private begin(untilMs: number): void {
-    for (;;) {
-      try {
-        return void this.sql.begin.run()
-      } catch (error) {
-        if (!isBusyError(error) || hrtimeMs() > untilMs) throw error
-      }
-    }
+  private validateCaches(): void {
+    const { data_version } = this.sql.dataVersion.get() as { data_version: number }
+    if (data_version === this.dataVersion) return
+    this.dataVersion = data_version
+    this.tables.clearCache()
+    this.clock.clearCache()
   }
 
   close(): void {
@@ -167,8 +154,19 @@ function initialize(db: SqliteConnection, dir: string, kind: DirectoryKind): Sha
   return clock
 }
 
-function prepareStatements(db: SqliteConnection): PreparedStatements {
-  return Object.fromEntries(Object.entries(STATEMENTS).map(([name, text]) => [name, db.prepare(text)])) as PreparedStatements
+function prepareStatements(db: SqliteConnection): TransactionStatements {
+  return { begin: db.prepare('BEGIN IMMEDIATE'), commit: db.prepare('COMMIT'), dataVersion: db.prepare(`PRAGMA ${db.schema}.data_version`) }
+}
+
+/** @throws an error for which {@link isBusyError} is true */
+function begin(sql: TransactionStatements, untilMs: number): void {
+  for (;;) {
+    try {
+      return void sql.begin.run()
+    } catch (error) {
+      if (!isBusyError(error) || hrtimeMs() > untilMs) throw error
+    }
+  }
 }
 
 function rollBack(db: SqliteConnection): void {

@@ -47,7 +47,7 @@ interface UptimeRecord {
 
 interface ClockRow extends MachineRow, UptimeRecord {
   /** A lower bound for the store's time. */
-  readonly time_ms: number
+  time_ms: number
   /** When the offsets were recorded. */
   readonly checkpoint_ms: number
   /** See {@link SharedClock.minTokenMs}. */
@@ -79,6 +79,8 @@ export class SharedClock {
   private checkpointMs = 0
   /** The last uptime record written by this process. Unlike another process's record, it is certain to use this process's origin. */
   private uptime: UptimeRecord | undefined
+  /** The stored row, as of the last read or write. */
+  private cachedRow: ClockRow | undefined
   private readonly sql: Readonly<Record<'read' | 'record' | 'checkpoint' | 'machine', SqliteStatement>>
 
   /** Must be called in a write transaction, before this process locks its liveness file. */
@@ -119,6 +121,12 @@ export class SharedClock {
   /** Ensures that no process reads an earlier time from now on. Call it when deleting a lock's state and thus its last fencing token. */
   record(nowMs: number): void {
     this.sql.record.run(nowMs)
+    if (this.cachedRow !== undefined) this.cachedRow.time_ms = Math.max(this.cachedRow.time_ms, nowMs)
+  }
+
+  /** Must be called when another connection has written to the database, and after a rollback. */
+  clearCache(): void {
+    this.cachedRow = undefined
   }
 
   /** Converts a store time to an {@link hrtimeMs} time. */
@@ -127,7 +135,8 @@ export class SharedClock {
   }
 
   private read(): ClockRow {
-    return this.sql.read.get() as ClockRow
+    this.cachedRow ??= this.sql.read.get() as ClockRow
+    return this.cachedRow
   }
 
   /** Advances this process's time to the latest time that other processes have recorded, and returns it. */
@@ -155,6 +164,7 @@ export class SharedClock {
     const uptimeOffsetMs = Number.isNaN(clocks.uptimeOffsetMs) ? null : this.offsetMs - clocks.uptimeOffsetMs
     this.uptime = { uptime_offset_ms: uptimeOffsetMs, uptime_resolution_ms: clocks.resolutionMs, uptime_origin: boot.uptimeOrigin }
     this.checkpointMs = nowMs
+    this.clearCache()
     this.sql.checkpoint.run(nowMs, nowMs, this.minTokenMs, this.wallOffsetMs, ...Object.values(this.uptime), hasLegacy ? 1 : 0)
     if (!hasLegacy) this.sql.machine.run(...toMachineRowValues(nowMs, this.offsetMs, boot, isShared))
     return nowMs

@@ -1,4 +1,6 @@
+import { execFile } from 'node:child_process'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { beforeEach, expect, test } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
 import { spawnLockWorkers, useFileLocksmiths } from '../../support/file/locks.js'
@@ -64,6 +66,16 @@ test.each([
   const error = await settles(getRejection(call()))
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   for (const pattern of [dir, /stalled in a write transaction/, /resume it/]) expect(error.message).toMatch(pattern)
+})
+
+test('keeps a process alive that has nothing to do but retry', async () => {
+  // The timer is unreferenced, so it fires only if the store keeps the process alive.
+  const program = `require('halocksmith').createLocksmith({ url: process.argv[1] }).query().then(({ held }) => console.log(held[0].name))
+    setTimeout(() => console.error('retrying'), 50).unref()`
+  const running = promisify(execFile)(process.execPath, ['--eval', program, `file:${dir}`])
+  await Promise.race([running, new Promise((resolve) => running.child.stderr?.once('data', resolve))])
+  await stopped.run('COMMIT')
+  expect(await running).toEqual({ stdout: 'held\n', stderr: 'retrying\n' })
 })
 
 test('keeps a held lock during the transaction, and releases it afterward', async () => {

@@ -1,0 +1,143 @@
+/**
+ * Schedules the database work of a locksmith. Concurrent work shares a transaction, because beginning and committing one costs more than
+ * the work itself. While another process has locked the database, the work is retried without blocking the event loop.
+ */
+
+import { sleep } from '../../util/async/timeout.js'
+import { yieldToEventLoop } from '../../util/async/yielding.js'
+import { withProcessAlive } from '../../util/process/keep-alive.js'
+import type { Clock } from '../../util/time/clock.js'
+import type { StoreFailure } from '../store.js'
+import { createBlockedError } from './blocking-writer.js'
+import { BUSY } from './lock-database.js'
+
+/** A transaction takes no more work after this time, because it blocks other processes and the event loop. */
+const BATCH_MS = 1
+/** How long work waits for a locked database. Transactions are short, so by then the lock's owner has stalled inside one. */
+const TIMEOUT_MS = 2_000
+/** After this wait, {@link TransactionQueue.lastError} reports why work is blocked. */
+const REPORT_AFTER_MS = 200
+/** The random part of the retry delay grows with the wait, within these limits. Many processes would otherwise do nothing but retry. */
+const MIN_JITTER_MS = 2
+const MAX_JITTER_MS = 100
+
+/** Runs `work` in a transaction, or returns {@link BUSY}. @param spin whether to busy-wait briefly for another transaction */
+export type TryTransaction<Context> = (work: (context: Context) => void, spin: boolean) => unknown
+
+interface Entry<Context> {
+  readonly sinceMs: number
+  work(context: Context): unknown
+  resolve(result: unknown): void
+  reject(error: unknown): void
+}
+
+/** Work runs in FIFO order, so that a later claim never overtakes a release. */
+export class TransactionQueue<Context> {
+  private readonly queue: Entry<Context>[] = []
+  private isDraining = false
+  private isExiting = false
+  /** Since when every attempt has found the database locked. */
+  private blockedSinceMs: number | undefined
+  /** How many entries at the front shared a transaction that failed. Each now gets its own, and thus its own result or error. */
+  private soloCount = 0
+
+  constructor(
+    private readonly dir: string,
+    private readonly clock: Clock,
+    private readonly tryTransaction: TryTransaction<Context>,
+  ) {}
+
+  /** Why work is blocked, or undefined if it is not. */
+  get lastError(): StoreFailure | undefined {
+    return this.blockedMs > REPORT_AFTER_MS ? createBlockedError(this.dir) : undefined
+  }
+
+  /**
+   * Resolves to the result of `work` once it is committed. It runs synchronously if no other work is pending, and runs again if its
+   * transaction is rolled back because of other work.
+   */
+  run<Result>(work: (context: Context) => Result): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      this.queue.push({ sinceMs: this.clock.now(), work, resolve, reject })
+      if (!this.isDraining) void this.drain()
+      else if (this.isExiting) this.flush()
+    })
+  }
+
+  /** Runs all queued work synchronously, unless the database is locked. */
+  flush(): void {
+    do this.runBatch(true)
+    while (this.queue.length > 0 && this.blockedSinceMs === undefined)
+  }
+
+  /** Flushes now and after each later call of {@link run}, because nothing asynchronous runs anymore. */
+  onProcessExit(): void {
+    this.isExiting = true
+    this.flush()
+  }
+
+  private get blockedMs(): number {
+    return this.blockedSinceMs === undefined ? 0 : this.clock.now() - this.blockedSinceMs
+  }
+
+  private async drain(): Promise<void> {
+    this.isDraining = true
+    this.runBatch(true)
+    // Collects concurrent work. This continues before the first caller does, so sequential work is never queued.
+    await Promise.resolve()
+    if (this.blockedSinceMs === undefined) this.runBatch(true)
+    while (this.queue.length > 0) {
+      const isBlocked = this.blockedSinceMs !== undefined
+      await (isBlocked ? this.waitToRetry() : yieldToEventLoop())
+      this.runBatch(!isBlocked)
+      if (this.blockedMs >= TIMEOUT_MS) this.rejectExpired()
+    }
+    this.blockedSinceMs = undefined
+    this.isDraining = false
+  }
+
+  /** Runs the work at the front of the queue in one transaction. */
+  private runBatch(spin: boolean): void {
+    const { queue, clock } = this
+    if (queue.length === 0) return
+    const maxCount = this.soloCount > 0 ? 1 : queue.length
+    const results: unknown[] = []
+    let count = 0
+    const runEntries = (context: Context): void => {
+      const untilMs = maxCount > 1 ? clock.now() + BATCH_MS : 0
+      do results.push(queue[count++]?.work(context))
+      while (count < maxCount && clock.now() < untilMs)
+    }
+    try {
+      if (this.tryTransaction(runEntries, spin) === BUSY) {
+        this.blockedSinceMs ??= clock.now()
+        return
+      }
+      for (const result of results) this.dequeue()?.resolve(result)
+    } catch (error) {
+      if (count > 1) this.soloCount = count
+      else this.dequeue()?.reject(error)
+    }
+    this.blockedSinceMs = undefined
+  }
+
+  private waitToRetry(): Promise<void> {
+    const jitterMs = Math.min(MIN_JITTER_MS + this.blockedMs / 2, MAX_JITTER_MS)
+    // The caller awaits its work, and nothing else may be keeping the process alive.
+    return withProcessAlive(() => sleep(this.clock, 1 + jitterMs * Math.random()))
+  }
+
+  private rejectExpired(): void {
+    const cutoffMs = this.clock.now() - TIMEOUT_MS
+    let error: StoreFailure | undefined
+    while (this.queue[0] !== undefined && this.queue[0].sinceMs <= cutoffMs) {
+      error ??= createBlockedError(this.dir)
+      this.dequeue()?.reject(error)
+    }
+  }
+
+  private dequeue(): Entry<Context> | undefined {
+    if (this.soloCount > 0) this.soloCount -= 1
+    return this.queue.shift()
+  }
+}
