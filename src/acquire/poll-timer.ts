@@ -17,16 +17,33 @@ const MIN_POLL_INTERVAL_MS = 50
 /** Polls are aligned to multiples of this time, so that those for several names are batched. */
 const BATCH_MS = 50
 
+/** Shorter delays are not aligned, because that would distort them too much. */
+const MIN_ALIGNED_DELAY_MS = 1_000
+
+/** From this number of names on, those that keep waiting are polled together: a request costs far more than one more name in it. */
+const MIN_GROUPED_NAMES = 5
+
+/** The approximate maximum size of such a group, so that its polls do not block the event loop. */
+const MAX_GROUP_SIZE = 250
+
 /** With more names than this, the poll interval doubles. That still finds a grant with a lost notification within `claimWindowMs`. */
 const MANY_NAMES = 10_000
 
 /** One timer for all names of a locksmith, so that polls that are due at the same time are batched. */
 export class PollScheduler extends DeadlineTimer<PollTimer> {
+  private sizeAtLastPoll = 0
+
   constructor(clock: Clock) {
     super(clock, () => {
       const nowMs = clock.now()
+      this.sizeAtLastPoll = this.size
       for (let timer = this.first; timer !== undefined && timer.dueMs <= nowMs; timer = this.first) timer.fire(nowMs)
     })
+  }
+
+  /** An estimate of the number of names, including those that are not scheduled because their poll is in flight. */
+  get nameCount(): number {
+    return Math.max(this.size, this.sizeAtLastPoll)
   }
 }
 
@@ -36,6 +53,8 @@ export class PollTimer implements HeapEntry {
   heapIndex = -1
   private pollAtMs = Number.POSITIVE_INFINITY
   private leaseExpiresAtMs = Number.POSITIVE_INFINITY
+  /** A fraction that selects the name's group. Undefined until the first poll, so that grouping adds no polls to short waits. */
+  private groupSelector: number | undefined
 
   constructor(
     private readonly scheduler: PollScheduler,
@@ -52,16 +71,20 @@ export class PollTimer implements HeapEntry {
   /** Polls for all slots after this delay, or randomly up to 20% sooner. Does nothing if a poll is due earlier. */
   pollWithin(delayMs: number): void {
     const atMs = this.scheduler.clock.now() + delayMs * (0.8 + 0.2 * Math.random())
-    // Round down, so that no poll is late. Short delays are not rounded, because that would distort them too much.
-    const alignedMs = delayMs < 20 * BATCH_MS ? atMs : Math.floor(atMs / BATCH_MS) * BATCH_MS
-    this.pollAtMs = Math.min(this.pollAtMs, alignedMs)
-    this.arm()
+    // Round down, so that no poll is late.
+    this.pollBy(delayMs < MIN_ALIGNED_DELAY_MS ? atMs : roundDown(atMs, BATCH_MS))
   }
 
   pollPeriodically(intervalMs: number, leaseMs: number): void {
-    const regularMs = this.scheduler.size > MANY_NAMES ? 2 * intervalMs : intervalMs
+    const { nameCount, clock } = this.scheduler
+    const regularMs = nameCount > MANY_NAMES ? 2 * intervalMs : intervalMs
     // The next holder may crash. Its lease may be as short as this claim's, and the expiry must be noticed in time.
-    this.pollWithin(Math.min(regularMs, Math.max(MIN_POLL_INTERVAL_MS, leaseMs / 2)))
+    const delayMs = Math.min(regularMs, Math.max(MIN_POLL_INTERVAL_MS, leaseMs / 2))
+    if (this.groupSelector === undefined || nameCount < MIN_GROUPED_NAMES || delayMs < MIN_ALIGNED_DELAY_MS) return this.pollWithin(delayMs)
+    // Each group has a fixed offset in the interval. With a power of two, few names change groups when their number changes.
+    const groupCount = 2 ** Math.ceil(Math.log2(Math.ceil(nameCount / MAX_GROUP_SIZE)))
+    const offsetMs = Math.floor(roundDown(this.groupSelector, 1 / groupCount) * delayMs)
+    this.pollBy(roundDown(clock.now() + delayMs - offsetMs, delayMs) + offsetMs)
   }
 
   /** Schedules a retry after a failed request. @param failureCount the number of consecutive failures before this one */
@@ -77,12 +100,22 @@ export class PollTimer implements HeapEntry {
     this.scheduler.remove(this)
     const isFullPoll = nowMs >= this.pollAtMs
     this.leaseExpiresAtMs = Number.POSITIVE_INFINITY
+    this.groupSelector ??= Math.random()
     if (isFullPoll) this.pollAtMs = Number.POSITIVE_INFINITY
     else this.arm()
     this.poll(isFullPoll ? 'all' : 'one')
   }
 
+  private pollBy(atMs: number): void {
+    this.pollAtMs = Math.min(this.pollAtMs, atMs)
+    this.arm()
+  }
+
   private arm(): void {
     this.scheduler.set(this, Math.min(this.pollAtMs, this.leaseExpiresAtMs))
   }
+}
+
+function roundDown(value: number, step: number): number {
+  return Math.floor(value / step) * step
 }

@@ -85,6 +85,39 @@ describe('the periodic poll', () => {
   })
 })
 
+describe('names that keep waiting', () => {
+  /** Starts waiting for names at different times, and returns the number of polls at each time during 10 later intervals. */
+  async function countPolls(nameCount: number): Promise<number[]> {
+    vi.restoreAllMocks()
+    const counts = new Map<number, number>()
+    for (let i = 0; i < nameCount; i++) {
+      let lastPollMs = clock.now()
+      const name: PollTimer = new PollTimer(scheduler, () => {
+        if (clock.now() - lastPollMs > 2_000) throw new Error('Late poll')
+        lastPollMs = clock.now()
+        counts.set(lastPollMs, (counts.get(lastPollMs) ?? 0) + 1)
+        void Promise.resolve().then(() => name.pollPeriodically(2_000, 30_000))
+      })
+      name.pollPeriodically(2_000, 30_000)
+      if (i < 50) await clock.advance(37)
+    }
+    await clock.advance(6_000)
+    counts.clear()
+    await clock.advance(20_000)
+    return [...counts.values()]
+  }
+
+  test('are polled together, once per interval', async () => {
+    expect(await countPolls(50)).toEqual(Array(10).fill(50))
+  })
+
+  test('are polled in several groups if there are many', async () => {
+    const counts = await countPolls(1_000)
+    expect(counts).toHaveLength(40)
+    expect(counts.reduce((sum, count) => sum + count)).toBe(10_000)
+  })
+})
+
 describe('the poll at lease expiry', () => {
   test('polls one claim shortly after the lease of the holder expires', async () => {
     timer.pollAtLeaseExpiry(clock.now() + 500)
