@@ -31,6 +31,12 @@ const MIN_GAIN_MS = 50
 /** Leases that are due within this time of each other are renewed in one batch. */
 const BATCH_MS = 10
 
+/** From this number of leases on, a batch also includes leases that are due within a thirtieth of their duration. */
+const MANY_LEASES = 10
+
+/** A batch is not filled up with early renewals beyond this size, so that it does not block the event loop. */
+const MAX_EARLY_RENEWALS = 500
+
 const MAX_EARLY_NOTIFICATIONS = 1_000
 
 interface LeaseManagerOptions {
@@ -229,7 +235,9 @@ export class LeaseManager {
     // If the clock may have missed time, only the store knows which leases have expired, so renew all of them.
     if (missedMs(this.clock, this.tickedAtMs) > 0) for (const lease of this.byId.values()) this.timer.set(lease, nowMs)
     this.tickedAtMs = nowMs
-    for (let lease = this.timer.first; lease !== undefined && lease.dueMs <= nowMs + BATCH_MS; lease = this.timer.first) {
+    let earlyRenewalsLeft = this.timer.size < MANY_LEASES ? 0 : MAX_EARLY_RENEWALS
+    for (let lease = this.timer.first; lease !== undefined; lease = this.timer.first) {
+      if (lease.dueMs > nowMs + BATCH_MS && (earlyRenewalsLeft-- <= 0 || !canRenewEarly(lease, nowMs))) break
       if (lease.state === 'lost') {
         this.untrack(lease)
       } else if (lease.dueMs >= lease.deadlineMs) {
@@ -283,4 +291,9 @@ export class LeaseManager {
     if (lease.state === 'lost') this.untrack(lease)
     else if (this.isTracking(lease)) this.schedule(lease, this.clock.now() + retryDelayMs(lease.deadlineMs - this.clock.now()))
   }
+}
+
+/** Only regular renewals are sent early. Retries and confirmations of pushed grants keep their delays. */
+function canRenewEarly(lease: Lease, nowMs: number): boolean {
+  return lease.dueMs <= nowMs + lease.terms.ttlMs / 30 && lease.state === 'held' && !lease.isProvisional
 }

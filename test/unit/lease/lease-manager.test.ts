@@ -103,6 +103,34 @@ describe('a managed lease', () => {
   })
 })
 
+describe('leases that are due within a thirtieth of their duration', () => {
+  /** Returns how many renewals are sent when the first lease is due. The others are due `delayMs` later. */
+  async function countRenewals(leaseCount: number, delayMs: number): Promise<number> {
+    addLease()
+    await clock.advance(delayMs)
+    for (let i = 1; i < leaseCount; i++) addLease()
+    await clock.advance(FIRST_RENEWAL_MS - delayMs)
+    return store.pending.length
+  }
+
+  test.each([
+    { leases: 10, delayMs: 99, renewals: 10 },
+    { leases: 10, delayMs: 101, renewals: 1 },
+    { leases: 9, delayMs: 99, renewals: 1 },
+    { leases: 600, delayMs: 99, renewals: 501 },
+  ])('are renewed together: $renewals of $leases, due $delayMs ms apart', async ({ leases, delayMs, renewals }) => {
+    expect(await countRenewals(leases, delayMs)).toBe(renewals)
+  })
+
+  test('do not include a grant that is not due for confirmation', async () => {
+    for (let i = 0; i < 10; i++) addLease()
+    await clock.advance(FIRST_RENEWAL_MS - 1)
+    addLease({}, { pushed: true, validForMs: 500 })
+    await clock.advance(1)
+    expect(store.pending).toHaveLength(10)
+  })
+})
+
 describe('a grant received by notification', () => {
   test('is renewed to the full ttlMs after 50 ms', async () => {
     const lease = addLease({}, { pushed: true, validForMs: 500 })
