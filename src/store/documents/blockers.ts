@@ -7,12 +7,14 @@
  */
 
 import { getSessionId } from '../../util/claim-id.js'
-import type { LockState, WaiterEntry } from '../rules/lock-state.js'
+import type { HolderEntry, LockState, WaiterEntry } from '../rules/lock-state.js'
 import type { SessionNotification } from './notification-codec.js'
 
-/** Returns the sessions that the current grants are bound to. */
-export function getHolderSessions({ holders }: LockState): string[] {
-  return holders.flatMap(({ session }) => session ?? [])
+/** Returns the sessions that the grants are bound to, each once. */
+export function getHolderSessions(holders: readonly HolderEntry[]): string[] {
+  const sessions = new Set<string>()
+  for (const { session } of holders) if (session !== undefined) sessions.add(session)
+  return [...sessions]
 }
 
 /** Returns the session of the waiter directly ahead of a claim. Empty if there is none, or if its exit is not detected. */
@@ -20,32 +22,37 @@ export function getPredecessorSessions({ queue }: LockState, id: string): string
   return getMonitoredSessions(queue[queue.findIndex(({ claim }) => claim.id === id) - 1])
 }
 
+/** The entries of a lock before an operation. */
+export type PreviousEntries = Readonly<Pick<LockState, 'holders' | 'queue'>>
+
 /** Tells waiters whom to monitor after an operation. A new waiter learns that from its reply instead. */
-export class BlockerChanges {
-  private readonly previousHolders: readonly string[]
-  private readonly previousQueue: readonly WaiterEntry[]
-
-  /** @param state the state before the operation, which then mutates it */
-  constructor(private readonly state: LockState) {
-    this.previousHolders = getHolderSessions(state)
-    this.previousQueue = [...state.queue]
+export function getBlockerNotifications(previous: PreviousEntries, { holders, queue }: LockState): SessionNotification[] {
+  const notifications: SessionNotification[] = []
+  if (previous.queue.length === 0) return notifications
+  for (let index = 0, expected = 0; index < queue.length; index++) {
+    const waiter = queue[index] as WaiterEntry
+    // Waiters keep their order, so this search usually ends at the first entry.
+    const previousIndex = previous.queue[expected] === waiter ? expected : findWaiterFrom(previous.queue, waiter, expected)
+    if (previousIndex === -1) continue
+    expected = previousIndex + 1
+    const predecessor = index === 0 ? undefined : queue[index - 1]
+    const previousPredecessor = previousIndex === 0 ? undefined : previous.queue[previousIndex - 1]
+    const hasMoved = predecessor !== previousPredecessor && predecessor?.claim.id !== previousPredecessor?.claim.id
+    if (!hasMoved && (index > 0 || haveSameSessions(holders, previous.holders))) continue
+    const sessions = index === 0 ? getHolderSessions(holders) : getMonitoredSessions(predecessor)
+    if (sessions.length > 0) notifications.push({ type: 'holders', id: waiter.claim.id, sessions })
   }
+  return notifications
+}
 
-  getNotifications(): SessionNotification[] {
-    const { state, previousQueue } = this
-    if (previousQueue.length === 0) return []
-    const predecessors = new Map(previousQueue.map((waiter, index) => [waiter, previousQueue[index - 1]]))
-    const holders = getHolderSessions(state)
-    const notifications: SessionNotification[] = []
-    for (const [index, waiter] of state.queue.entries()) {
-      const predecessor = state.queue[index - 1]
-      const hasChanged = predecessor !== predecessors.get(waiter) || (index === 0 && holders.join() !== this.previousHolders.join())
-      if (!hasChanged || !predecessors.has(waiter)) continue
-      const sessions = index === 0 ? holders : getMonitoredSessions(predecessor)
-      if (sessions.length > 0) notifications.push({ type: 'holders', id: waiter.claim.id, sessions })
-    }
-    return notifications
-  }
+/** Compares ids, because a poll replaces the waiter's entry. */
+function findWaiterFrom(queue: readonly WaiterEntry[], { claim }: WaiterEntry, start: number): number {
+  for (let index = start; index < queue.length; index++) if (queue[index]?.claim.id === claim.id) return index
+  return -1
+}
+
+function haveSameSessions(a: readonly HolderEntry[], b: readonly HolderEntry[]): boolean {
+  return a.length === b.length && a.every(({ session }, index) => session === b[index]?.session)
 }
 
 function getMonitoredSessions(waiter: WaiterEntry | undefined): string[] {

@@ -6,7 +6,7 @@
 import { forEachYielding, TickBudget, yieldToEventLoop } from '../../util/async/yielding.js'
 import { getSessionId } from '../../util/claim-id.js'
 import type { Clock } from '../../util/time/clock.js'
-import type { LockState } from '../rules/lock-state.js'
+import type { HolderEntry, LockState } from '../rules/lock-state.js'
 import { GUARD_POLL_MS, LockStateMachine, type RulesContext } from '../rules/lock-state-machine.js'
 import {
   ALL_CAPABILITIES,
@@ -22,15 +22,16 @@ import {
   type ReleaseReply,
   type RenewReply,
   type SessionListener,
-  type StoreFailure,
+  StoreFailure,
   type StoreFilter,
   type StoreSnapshot,
 } from '../store.js'
 import { toTokenTimeUs } from '../token-time.js'
 import type { DocumentBackend, DocumentPage, DocumentSnapshot, DocumentUpdate, SessionExitHandler, SessionMessage } from './backend.js'
-import { BlockerChanges, getHolderSessions, getPredecessorSessions } from './blockers.js'
+import { getBlockerNotifications, getHolderSessions, getPredecessorSessions } from './blockers.js'
 import { decodeNotification, encodeNotification, type SessionNotification } from './notification-codec.js'
-import { decodeState, encodeState, HELD_MARKER } from './state-codec.js'
+import { OperationBatcher } from './operation-batcher.js'
+import { decodeState, encodeState, getListCodecs, HELD_MARKER } from './state-codec.js'
 
 /** See `MemoryStoreOptions`, which has the same members. */
 export interface DocumentStoreTimings {
@@ -43,6 +44,10 @@ export interface DocumentStoreTimings {
 const FALLBACK_POLL_MS = 200
 /** See {@link RulesContext.maxPollMultiplier}. */
 const MAX_POLL_MULTIPLIER = 60
+/** The longest poll interval. It limits how long a stopped waiter can delay those behind it. */
+const MAX_POLL_INTERVAL_MS = 60_000
+/** Every update rewrites the whole document, which has about 2 MB with this many holders and waiters. */
+const MAX_CLAIMS = 10_000
 const NO_SESSIONS: ReadonlySet<string> = new Set()
 
 /** An operation on the state of one lock. */
@@ -56,6 +61,7 @@ export class DocumentStore implements LockStore {
   readonly guardRow: LockStore['guardRow']
   hasAnswered = false
   private readonly backend: DocumentBackend
+  private readonly batcher: OperationBatcher<Operation<unknown>>
   private readonly listeners = new Map<string, SessionListener>()
   private readonly tickBudget = new TickBudget()
   /** Maps each local waiter's id to the sessions that may be ahead of it. The waiter is woken locally when one of them exits. */
@@ -68,6 +74,7 @@ export class DocumentStore implements LockStore {
     private readonly timings: DocumentStoreTimings,
   ) {
     this.backend = openBackend((sessions, isFirst) => this.onSessionsExited(sessions, isFirst))
+    this.batcher = new OperationBatcher(this.backend, (name, operations, snapshot) => this.applyOperations(name, operations, snapshot))
     this.detectsProcessExit = this.backend.detectsProcessExit
     this.guardRow = this.backend.guardRow
     this.claimWindowMs = timings.claimWindowMs
@@ -101,14 +108,16 @@ export class DocumentStore implements LockStore {
     rejectMinReplicas(request.minReplicas)
     const { name, id } = request
     let holders: readonly string[] = []
-    let predecessors: readonly string[] = []
     const acquire: Operation<ClaimReply> = (lock, nowMs, state, { isListening }) => {
+      if (!this.detectsProcessExit) return lock.acquire(request, nowMs)
       // An exited waiter cannot be monitored. It is still queued if the process that detected its exit has not removed it yet.
       const exited = getPredecessorSessions(state, id).filter((session) => !isListening(session))
       if (exited.length > 0) lock.reapSessions(new Set(exited), nowMs)
       const reply = lock.acquire(request, nowMs)
-      holders = getHolderSessions(state)
-      predecessors = getPredecessorSessions(state, id)
+      if (reply.status !== 'granted') holders = getHolderSessions(state.holders)
+      // Recorded now, because the notification of a later operation may be delivered before this reply.
+      if (reply.status === 'waiting') this.blockingSessions.set(id, [...holders, ...getPredecessorSessions(state, id)])
+      else this.blockingSessions.delete(id)
       return reply
     }
     let reply = await this.update(name, acquire)
@@ -116,8 +125,7 @@ export class DocumentStore implements LockStore {
     for (let rounds = 0; isDenied(reply) && rounds < 10 && (await this.backend.checkForExits(holders)); rounds += 1) {
       reply = await this.update(name, acquire)
     }
-    if (reply.status === 'waiting') this.watchBlockers(id, [...holders, ...predecessors])
-    else this.blockingSessions.delete(id)
+    if (reply.status === 'waiting') this.watchBlockers(id)
     const yielding = this.tickBudget.yieldIfExhausted()
     if (yielding !== undefined) await yielding
     return this.toLocalTimes(reply)
@@ -136,11 +144,13 @@ export class DocumentStore implements LockStore {
   }
 
   release(name: string, id: string, options: ReleaseOptions = {}): Promise<ReleaseReply> {
-    this.blockingSessions.delete(id)
     const { keepMs = 0 } = options
     // The backend's time may lag. Retaining the lock too long is safer than too briefly.
     const adjusted = keepMs > 0 ? { ...options, keepMs: keepMs + this.backend.maxClockLagMs } : options
-    return this.update(name, (lock, nowMs) => lock.release(id, adjusted, nowMs))
+    return this.update(name, (lock, nowMs) => {
+      this.blockingSessions.delete(id)
+      return lock.release(id, adjusted, nowMs)
+    })
   }
 
   forceRelease(name: string, id?: string): Promise<number> {
@@ -156,11 +166,15 @@ export class DocumentStore implements LockStore {
   }
 
   async query(filter: StoreFilter): Promise<StoreSnapshot> {
+    // A query reflects the requests that were made before it.
+    const deferred = this.batcher.whenDeferredSettled()
+    if (deferred !== undefined) await deferred
     if (this.detectsProcessExit) await this.reapExitedHolders(filter)
     const snapshot: StoreSnapshot = { held: [], pending: [] }
     const context = this.createContext([])
     await this.forEachDocument(filter, ({ name, document }, { nowMs }) => {
-      const { held, pending } = new LockStateMachine(name, decodeState(document, nowMs), context).inspect(nowMs)
+      const state = decodeState(document, nowMs, getListCodecs(name, document))
+      const { held, pending } = new LockStateMachine(name, state, context).inspect(nowMs)
       for (const holder of held) snapshot.held.push(holder)
       for (const waiter of pending) snapshot.pending.push(waiter)
     })
@@ -195,7 +209,7 @@ export class DocumentStore implements LockStore {
     let isListening: DocumentPage['isListening'] = () => true
     await this.forEachDocument(filter, ({ name, document }, page) => {
       // Decode only the first line, because the second contains the waiters.
-      const sessions = getHolderSessions(decodeState(document.split('\n', 1)[0], page.nowMs))
+      const sessions = getHolderSessions(decodeState(document.split('\n', 1)[0], page.nowMs).holders)
       holders.push({ name, sessions })
       for (const session of sessions) allSessions.add(session)
       isListening = page.isListening
@@ -221,31 +235,36 @@ export class DocumentStore implements LockStore {
   /** @param holdersOnly the operation neither reads nor changes the queue */
   private async update<Result>(name: string, operate: Operation<Result>, holdersOnly = false): Promise<Result> {
     this.assertOpen()
-    const result = await this.backend.update(name, (snapshot) => this.applyOperation(name, snapshot, operate), holdersOnly)
+    const result = (await this.batcher.submit(name, operate, holdersOnly)) as Result
     this.hasAnswered = true
     return result
   }
 
-  private applyOperation<Result>(name: string, snapshot: DocumentSnapshot, operate: Operation<Result>): DocumentUpdate<Result> {
+  private applyOperations(name: string, operations: readonly Operation<unknown>[], snapshot: DocumentSnapshot): DocumentUpdate<unknown[]> {
     const { document, nowMs, minTokenMs = 0, isListening, isGuarded } = snapshot
     const messages: SessionMessage[] = []
-    const state = decodeState(document, nowMs)
+    const codecs = getListCodecs(name, document)
+    const state = decodeState(document, nowMs, codecs)
     if (minTokenMs > nowMs) state.lastToken = Math.max(state.lastToken, toTokenTimeUs(minTokenMs))
-    const blockerChanges = new BlockerChanges(state)
-    const previousHolders = state.holders.map(({ claim, expiresAtMs }) => ({ id: claim.id, expiresAtMs }))
+    let writeDeadlineMs = Number.POSITIVE_INFINITY
+    for (const { expiresAtMs } of state.holders) if (expiresAtMs > nowMs) writeDeadlineMs = Math.min(writeDeadlineMs, expiresAtMs)
     const lock = new LockStateMachine(name, state, this.createContext(messages, isListening, isGuarded))
-    const exited = getHolderSessions(state).filter((session) => !isListening(session))
-    if (exited.length > 0) lock.reapSessions(new Set(exited), nowMs)
-    const result = operate(lock, nowMs, state, snapshot)
-    for (const notification of blockerChanges.getNotifications()) messages.push(toMessage(notification))
+    const exited = getHolderSessions(state.holders).filter((session) => !isListening(session))
+    let newToken: number | undefined
+    const result = operations.map((operate, index) => {
+      const previous = { holders: state.holders.slice(), queue: state.queue.slice() }
+      if (index === 0 && exited.length > 0) lock.reapSessions(new Set(exited), nowMs)
+      const outcome = tryOperation(operate, lock, state, snapshot)
+      if (this.detectsProcessExit)
+        for (const notification of getBlockerNotifications(previous, state)) messages.push(toMessage(notification))
+      newToken = getNewToken(previous.holders, state.holders) ?? newToken
+      return outcome
+    })
     if (isGuarded && state.queue.length > 0) this.clock.after(GUARD_POLL_MS, () => this.advanceQueue(name))
     // Tokens are derived from the time in microseconds. With a monotonic clock, the last token is not needed once the time has passed it.
     // The extra 2 µs allow for rounding.
     const expiresAtMs = Math.max(lock.getStateExpiryMs(nowMs), (state.lastToken + 2) / 1_000)
-    const encoded = this.backend.hasMonotonicClock && expiresAtMs <= nowMs ? null : encodeState(state, nowMs, document)
-    const writeDeadlineMs = Math.min(...previousHolders.map((holder) => holder.expiresAtMs).filter((timeMs) => timeMs > nowMs))
-    const hasChangedHands = !state.holders.some(({ claim }) => previousHolders.some(({ id }) => id === claim.id))
-    const newToken = hasChangedHands ? state.holders[0]?.fencingToken : undefined
+    const encoded = this.backend.hasMonotonicClock && expiresAtMs <= nowMs ? null : encodeState(state, nowMs, document, codecs)
     return { result, messages, expiresAtMs, writeDeadlineMs, newToken, document: encoded === (document ?? null) ? undefined : encoded }
   }
 
@@ -257,9 +276,11 @@ export class DocumentStore implements LockStore {
   private createContext(messages: SessionMessage[], isListening = (_session: string) => true, isGuarded = false): RulesContext {
     return {
       isGuarded,
+      maxClaims: MAX_CLAIMS,
       maxPollMultiplier: this.maxPollMultiplier,
       claimWindowMs: this.timings.claimWindowMs,
       waiterTtlMs: this.timings.waiterLifeMs,
+      heartbeatMs: this.timings.waiterLifeMs / 4,
       toEpochUs: toTokenTimeUs,
       getSession: getSessionId,
       isListening: (id) => isListening(getSessionId(id)),
@@ -273,7 +294,7 @@ export class DocumentStore implements LockStore {
   /** Without notifications, all waiters poll often. Without exit detection, they poll three times per `waiterLifeMs` to stay queued. */
   private get maxPollMultiplier(): number {
     if (!this.backend.canNotify) return 1
-    if (this.detectsProcessExit) return MAX_POLL_MULTIPLIER
+    if (this.detectsProcessExit) return Math.min(MAX_POLL_MULTIPLIER, MAX_POLL_INTERVAL_MS / this.timings.checkEveryMs)
     return Math.max(1, Math.floor(this.timings.waiterLifeMs / this.timings.checkEveryMs / 3))
   }
 
@@ -282,15 +303,19 @@ export class DocumentStore implements LockStore {
     if (notification.type === 'granted') listener.granted(notification.id, this.toLocalTimes(notification.grant))
     else if (notification.type === 'changed') listener.changed(notification.id)
     else if (notification.type === 'others wait') listener.othersWait(notification.id)
-    else if (notification.type === 'holders' && this.blockingSessions.has(notification.id))
-      this.watchBlockers(notification.id, notification.sessions, this.blockingSessions.get(notification.id))
+    else if (notification.type === 'holders') this.addBlockers(notification.id, notification.sessions)
   }
 
-  /** @param previous sessions from earlier messages. They are kept until the next reply, because messages of two processes may be reordered */
-  private watchBlockers(id: string, sessions: readonly string[], previous: readonly string[] = []): void {
-    if (!this.detectsProcessExit) return
+  /** Sessions from earlier messages are kept until the next reply, because messages of two processes may be reordered. */
+  private addBlockers(id: string, sessions: readonly string[]): void {
+    const previous = this.blockingSessions.get(id)
+    if (previous === undefined) return
     this.blockingSessions.set(id, [...new Set([...previous, ...sessions])])
-    this.backend.watchSessions(sessions)
+    this.watchBlockers(id, sessions)
+  }
+
+  private watchBlockers(id: string, sessions = this.blockingSessions.get(id)): void {
+    if (sessions !== undefined) this.backend.watchSessions(sessions.filter((session) => !this.listeners.has(session)))
   }
 
   /** Converts the backend times in a reply to this process's clock. */
@@ -304,6 +329,21 @@ export class DocumentStore implements LockStore {
   private assertOpen(): void {
     if (this.isClosed) throw closedFailure()
   }
+}
+
+/** Returns the operation's result, or the `StoreFailure` that rejects it. The other operations of its batch are not affected. */
+function tryOperation(operate: Operation<unknown>, lock: LockStateMachine, state: LockState, snapshot: DocumentSnapshot): unknown {
+  try {
+    return operate(lock, snapshot.nowMs, state, snapshot)
+  } catch (error) {
+    if (error instanceof StoreFailure) return error
+    throw error
+  }
+}
+
+/** See {@link DocumentUpdate.newToken}. Holders are in grant order, so a previous holder that remains is the first. */
+function getNewToken(previousHolders: readonly HolderEntry[], [first]: readonly HolderEntry[]): number | undefined {
+  return first === undefined || previousHolders.some(({ claim }) => claim.id === first.claim.id) ? undefined : first.fencingToken
 }
 
 function toMessage(notification: SessionNotification): SessionMessage {

@@ -4,6 +4,7 @@
  */
 
 import { getSessionId } from '../../util/claim-id.js'
+import { BoundedMap } from '../../util/collections/bounded-map.js'
 import {
   type CachedResultEntry,
   type ClaimParams,
@@ -13,6 +14,7 @@ import {
   NEVER_MS,
   type WaiterEntry,
 } from '../rules/lock-state.js'
+import { EntryListCodec } from './entry-list-codec.js'
 
 /** Each process estimates the backend's time. The estimates differ by less than this. */
 const ROLLBACK_TOLERANCE_MS = 1_000
@@ -24,11 +26,13 @@ type HolderFields = [fencingToken: number, sinceMs: number, expiresAtMs: number,
 /** `lastSeenMs` is 0 for `isMonitored`. */
 type WaiterFields = [ticket: number, sinceMs: number, lastSeenMs: number, ...ClaimFields]
 
-/** The first line. Its field names, and those of {@link StoredResult}, must not change: other versions read them. */
+/**
+ * The first line, without the array of {@link HolderFields} that precedes these fields as `held` if the lock is held. The field names, and
+ * those of {@link StoredResult}, must not change: other versions read them.
+ */
 interface StoredState {
-  readonly held?: readonly HolderFields[]
-  readonly withdrawn?: readonly [id: string, untilMs: number][]
-  readonly outcome?: StoredResult
+  readonly withdrawn?: readonly [id: string, untilMs: number][] | undefined
+  readonly outcome?: StoredResult | undefined
   readonly last: readonly [token: number, ticket: number, usedMs: number]
 }
 
@@ -42,37 +46,69 @@ interface StoredResult {
 /** Occurs near the start of a document if the lock is held, and nowhere else: JSON escapes the quotes in user-supplied strings. */
 export const HELD_MARKER = '{"held"'
 
+const HELD_PREFIX = `${HELD_MARKER}:`
+
+/** The codecs of documents with at least this many characters, about 20 entries, are kept for the next update. */
+const LONG_DOCUMENT_LENGTH = 4_000
+const MAX_KEPT_CODECS = 100
+
+/** By lock name. The stores of a process share them, and the garbage collector frees those that are no longer used. */
+const keptCodecs = new BoundedMap<string, WeakRef<ListCodecs>>(MAX_KEPT_CODECS)
+
+interface ListCodecs {
+  readonly holders: EntryListCodec<HolderEntry, HolderFields>
+  readonly queue: EntryListCodec<WaiterEntry, WaiterFields>
+}
+
+function createListCodecs(): ListCodecs {
+  return { holders: new EntryListCodec(encodeHolder, decodeHolder), queue: new EntryListCodec(encodeWaiter, decodeWaiter) }
+}
+
+/** Returns the codecs with which to decode a lock's document, and to encode its next state. */
+export function getListCodecs(name: string, document: string | undefined): ListCodecs {
+  if (document === undefined || document.length < LONG_DOCUMENT_LENGTH) return createListCodecs()
+  const kept = keptCodecs.get(name)?.deref()
+  if (kept !== undefined) return kept
+  const codecs = createListCodecs()
+  keptCodecs.set(name, new WeakRef(codecs))
+  return codecs
+}
+
 /** Serializes a state, prefixed with the time of the write. If the state has not changed, returns the `previous` document instead. */
-export function encodeState(state: LockState, nowMs: number, previous?: string): string {
-  const body = encodeBody(state)
+export function encodeState(state: LockState, nowMs: number, previous?: string, codecs = createListCodecs()): string {
+  const body = encodeBody(state, codecs)
   return previous !== undefined && previous.slice(previous.indexOf(' ') + 1) === body ? previous : `${nowMs} ${body}`
 }
 
-function encodeBody({ holders, queue, tombstones, cachedResult, lastToken, lastTicket, lastHeldMs }: LockState): string {
+function encodeBody(state: LockState, codecs: ListCodecs): string {
+  const { holders, queue, tombstones, cachedResult } = state
   const stored: StoredState = {
-    ...(holders.length > 0 && { held: holders.map(encodeHolder) }),
-    ...(tombstones.length > 0 && { withdrawn: tombstones.map(({ id, expiresAtMs }) => [id, expiresAtMs]) }),
-    ...(cachedResult !== undefined && { outcome: toStoredResult(cachedResult) }),
-    last: [lastToken, lastTicket, lastHeldMs],
+    withdrawn: tombstones.length > 0 ? tombstones.map(({ id, expiresAtMs }) => [id, expiresAtMs]) : undefined,
+    outcome: cachedResult && toStoredResult(cachedResult),
+    last: [state.lastToken, state.lastTicket, state.lastHeldMs],
   }
-  const line = JSON.stringify(stored)
-  return queue.length > 0 ? `${line}\n${JSON.stringify(queue.map(encodeWaiter))}` : line
+  const fields = JSON.stringify(stored)
+  const line = holders.length > 0 ? `${HELD_PREFIX}${codecs.holders.encode(holders)},${fields.slice(1)}` : fields
+  return queue.length > 0 ? `${line}\n${codecs.queue.encode(queue)}` : line
 }
 
-export function decodeState(document: string | undefined, nowMs: number): LockState {
+export function decodeState(document: string | undefined, nowMs: number, codecs = createListCodecs()): LockState {
   if (document === undefined) return createLockState()
   const timeLength = document.indexOf(' ')
-  const [line, queue = '[]'] = document.slice(timeLength + 1).split('\n') as [string, string?]
-  const { held = [], withdrawn = [], outcome, last } = JSON.parse(line) as StoredState
-  const [lastToken, lastTicket, lastHeldMs] = last
+  const lineEnd = document.indexOf('\n')
+  const line = document.slice(timeLength + 1, lineEnd === -1 ? undefined : lineEnd)
+  const isHeld = line.startsWith(HELD_PREFIX)
+  const holders = isHeld ? codecs.holders.decode(line.slice(HELD_PREFIX.length)) : []
+  const fields = isHeld ? `{${line.slice(HELD_PREFIX.length + codecs.holders.textLength + 1)}` : line
+  const { withdrawn = [], outcome, last } = JSON.parse(fields) as StoredState
   const state: LockState = {
-    holders: held.map(decodeHolder),
-    queue: (JSON.parse(queue) as WaiterFields[]).map(decodeWaiter),
+    holders,
+    queue: lineEnd === -1 ? [] : codecs.queue.decode(document.slice(lineEnd + 1)),
     tombstones: withdrawn.map(([id, expiresAtMs]) => ({ id, expiresAtMs })),
-    ...(outcome !== undefined && { cachedResult: fromStoredResult(outcome) }),
-    lastToken,
-    lastTicket,
-    lastHeldMs,
+    cachedResult: outcome && fromStoredResult(outcome),
+    lastToken: last[0],
+    lastTicket: last[1],
+    lastHeldMs: last[2],
   }
   adjustForClockRollback(state, Number(document.slice(0, timeLength)), nowMs)
   return state
@@ -109,7 +145,7 @@ function encodeHolder({ claim, fencingToken, sinceMs, expiresAtMs, isRetained, s
 function decodeHolder([fencingToken, sinceMs, expiresAtMs, isRetained, owner, ...fields]: HolderFields): HolderEntry {
   const claim = decodeClaim(fields)
   const session = owner === 1 ? getSessionId(claim.id) : owner === 0 ? undefined : owner
-  return { claim, fencingToken, sinceMs, expiresAtMs, session, ...(isRetained === 1 && { isRetained: true }) }
+  return { claim, fencingToken, sinceMs, expiresAtMs, session, isRetained: isRetained === 1 }
 }
 
 function encodeWaiter({ claim, ticket, sinceMs, lastSeenMs, isMonitored }: WaiterEntry): WaiterFields {
@@ -117,7 +153,7 @@ function encodeWaiter({ claim, ticket, sinceMs, lastSeenMs, isMonitored }: Waite
 }
 
 function decodeWaiter([ticket, sinceMs, lastSeenMs, ...fields]: WaiterFields): WaiterEntry {
-  return { claim: decodeClaim(fields), ticket, sinceMs, lastSeenMs: lastSeenMs || sinceMs, ...(lastSeenMs === 0 && { isMonitored: true }) }
+  return { claim: decodeClaim(fields), ticket, sinceMs, lastSeenMs: lastSeenMs || sinceMs, isMonitored: lastSeenMs === 0 }
 }
 
 function encodeClaim({ id, info, ttlMs, keepForMs = 0, priority, mode, permits, limit, acceptCachedResult }: ClaimParams): ClaimFields {
@@ -136,7 +172,7 @@ function decodeClaim(fields: ClaimFields): ClaimParams {
     ttlMs,
     priority,
     info,
-    ...(acceptCachedResult === 1 && { acceptCachedResult: true }),
-    ...(keepForMs !== 0 && { keepForMs }),
+    acceptCachedResult: acceptCachedResult === 1,
+    keepForMs: keepForMs === 0 ? undefined : keepForMs,
   }
 }

@@ -53,6 +53,10 @@ export interface RulesContext {
   getSession(id: string): string
   /** The maximum factor for the poll interval of a waiter far back in the queue. Absent: 1. */
   readonly maxPollMultiplier?: number
+  /** A poll updates the waiter's timestamp only if it is at least this old, because an unchanged state need not be written. Absent: 0. */
+  readonly heartbeatMs?: number
+  /** The maximum number of holders and waiters of one lock. Absent: no limit. */
+  readonly maxClaims?: number
   /** A transaction depends on the current holder, so the lock must not be granted to another claim. */
   readonly isGuarded?: boolean
   /** Whether the store will detect the exit of this session's process. Absent: it never does, and only leases apply. */
@@ -68,7 +72,7 @@ export class LockStateMachine {
 
   acquire(request: ClaimRequest, nowMs: number): ClaimReply {
     const { id } = request
-    this.refreshWaiter(request, nowMs)
+    const isQueued = this.refreshWaiter(request, nowMs)
     this.expire(nowMs)
     const cachedResult = request.acceptCachedResult === true ? this.consumeCachedResult(request, nowMs) : undefined
     if (cachedResult !== undefined) return { status: 'known', outcome: cachedResult }
@@ -77,7 +81,7 @@ export class LockStateMachine {
     // A repeated request: its reply or its grant notification was lost.
     if (holder) {
       const grant = this.toGrant(holder, nowMs)
-      return { status: 'granted', ...grant, validUntilMs: extendLease(holder, nowMs + getLeaseDurationMs(request, holder.session)) }
+      return { status: 'granted', ...grant, validUntilMs: this.extendLease(holder, nowMs + getLeaseDurationMs(request, holder.session)) }
     }
     const claim = toClaimParams(request)
     if (request.steal === true && this.context.isGuarded)
@@ -87,17 +91,25 @@ export class LockStateMachine {
     if (this.findConflictingLimit(claim) !== undefined) this.grantWaiters(nowMs)
     const limit = this.findConflictingLimit(claim)
     if (limit !== undefined) return { status: 'conflict', limit }
+    if (!isQueued && (request.queue || this.fits(claim))) this.assertCapacity()
 
     // Even a free lock is granted through the queue, because a waiter with a higher priority or an older ticket goes first.
-    const { ticket } = this.enqueue(claim, request.ticket, nowMs)
+    const waiter = (isQueued ? this.findWaiter(id) : undefined) ?? this.enqueue(claim, request.ticket, nowMs)
     const grant = this.grantWaiters(nowMs, id)
     if (grant) return { status: 'granted', ...grant }
     if (request.queue) {
       const { queue } = this.state
       const newTicket = this.context.toEpochUs(nowMs)
       // Waiters far back poll less often: each request reads the whole queue, and they are notified when they are granted.
-      const pollMultiplier = Math.min(queue.findIndex((waiter) => waiter.claim.id === id) + 1, this.context.maxPollMultiplier ?? 1)
-      return { status: 'waiting', ticket, nextEndMs: this.nextEndMs(nowMs), waiters: queue.length, newTicket, pollMultiplier }
+      const pollMultiplier = Math.min(queue.indexOf(waiter) + 1, this.context.maxPollMultiplier ?? 1)
+      return {
+        status: 'waiting',
+        ticket: waiter.ticket,
+        nextEndMs: this.nextEndMs(nowMs),
+        waiters: queue.length,
+        newTicket,
+        pollMultiplier,
+      }
     }
     this.dequeue(id)
     // While this single attempt was in the queue, it may have blocked the waiters behind it.
@@ -107,25 +119,37 @@ export class LockStateMachine {
 
   renew(id: string, ttlMs: number, nowMs: number, update?: HolderUpdate, binding?: OwnerBinding): RenewReply {
     this.expire(nowMs)
-    const holder = this.findHolder(id)
+    let holder = this.findHolder(id)
     if (!holder) return { status: 'lost' }
     if (update) {
-      holder.fencingToken = update.fencingToken
-      holder.claim = { ...holder.claim, info: update.info }
+      holder = this.updateHolder(holder, { fencingToken: update.fencingToken, claim: { ...holder.claim, info: update.info } })
       this.recordToken(update.fencingToken)
     }
-    if (binding !== undefined) this.rebind(holder, binding, nowMs + ttlMs)
+    if (binding !== undefined) holder = this.rebind(holder, binding, nowMs + ttlMs)
     const leaseMs = getLeaseDurationMs({ ttlMs, keepForMs: holder.claim.keepForMs }, holder.session)
-    return { status: 'held', validUntilMs: extendLease(holder, nowMs + leaseMs) }
+    return { status: 'held', validUntilMs: this.extendLease(holder, nowMs + leaseMs) }
   }
 
   /** Binds the grant to another session. Without a session whose exit the store detects, only the lease applies from now on. */
-  private rebind(holder: HolderEntry, { session, keepForMs }: OwnerBinding, leaseExpiresAtMs: number): void {
+  private rebind(holder: HolderEntry, { session, keepForMs }: OwnerBinding, leaseExpiresAtMs: number): HolderEntry {
     const monitoredSession = session !== undefined && this.context.detectsExit?.(session) ? session : undefined
     const boundedKeepForMs = monitoredSession === undefined || keepForMs === undefined ? undefined : Math.min(keepForMs, NEVER_MS)
-    if (boundedKeepForMs === undefined && holder.claim.keepForMs !== undefined) holder.expiresAtMs = leaseExpiresAtMs
-    holder.session = monitoredSession
-    holder.claim = { ...holder.claim, keepForMs: boundedKeepForMs }
+    const expiresAtMs = boundedKeepForMs === undefined && holder.claim.keepForMs !== undefined ? leaseExpiresAtMs : holder.expiresAtMs
+    return this.updateHolder(holder, { expiresAtMs, session: monitoredSession, claim: { ...holder.claim, keepForMs: boundedKeepForMs } })
+  }
+
+  /** Extends a lease to `expiresAtMs`, but never shortens it. Returns the expiry for the reply. */
+  private extendLease(holder: HolderEntry, expiresAtMs: number): number {
+    if (expiresAtMs > holder.expiresAtMs) this.updateHolder(holder, { expiresAtMs })
+    return toReplyExpiryMs(Math.max(holder.expiresAtMs, expiresAtMs))
+  }
+
+  /** Replaces a holder's entry, and returns the new one. */
+  private updateHolder(holder: HolderEntry, changes: Partial<HolderEntry>): HolderEntry {
+    const { holders } = this.state
+    const updated = { ...holder, ...changes }
+    holders[holders.indexOf(holder)] = updated
+    return updated
   }
 
   /** Removes the holders and waiters of sessions whose processes have exited. Entries retained by `keepMs` stay. */
@@ -148,8 +172,7 @@ export class LockStateMachine {
     const limit = this.findConflictingLimit(reader)
     if (limit !== undefined) return { status: 'conflict', limit }
     this.recordToken(fencingToken)
-    holder.fencingToken = Math.max(holder.fencingToken, fencingToken)
-    holder.claim = reader
+    this.updateHolder(holder, { fencingToken: Math.max(holder.fencingToken, fencingToken), claim: reader })
     this.grantWaiters(nowMs)
     return { status: 'held' }
   }
@@ -160,8 +183,7 @@ export class LockStateMachine {
     if (holder && outcome !== undefined) this.cacheResult(outcome, nowMs)
     if (holder) this.recordToken(fencingToken)
     if (holder && keepMs > 0) {
-      holder.isRetained = true
-      holder.expiresAtMs = nowMs + keepMs
+      this.updateHolder(holder, { isRetained: true, expiresAtMs: nowMs + keepMs })
       return { status: 'released' }
     }
     if (holder) this.removeHolder(holder, nowMs)
@@ -244,7 +266,8 @@ export class LockStateMachine {
     }
     if (state.tombstones.length > 0) state.tombstones = state.tombstones.filter(({ expiresAtMs }) => expiresAtMs > nowMs)
     if (state.cachedResult !== undefined && nowMs >= state.cachedResult.retainUntilMs) state.cachedResult = undefined
-    state.queue = state.queue.filter(({ isMonitored, lastSeenMs }) => isMonitored || nowMs - lastSeenMs <= this.context.waiterTtlMs)
+    const isAlive = ({ isMonitored, lastSeenMs }: WaiterEntry) => isMonitored || nowMs - lastSeenMs <= this.context.waiterTtlMs
+    if (!state.queue.every(isAlive)) state.queue = state.queue.filter(isAlive)
   }
 
   /**
@@ -296,7 +319,7 @@ export class LockStateMachine {
   private grant(claim: ClaimParams, leaseMs: number, nowMs: number): Grant {
     const fencingToken = Math.max(this.state.lastToken + 1, this.context.toEpochUs(nowMs))
     const session = this.getMonitoredSession(claim)
-    const holder: HolderEntry = { claim, fencingToken, sinceMs: nowMs, expiresAtMs: nowMs + leaseMs, session }
+    const holder: HolderEntry = { claim, fencingToken, sinceMs: nowMs, expiresAtMs: nowMs + leaseMs, session, isRetained: false }
     this.recordToken(claim.mode === 'counted' ? fencingToken + SPARE_TOKENS : fencingToken)
     this.state.holders.push(holder)
     return this.toGrant(holder, nowMs)
@@ -320,7 +343,7 @@ export class LockStateMachine {
 
   private removeHolder(holder: HolderEntry, atMs: number): void {
     const { state } = this
-    state.holders = state.holders.filter((entry) => entry !== holder)
+    state.holders.splice(state.holders.indexOf(holder), 1)
     state.lastHeldMs = Math.max(state.lastHeldMs, atMs)
   }
 
@@ -339,6 +362,13 @@ export class LockStateMachine {
 
   private findWaiter(id: string): WaiterEntry | undefined {
     return this.state.queue.find(({ claim }) => claim.id === id)
+  }
+
+  private assertCapacity(): void {
+    const { maxClaims = Number.POSITIVE_INFINITY } = this.context
+    if (this.state.holders.length + this.state.queue.length < maxClaims) return
+    const remedy = 'Make fewer concurrent requests for this lock, or use Redis'
+    throw new StoreFailure('refused', `the lock has ${maxClaims} holders and waiters, which is the limit of this store. ${remedy}`)
   }
 
   private fits(claim: ClaimParams): boolean {
@@ -362,31 +392,31 @@ export class LockStateMachine {
     const { holders } = this.state
     if (this.context.isGuarded) return nowMs + GUARD_POLL_MS
     if (holders.length === 0) return nowMs + this.context.claimWindowMs
-    return toReplyExpiryMs(Math.min(...holders.map(({ expiresAtMs }) => expiresAtMs)))
+    return toReplyExpiryMs(holders.reduce((firstMs, { expiresAtMs }) => Math.min(firstMs, expiresAtMs), NEVER_MS))
   }
 
-  /** Records that a waiter is alive. Its new request replaces the old one, but it keeps its position and priority. */
-  private refreshWaiter(request: ClaimRequest, nowMs: number): void {
+  /** Records that a waiter is alive. Its new request replaces the old one, but it keeps its position and priority. False if not queued. */
+  private refreshWaiter(request: ClaimRequest, nowMs: number): boolean {
+    const { queue } = this.state
     const waiter = this.findWaiter(request.id)
-    if (!waiter) return
+    if (!waiter) return false
     // A monitored waiter needs no timestamp, so the state stays unchanged and need not be written.
-    if (waiter.isMonitored !== true) waiter.lastSeenMs = nowMs
-    waiter.claim = { ...toClaimParams(request), priority: waiter.claim.priority }
+    const isRecent = waiter.isMonitored === true || Math.abs(nowMs - waiter.lastSeenMs) < (this.context.heartbeatMs ?? 0)
+    const claim = { ...toClaimParams(request), priority: waiter.claim.priority }
+    queue[queue.indexOf(waiter)] = { ...waiter, claim, lastSeenMs: isRecent ? waiter.lastSeenMs : nowMs }
+    return true
   }
 
   /** @param previousTicket the ticket from an earlier reply to the claim, or 0 */
   private enqueue(claim: ClaimParams, previousTicket: number, nowMs: number): WaiterEntry {
-    const existing = this.findWaiter(claim.id)
-    if (existing) return existing
     const { state } = this
     // The previous ticket restores the claim's position if the store has lost or skipped the claim.
     const ticket = previousTicket > 0 ? previousTicket : Math.max(state.lastTicket + 1, this.context.toEpochUs(nowMs))
     state.lastTicket = Math.max(state.lastTicket, ticket)
     const isMonitored = this.getMonitoredSession(claim) !== undefined
-    const waiter: WaiterEntry = { claim, ticket, sinceMs: nowMs, lastSeenMs: nowMs, ...(isMonitored && { isMonitored }) }
+    const waiter: WaiterEntry = { claim, ticket, sinceMs: nowMs, lastSeenMs: nowMs, isMonitored }
     const [first, second] = state.queue
-    const index = state.queue.findIndex((other) => goesBefore(waiter, other))
-    state.queue.splice(index === -1 ? state.queue.length : index, 0, waiter)
+    state.queue.splice(state.queue.findLastIndex((other) => !goesBefore(waiter, other)) + 1, 0, waiter)
     if (first && !second && this.context.getSession(first.claim.id) !== this.context.getSession(claim.id)) {
       this.context.notifyOthersWait(first.claim.id)
     }
@@ -414,12 +444,6 @@ function goesBefore(a: WaiterEntry, b: WaiterEntry): boolean {
 /** Returns how long a grant lasts without a renewal: `ttlMs` or, if it is bound to a session, as long as `keepForMs` allows. */
 function getLeaseDurationMs({ ttlMs, keepForMs = 0 }: Pick<ClaimParams, 'ttlMs' | 'keepForMs'>, session: string | undefined): number {
   return session === undefined ? ttlMs : Math.max(ttlMs, Math.min(keepForMs, NEVER_MS))
-}
-
-/** Extends a lease to `expiresAtMs`, but never shortens it. Returns the expiry for the reply. */
-function extendLease(holder: HolderEntry, expiresAtMs: number): number {
-  holder.expiresAtMs = Math.max(holder.expiresAtMs, expiresAtMs)
-  return toReplyExpiryMs(holder.expiresAtMs)
 }
 
 /** Converts a stored expiry for use in a reply: {@link NEVER_MS} becomes Infinity. */

@@ -1,6 +1,8 @@
 /**
  * The state of one lock, as plain data that a store can serialize. Times are milliseconds on the store's clock. New members must be
  * optional, because states written by older versions lack them.
+ *
+ * Holder and waiter entries are immutable, so that a store can reuse their serialized form.
  */
 
 import type { ClaimRequest } from '../store.js'
@@ -29,24 +31,24 @@ export type ClaimParams = Pick<
 >
 
 export interface HolderEntry {
-  claim: ClaimParams
-  fencingToken: number
+  readonly claim: ClaimParams
+  readonly fencingToken: number
   readonly sinceMs: number
-  expiresAtMs: number
+  readonly expiresAtMs: number
   /** The grant is released when this session's process exits. Absent: only the lease applies. */
-  session?: string | undefined
+  readonly session?: string | undefined
   /** Released with `keepMs`: the entry blocks the lock until `expiresAtMs`, and cannot be renewed or released. */
-  isRetained?: boolean
+  readonly isRetained?: boolean
 }
 
 export interface WaiterEntry {
-  claim: ClaimParams
+  readonly claim: ClaimParams
   readonly ticket: number
   readonly sinceMs: number
   /** When the waiter last polled, which shows that it is alive. */
-  lastSeenMs: number
+  readonly lastSeenMs: number
   /** The store detects the exit of the waiter's process, so the waiter does not expire if it stops polling. */
-  isMonitored?: boolean
+  readonly isMonitored?: boolean
 }
 
 export interface Tombstone {
@@ -66,7 +68,7 @@ export interface CachedResultEntry {
 }
 
 export function createLockState(): LockState {
-  return { holders: [], queue: [], tombstones: [], lastToken: 0, lastTicket: 0, lastHeldMs: 0 }
+  return { holders: [], queue: [], tombstones: [], cachedResult: undefined, lastToken: 0, lastTicket: 0, lastHeldMs: 0 }
 }
 
 export function toClaimParams(request: ClaimRequest): ClaimParams {
@@ -79,7 +81,7 @@ export function toClaimParams(request: ClaimRequest): ClaimParams {
     ttlMs,
     priority,
     info,
-    ...(acceptCachedResult === true && { acceptCachedResult }),
-    ...(keepForMs !== undefined && { keepForMs: Math.min(keepForMs, NEVER_MS) }),
+    acceptCachedResult: acceptCachedResult === true,
+    keepForMs: keepForMs === undefined ? undefined : Math.min(keepForMs, NEVER_MS),
   }
 }

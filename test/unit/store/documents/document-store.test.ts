@@ -1,7 +1,9 @@
 import { beforeEach, describe, expect, test } from 'vitest'
 import type { BackendListener, DocumentSnapshot, DocumentUpdate } from '../../../../src/store/documents/backend.js'
+import { MAX_BATCH_SIZE } from '../../../../src/store/documents/operation-batcher.js'
+import { decodeState, encodeState } from '../../../../src/store/documents/state-codec.js'
 import { GUARD_POLL_MS } from '../../../../src/store/rules/lock-state-machine.js'
-import type { ClaimRequest } from '../../../../src/store/store.js'
+import { type ClaimRequest, StoreFailure } from '../../../../src/store/store.js'
 import { type DocumentStoreFixture, openDocumentStore, TEST_TIMINGS } from '../../../support/store/documents.js'
 import { MemoryBackend } from '../../../support/store/memory-backend.js'
 import { createSpyListener } from '../../../support/store/session-listener.js'
@@ -253,5 +255,117 @@ test('keepForMs extends a lease only if the store can detect the exit of the hol
   expect(await documents.store.acquire(claim('b.1', { ...lease, name: 'other' }))).toMatchObject({
     status: 'granted',
     validUntilMs: nowMs + 1_000,
+  })
+})
+
+test('a poll rewrites the document only if the timestamp of the waiter is a quarter of waiterLifeMs old', async () => {
+  documents = openDocumentStore(
+    class extends MemoryBackend {
+      override readonly detectsProcessExit = false
+    },
+  )
+  const pollAfter = async (delayMs: number) => {
+    await documents.clock.advance(delayMs)
+    await documents.store.acquire(claim('b.1'))
+    return documents.backend.documents.get('k')
+  }
+  await documents.store.acquire(claim('a.1'))
+  const queued = await pollAfter(0)
+  expect(await pollAfter(TEST_TIMINGS.waiterLifeMs / 4 - 1)).toBe(queued)
+  expect(await pollAfter(1)).not.toBe(queued)
+})
+
+test('a lock with 10,000 holders and waiters rejects only new waiters', async () => {
+  const { store, backend } = documents
+  await subscribe('a')
+  for (const id of ['a.holder', 'a.waiter']) await store.acquire(claim(id))
+  const document = backend.documents.get('k') as string
+  const nowMs = Number.parseFloat(document)
+  const state = decodeState(document, nowMs)
+  state.queue = state.queue.flatMap((waiter) =>
+    Array.from({ length: 9_998 }, (_, i) => ({ ...waiter, claim: { ...waiter.claim, id: `a.${i}` } })),
+  )
+  backend.documents.set('k', encodeState(state, nowMs))
+  expect(await store.acquire(claim('a.last'))).toMatchObject({ status: 'waiting', waiters: 9_999 })
+  await expect(store.acquire(claim('a.excess'))).rejects.toMatchObject({
+    kind: 'refused',
+    message: expect.stringContaining('10000 holders'),
+  })
+  expect(await store.acquire(claim('a.last'))).toMatchObject({ status: 'waiting', waiters: 9_999 })
+  expect(await store.acquire(claim('a.try', { queue: false }))).toEqual({ status: 'busy' })
+})
+
+describe('concurrent operations on one lock', () => {
+  let updates: DocumentUpdate<unknown>[]
+  let isGuarded: boolean
+
+  /** Applies updates asynchronously, and rejects documents that contain a certain value. */
+  class DeferringBackend extends MemoryBackend {
+    override async update<Result>(
+      name: string,
+      apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>,
+      firstLineOnly = false,
+    ): Promise<Result> {
+      await undefined
+      return super.update(name, (snapshot) => {
+        const [firstLine, queue] = snapshot.document?.split('\n') ?? []
+        const update = apply({ ...snapshot, isGuarded, document: firstLineOnly ? firstLine : snapshot.document })
+        if (update.document?.includes('invalid')) throw new StoreFailure('refused', 'invalid value')
+        updates.push(update)
+        return firstLineOnly && update.document && queue ? { ...update, document: `${update.document}\n${queue}` } : update
+      })
+    }
+  }
+
+  const getWaiterIds = async () => (await documents.store.query({})).pending.map(({ id }) => id)
+
+  beforeEach(async () => {
+    updates = []
+    isGuarded = false
+    documents = openDocumentStore(DeferringBackend)
+    await subscribe('a')
+    await documents.store.acquire(claim('a.0'))
+    updates = []
+  })
+
+  test('share updates, keep their order, and are visible to a later query', async () => {
+    const ids = Array.from({ length: 2 * MAX_BATCH_SIZE + 1 }, (_, i) => `a.${i + 1}`)
+    const replies = Promise.all(ids.map((id) => documents.store.acquire(claim(id))))
+    expect(await getWaiterIds()).toEqual(ids)
+    expect(await replies).toMatchObject(ids.map((_, i) => ({ status: 'waiting', waiters: i + 1 })))
+    expect(updates).toHaveLength(3)
+  })
+
+  test('see the queue even if they follow a renewal, which does not', async () => {
+    const { store } = documents
+    await store.acquire(claim('a.1'))
+    await Promise.all([store.renew('k', 'a.0', 90_000), store.acquire(claim('a.2')), store.renew('k', 'a.0', 99_000)])
+    expect(await getWaiterIds()).toEqual(['a.1', 'a.2'])
+    expect(updates).toHaveLength(3)
+  })
+
+  test.each([
+    ['the backend rejects the value of one', { info: 'invalid' }],
+    ['one is a steal that a transaction blocks', { steal: true, queue: false }],
+  ])('succeed if %s', async (_, overrides) => {
+    isGuarded = 'steal' in overrides
+    const requests = [claim('a.1'), claim('a.2', overrides), claim('a.3')]
+    const results = await Promise.allSettled(requests.map((request) => documents.store.acquire(request)))
+    expect(results.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled'])
+    expect(await getWaiterIds()).toEqual(['a.1', 'a.3'])
+  })
+
+  test('report a change of hands even if the new holder has already released the lock', async () => {
+    const { store } = documents
+    const [, reply] = await Promise.all([store.release('k', 'a.0'), store.acquire(claim('a.1')), store.release('k', 'a.1')])
+    expect(reply).toMatchObject({ status: 'granted', fencingToken: updates[0]?.newToken })
+    expect(updates).toHaveLength(1)
+  })
+
+  test('make a new waiter monitor a claim that overtakes it in the same update', async () => {
+    const [waiter] = [await subscribe('b'), await subscribe('c')]
+    await Promise.all([documents.store.acquire(claim('b.1')), documents.store.acquire(claim('c.1', { priority: 1 }))])
+    await documents.notifyExited(['c'], false)
+    expect(waiter.changed.mock.calls).toEqual([['b.1']])
   })
 })
