@@ -44,8 +44,6 @@ export interface DocumentStoreTimings {
 const FALLBACK_POLL_MS = 200
 /** See {@link RulesContext.maxPollMultiplier}. */
 const MAX_POLL_MULTIPLIER = 60
-/** The longest poll interval. It limits how long a stopped waiter can delay those behind it. */
-const MAX_POLL_INTERVAL_MS = 60_000
 /** Every update rewrites the whole document, which has about 2 MB with this many holders and waiters. */
 const MAX_CLAIMS = 10_000
 const NO_SESSIONS: ReadonlySet<string> = new Set()
@@ -294,7 +292,7 @@ export class DocumentStore implements LockStore {
   /** Without notifications, all waiters poll often. Without exit detection, they poll three times per `waiterLifeMs` to stay queued. */
   private get maxPollMultiplier(): number {
     if (!this.backend.canNotify) return 1
-    if (this.detectsProcessExit) return Math.min(MAX_POLL_MULTIPLIER, MAX_POLL_INTERVAL_MS / this.timings.checkEveryMs)
+    if (this.detectsProcessExit) return MAX_POLL_MULTIPLIER
     return Math.max(1, Math.floor(this.timings.waiterLifeMs / this.timings.checkEveryMs / 3))
   }
 

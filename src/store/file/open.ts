@@ -6,11 +6,10 @@ import type { LockStore } from '../store.js'
 import { FileBackend } from './file-backend.js'
 
 /**
- * Waiters are notified, and detect the exit of the processes ahead of them (see `../documents/blockers.ts`). Polling (every two seconds,
- * less often further back in the queue) covers the rest: a process that is killed between a forced release and its notifications, and a
- * stopped waiter. The interval is less than half of `claimWindowMs`, so that a grant whose notification was lost is found in time.
+ * Waiters are notified, and detect the exit of the processes ahead of them (see `../documents/blockers.ts`). Polling (every second, less
+ * often further back in the queue) covers the rest, such as a process that is killed between a forced release and its notifications.
  */
-const TIMINGS: DocumentStoreTimings = { claimWindowMs: 5_000, checkEveryMs: 2_000, waiterLifeMs: 10_000 }
+const TIMINGS: DocumentStoreTimings = { claimWindowMs: 5_000, checkEveryMs: 1_000, waiterLifeMs: 10_000 }
 
 /**
  * @param dir the absolute path of the lock directory
