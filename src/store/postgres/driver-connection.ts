@@ -6,14 +6,23 @@
 /** A result row, by column name. */
 export type PostgresRow = Readonly<Record<string, string | null>>
 
+/** The value of `$1`, if the statement has that parameter, or the values of all parameters. */
+export type SqlParameters = string | (string | null)[]
+
+/** Returns the values to pass to the driver. */
+export function toValues(sql: string, parameters: SqlParameters): (string | null)[] {
+  if (typeof parameters !== 'string') return parameters
+  return sql.includes('$1') ? [parameters] : []
+}
+
 /** A connection is direct if this returns the pid that was reported during startup. A pooler reports a pid of its own. */
 export const BACKEND_PID_SQL = 'SELECT pg_backend_pid()::text AS pid'
 
 export interface DriverConnection {
   /** Whether the connection is known to go directly to the server. Behind a pooler, each statement may use another server connection. */
   readonly isDirect: boolean
-  /** Runs a statement, with `parameter` as `$1` if the statement has one. Rejects with the driver's error. */
-  query(sql: string, parameter: string): Promise<readonly PostgresRow[]>
+  /** Runs a statement. Rejects with the driver's error. */
+  query(sql: string, parameters: SqlParameters): Promise<readonly PostgresRow[]>
   /** Present if the driver manages its own LISTEN connection. LISTEN must then not be sent as a statement. */
   readonly channels?: { listen(channel: string): Promise<void>; unlisten(channel: string): Promise<void> }
   /** Closes the connection immediately, even if a statement is in flight. */

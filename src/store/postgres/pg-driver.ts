@@ -4,7 +4,15 @@ import { randomUUID } from 'node:crypto'
 import { isIPv6 } from 'node:net'
 import { StoreFailure } from '../store.js'
 import { type ConnectAttempt, withConnectTimeout } from './connect-timeout.js'
-import { BACKEND_PID_SQL, type DriverConnection, type PostgresDriver, type PostgresRow, serializeQueries } from './driver-connection.js'
+import {
+  BACKEND_PID_SQL,
+  type DriverConnection,
+  type PostgresDriver,
+  type PostgresRow,
+  type SqlParameters,
+  serializeQueries,
+  toValues,
+} from './driver-connection.js'
 import { toLoginFailure } from './failures.js'
 
 /** Replaces the default of `pg`, which is to wait indefinitely. It is the default of postgres.js. */
@@ -144,8 +152,8 @@ function createQueryFunction(client: PgClient, prepare: boolean): DriverConnecti
     names.set(text, name)
     return name
   }
-  const query = async (text: string, parameter: string) => {
-    const values = text.includes('$1') ? [parameter] : []
+  const query = async (text: string, parameters: SqlParameters) => {
+    const values = toValues(text, parameters)
     return (await client.query({ text, values, ...(prepare && values.length > 0 && { name: getName(text) }) })).rows
   }
   return serializeQueries(query)

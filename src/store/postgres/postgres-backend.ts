@@ -2,11 +2,13 @@
  * The backend of the PostgreSQL store: keeps lock documents in a table, with optimistic concurrency control. Each update is one statement,
  * which has no effect if another process changed the row first. No transaction spans statements, so any connection pooler works.
  *
- * The process that last updated a row caches its document, and can skip the read before its next update.
+ * The process that last updated a row caches its document, and can skip the read before its next update. A name that is probably free is
+ * granted without a read, and the server checks that it is.
  */
 
+import { randomInt } from 'node:crypto'
 import { sleep } from '../../util/async/timeout.js'
-import { mapYielding } from '../../util/async/yielding.js'
+import { forEachYielding, mapYielding } from '../../util/async/yielding.js'
 import { BoundedMap } from '../../util/collections/bounded-map.js'
 import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { systemClock } from '../../util/time/clock.js'
@@ -20,14 +22,16 @@ import type {
 } from '../documents/backend.js'
 import { fromKey, toKey } from '../documents/keys.js'
 import { closedFailure, StoreFailure, type StoreFilter } from '../store.js'
-import type { DriverConnection, PostgresDriver, PostgresRow } from './driver-connection.js'
+import type { DriverConnection, PostgresDriver, PostgresRow, SqlParameters } from './driver-connection.js'
 import { isTransactionConflict, isValueError, translatePostgresError } from './failures.js'
 import { KeyedBatcher } from './keyed-batcher.js'
-import { getColumn, LIST_PAGE_SIZE, type LockableRow, type RowWrite } from './lock-table.js'
+import { getColumn, LIST_PAGE_SIZE, type LockableRow } from './lock-table.js'
 import { getChannelName, NotificationListener } from './notification-listener.js'
 import { Pruner } from './pruner.js'
 import { ReconnectingConnection } from './reconnecting-connection.js'
+import { decodeWriteResult, encodeWrites, type RowWrite } from './row-writes.js'
 import { ServerClock } from './server-clock.js'
+import { tuneSession } from './session-settings.js'
 import type { TableSetup } from './table-setup.js'
 
 /** How many times an update is attempted while it conflicts with other processes. */
@@ -55,9 +59,11 @@ interface CachedRow {
   readonly queue: string | null | undefined
   /** Other processes also update the row, so it must be read before each update. */
   readonly isContended: boolean
+  /** When the whole document expires. Known only if this process wrote both lines. */
+  readonly expiresAtMs: number | undefined
 }
 
-const UNCACHED_ROW: CachedRow = { version: 0, state: undefined, queue: null, isContended: true }
+const MISSING_ROW: CachedRow = { version: 0, state: undefined, queue: null, isContended: false, expiresAtMs: undefined }
 
 /** One call of {@link DocumentBackend.update}. */
 interface UpdateJob {
@@ -85,8 +91,13 @@ interface BatchEntry {
 
 interface PlannedWrite extends RowWrite {
   readonly entry: BatchEntry
+  /** The row that the jobs were applied to. */
+  readonly base: CachedRow
   readonly results: readonly unknown[]
 }
+
+/** The outcome of an entry's jobs. `state` is undefined if they changed nothing. */
+type Plan = Omit<PlannedWrite, 'state'> & { readonly state: string | null | undefined }
 
 export class PostgresBackend implements DocumentBackend {
   readonly detectsProcessExit = false
@@ -156,7 +167,7 @@ export class PostgresBackend implements DocumentBackend {
     const { table, prefix: storePrefix } = this.settings
     const key = toKey(storePrefix + (name ?? prefix))
     const sql = () => (name === undefined ? table.current.listPageSql : table.current.listOneSql)
-    const [timeRow, ...rows] = await this.query(sql, JSON.stringify([marker, key, cursor ?? key]))
+    const [timeRow, ...rows] = await this.query(sql, name === undefined ? [marker, key, cursor ?? key] : [marker, key])
     const nextCursor = rows.length > LIST_PAGE_SIZE ? getColumn(rows.pop(), 'name') : undefined
     const entries = await mapYielding(rows, (row) => ({
       name: fromKey(getColumn(row, 'name')).slice(storePrefix.length),
@@ -182,12 +193,16 @@ export class PostgresBackend implements DocumentBackend {
     this.connection.close()
   }
 
-  private async query(sql: () => string, parameter: string, onRetry?: (failure: StoreFailure) => void): Promise<readonly PostgresRow[]> {
+  private async query(
+    sql: () => string,
+    parameters: SqlParameters,
+    onRetry?: (failure: StoreFailure) => void,
+  ): Promise<readonly PostgresRow[]> {
     try {
-      const rows = await this.connection.query(sql, parameter, onRetry).catch((error) => {
+      const rows = await this.connection.query(sql, parameters, onRetry).catch((error) => {
         // The table was dropped or has to be checked again. The retry opens a new connection, which sets it up.
         const isTableMissing = error instanceof StoreFailure && error.replyCode === '42P01'
-        return isTableMissing ? this.connection.query(sql, parameter, onRetry) : Promise.reject(error)
+        return isTableMissing ? this.connection.query(sql, parameters, onRetry) : Promise.reject(error)
       })
       this.failure = undefined
       return rows
@@ -203,7 +218,7 @@ export class PostgresBackend implements DocumentBackend {
       for (let round = 0; remaining.length > 0; round++) {
         if (round === MAX_ATTEMPTS) throw new StoreFailure('unreachable', `PostgreSQL: ${MAX_ATTEMPTS} conflicting updates in a row`)
         if (round > 2) await withProcessAlive(() => sleep(systemClock, Math.random() * 2 * round))
-        remaining = await this.attempt(remaining)
+        remaining = await this.attempt(remaining, round === 0)
       }
     } catch (error) {
       const unsettled = remaining.filter(({ isSettled }) => !isSettled)
@@ -214,60 +229,76 @@ export class PostgresBackend implements DocumentBackend {
   }
 
   /** Reads, applies and writes one round of updates. Returns the entries that must be retried. */
-  private async attempt(entries: readonly BatchEntry[]): Promise<BatchEntry[]> {
-    const retries: BatchEntry[] = []
+  private async attempt(entries: readonly BatchEntry[], isFirst: boolean): Promise<BatchEntry[]> {
     const planned: PlannedWrite[] = []
-    const unread = this.serverClock.isSynchronized ? entries.filter((entry) => !this.isCached(entry)) : entries
-    if (unread.length > 0) await this.read(unread)
+    const unread: BatchEntry[] = []
+    const mayUseCache = isFirst && this.serverClock.isSynchronized
     for (const entry of entries) {
-      const isFresh = unread.includes(entry)
-      const plan = this.plan(entry)
-      if (plan === undefined) continue
-      if (plan.state !== undefined) planned.push(plan as PlannedWrite)
-      // Without a write there is no version check, so the result must be based on a fresh read and not on the cache.
-      else if (isFresh) resolveJobs(entry, plan.results)
-      else {
-        retries.push(entry)
-        this.invalidate(entry.key)
-      }
+      const write = mayUseCache ? await this.planWithoutRead(entry) : undefined
+      if (write !== undefined) planned.push(write)
+      else if (!entry.isSettled) unread.push(entry)
     }
-    if (planned.length > 0) retries.push(...(await this.write(planned)))
-    return retries
+    for (const [entry, row] of unread.length > 0 ? await this.read(unread) : []) {
+      const plan = await this.plan(entry, row)
+      if (isWrite(plan)) planned.push(plan)
+      else if (plan !== undefined) resolveJobs(entry, plan.results)
+    }
+    return planned.length > 0 ? this.write(planned) : []
   }
 
-  private isCached({ key, firstLineOnly }: BatchEntry): boolean {
-    const cached = this.cache.get(key)
-    return cached?.isContended === false && (firstLineOnly || cached.queue !== undefined)
+  /**
+   * Plans a write from the cached row, or a grant on the assumption that the name is free. Returns undefined if the row must be read, which
+   * includes jobs that change nothing: only a write checks that the row is as assumed.
+   */
+  private async planWithoutRead(entry: BatchEntry): Promise<PlannedWrite | undefined> {
+    const cached = this.cache.get(entry.key)
+    const nowMs = this.serverClock.now()
+    const seemsFree = cached === undefined || (cached.expiresAtMs !== undefined && cached.expiresAtMs < nowMs)
+    // A single job that grants a lock is an acquisition, which may be applied again if its write is in doubt.
+    if (seemsFree && !entry.firstLineOnly && entry.jobs.length === 1) {
+      const plan = await this.plan(entry, MISSING_ROW)
+      if (!isWrite(plan) || plan.newToken === undefined) return undefined
+      // A row does not expire before the time of its last token, so the new token is greater than any that it replaces.
+      const freeAtMs = Math.min(nowMs, plan.newToken / 1_000)
+      // After the server's clock was set forward, the lease may have expired already.
+      return { ...plan, freeAtMs, writeDeadlineMs: plan.expiresAtMs }
+    }
+    if (cached?.isContended !== false || (cached.queue === undefined && !entry.firstLineOnly)) return undefined
+    const plan = await this.plan(entry, cached)
+    return isWrite(plan) ? plan : undefined
   }
 
-  private async read(entries: readonly BatchEntry[]): Promise<void> {
+  private async read(entries: readonly BatchEntry[]): Promise<[BatchEntry, CachedRow][]> {
     const sentMs = systemClock.now()
     const parameter = JSON.stringify(entries.map(({ key, firstLineOnly }) => [key, firstLineOnly ? '' : 'all']))
     const [timeRow, ...rows] = await this.query(() => this.settings.table.current.readSql, parameter)
     this.serverClock.recordSample(Number(getColumn(timeRow, 'number')), sentMs)
     const rowsByKey = new Map(rows.map((row) => [getColumn(row, 'name'), row]))
-    for (const { key, firstLineOnly } of entries) {
+    return entries.map((entry) => {
+      const { key, firstLineOnly } = entry
       const previous = this.cache.get(key)
       const version = Number(getColumn(rowsByKey.get(key), 'number'))
       const { state, queue = null } = rowsByKey.get(key) ?? {}
       const isContended = previous !== undefined && previous.version !== version
-      this.cache.set(key, { version, state: state ?? undefined, queue: firstLineOnly ? undefined : queue, isContended })
-    }
+      const row = { version, state: state ?? undefined, queue: firstLineOnly ? undefined : queue, isContended, expiresAtMs: undefined }
+      this.cache.set(key, row)
+      return [entry, row]
+    })
   }
 
-  /** Applies the entry's jobs to the cached document. If one throws, rejects all of them and returns undefined. */
-  private plan(entry: BatchEntry): (Omit<PlannedWrite, 'state'> & { readonly state: string | null | undefined }) | undefined {
-    const cached = this.cache.get(entry.key) ?? UNCACHED_ROW
+  /** Applies the entry's jobs to the row's document. If one throws, rejects all of them and returns undefined. */
+  private async plan(entry: BatchEntry, base: CachedRow): Promise<Plan | undefined> {
     const nowMs = this.serverClock.now()
     const sessionMessages: SessionMessage[] = []
     const results: unknown[] = []
-    const original = cached.state === undefined ? undefined : joinDocument(cached.state, entry.firstLineOnly ? null : cached.queue)
+    const original = base.state === undefined ? undefined : joinDocument(base.state, entry.firstLineOnly ? null : base.queue)
     let document: string | null | undefined
     let writeDeadlineMs = Number.POSITIVE_INFINITY
     let expiresAtMs = Number.POSITIVE_INFINITY
     let newToken: number | undefined
     try {
-      for (const { apply } of entry.jobs) {
+      // Each job takes time in proportion to the document, and a name can have thousands of jobs.
+      await forEachYielding(entry.jobs, ({ apply }) => {
         const current = document === undefined ? original : (document ?? undefined)
         const update = apply({ document: current, nowMs, isListening: () => true, isGuarded: entry.isGuarded })
         results.push(update.result)
@@ -276,72 +307,67 @@ export class PostgresBackend implements DocumentBackend {
         expiresAtMs = update.expiresAtMs
         writeDeadlineMs = Math.min(writeDeadlineMs, update.writeDeadlineMs)
         newToken = update.newToken ?? newToken
-      }
+      })
     } catch (error) {
       rejectJobs(entry, error)
       return undefined
     }
     const messages = sessionMessages.map((message) => [getChannelName(message.session), message.payload] as const)
-    const isNew = cached.version === 0
-    // The initial version is random, so that a new row is never mistaken for a deleted one with the same name.
-    const expectedVersion = isNew ? -Math.ceil(Math.random() * 2 ** 48) : cached.version
-    const [firstLine, queue = null] = document?.split('\n') ?? []
-    const columns = { state: document === null ? null : firstLine, queue: entry.firstLineOnly ? undefined : queue }
-    return { entry, key: entry.key, expectedVersion, isNew, results, ...columns, expiresAtMs, writeDeadlineMs, newToken, messages }
+    const isNew = base.version === 0
+    // The initial version is random, so that a new row is never mistaken for another one with the same name.
+    const expectedVersion = isNew ? -randomInt(1, 2 ** 48) : base.version
+    const [firstLine, secondLine = null] = document?.split('\n') ?? []
+    const state = document === null ? null : firstLine
+    const queue = entry.firstLineOnly ? undefined : secondLine
+    const { key } = entry
+    const freeAtMs = undefined
+    return { entry, base, results, key, expectedVersion, isNew, freeAtMs, state, queue, expiresAtMs, writeDeadlineMs, newToken, messages }
   }
 
-  /** Returns the entries that must be retried. The statement is safe to repeat, because it depends on the version of each row. */
+  /** Returns the entries that must be retried. The statement is safe to repeat, because it depends on the version or expiry of each row. */
   private async write(planned: readonly PlannedWrite[]): Promise<BatchEntry[]> {
-    const { table } = this.settings
     const sentMs = systemClock.now()
     const versionStep = Math.ceil(Math.random() * 1_000)
     let lostAttempt: StoreFailure | undefined
     const onRetry = (failure: StoreFailure) => {
       lostAttempt = failure
     }
-    const parameter = table.current.encodeWriteParameter(planned, versionStep)
-    const [row] = await this.query(() => table.current.writeSql, parameter, onRetry).catch((error) => {
+    const [statement, parameters] = encodeWrites(planned, versionStep)
+    const [row] = await this.query(() => this.settings.table.current.writeSql[statement], parameters, onRetry).catch((error) => {
       for (const { key } of planned) this.invalidate(key)
       if (isTransactionConflict(error) && lostAttempt === undefined) return []
       throw error
     })
-    if (row === undefined) return planned.map(({ entry }) => entry)
-    this.serverClock.recordSample(Number(getColumn(row, 'now')), sentMs)
-    const written = new Set<string>(JSON.parse(getColumn(row, 'done')))
-    const guarded = new Set<string>(JSON.parse(getColumn(row, 'guarded')))
-    const retries: BatchEntry[] = []
-    for (const { entry, key, expectedVersion, state, queue, results } of planned) {
-      const { version, queue: cachedQueue, isContended } = this.cache.get(key) ?? UNCACHED_ROW
-      if (written.has(key)) {
-        this.cache.set(key, {
-          version: version === 0 ? expectedVersion : expectedVersion + versionStep,
-          state: state ?? undefined,
-          queue: queue === undefined ? cachedQueue : queue,
-          isContended,
-        })
-        resolveJobs(entry, results)
+    const { nowMs, versions, guarded } = decodeWriteResult(planned, row)
+    if (nowMs !== undefined) this.serverClock.recordSample(nowMs, sentMs)
+    const skipped: PlannedWrite[] = []
+    for (const write of planned) {
+      const { entry, key, base } = write
+      const version = versions.get(key)
+      if (version !== undefined) {
+        this.cache.set(key, toCachedRow(write, version))
+        resolveJobs(entry, write.results)
         continue
       }
       this.invalidate(key)
-      entry.isGuarded = guarded.has(key) && entry.guardedAtVersion === version
-      entry.guardedAtVersion = guarded.has(key) ? version : undefined
-      retries.push(entry)
+      entry.isGuarded = guarded.has(key) && entry.guardedAtVersion === base.version
+      entry.guardedAtVersion = guarded.has(key) ? base.version : undefined
+      skipped.push(write)
     }
-    this.pruner.onWrite(planned.filter(({ isNew }) => isNew).length)
-    if (lostAttempt === undefined || retries.length === 0) return retries
-    await this.settleInDoubt(planned, versionStep, lostAttempt)
-    return []
+    this.pruner.onWrite(planned.filter(({ key, expectedVersion }) => versions.get(key) === expectedVersion).length)
+    const inDoubt = lostAttempt === undefined ? [] : skipped.filter(({ freeAtMs }) => freeAtMs === undefined)
+    if (lostAttempt !== undefined && inDoubt.length > 0) await this.settleInDoubt(inDoubt, versionStep, lostAttempt)
+    return skipped.map(({ entry }) => entry).filter(({ isSettled }) => !isSettled)
   }
 
   /**
    * Settles the writes that had no effect when they were repeated. Either the lost attempt was executed or another process wrote first, so
    * the jobs must not be applied again: a forced release would remove the next holder. They fail unless the row is as they left it.
    */
-  private async settleInDoubt(planned: readonly PlannedWrite[], versionStep: number, failure: StoreFailure): Promise<void> {
-    const inDoubt = planned.filter(({ entry }) => !entry.isSettled)
-    await this.read(inDoubt.map(({ entry }) => entry)).catch(() => Promise.reject(failure))
-    for (const { entry, key, expectedVersion, state, results } of inDoubt) {
-      const row = this.cache.get(key)
+  private async settleInDoubt(inDoubt: readonly PlannedWrite[], versionStep: number, failure: StoreFailure): Promise<void> {
+    const rows = new Map(await this.read(inDoubt.map(({ entry }) => entry)).catch(() => Promise.reject(failure)))
+    for (const { entry, expectedVersion, state, results } of inDoubt) {
+      const row = rows.get(entry)
       if (row?.version === expectedVersion + versionStep && row.state === state) resolveJobs(entry, results)
       else rejectJobs(entry, failure)
     }
@@ -350,11 +376,12 @@ export class PostgresBackend implements DocumentBackend {
   /** Forces a read of the row before its next update. */
   private invalidate(key: string): void {
     const cached = this.cache.get(key)
-    if (cached !== undefined) this.cache.set(key, { ...cached, isContended: true })
+    if (cached !== undefined) this.cache.set(key, { ...cached, isContended: true, expiresAtMs: undefined })
   }
 
   private async onConnected(connection: DriverConnection): Promise<void> {
     await this.settings.table.prepare(connection, this.settings.create)
+    await tuneSession(connection)
     await this.notifications.onConnected(connection, this.connection)
   }
 
@@ -372,6 +399,16 @@ export class PostgresBackend implements DocumentBackend {
 
 function createEntry(key: string, jobs: readonly UpdateJob[]): BatchEntry {
   return { key, jobs, firstLineOnly: jobs.every((job) => job.firstLineOnly), isGuarded: false, isSettled: false }
+}
+
+function isWrite(plan: Plan | undefined): plan is PlannedWrite {
+  return plan?.state !== undefined
+}
+
+function toCachedRow({ base, state, queue, expiresAtMs }: PlannedWrite, version: number): CachedRow {
+  const { isContended } = base
+  if (queue === undefined) return { version, state: state ?? undefined, queue: base.queue, isContended, expiresAtMs: undefined }
+  return { version, state: state ?? undefined, queue, isContended, expiresAtMs }
 }
 
 /** Halves a batch, to find the job whose value the server rejects. Returns undefined if there is only one job. */

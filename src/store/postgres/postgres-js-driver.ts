@@ -6,7 +6,7 @@
 import { connect as connectSocket, type Socket } from 'node:net'
 import { optionalRequire } from '../../util/process/optional-require.js'
 import { CONNECT_TIMEOUT_MS, type ConnectAttempt, withConnectTimeout } from './connect-timeout.js'
-import { BACKEND_PID_SQL, type DriverConnectionEvents, type PostgresDriver, serializeQueries } from './driver-connection.js'
+import { BACKEND_PID_SQL, type DriverConnectionEvents, type PostgresDriver, serializeQueries, toValues } from './driver-connection.js'
 import { toLoginFailure } from './failures.js'
 import { createSharedConnection, type PostgresJsClient } from './shared-connection.js'
 
@@ -130,7 +130,7 @@ async function openDedicated(
   const isDirect = rows[0]?.pid === `${rows.state?.pid}`
   // Behind a pooler, a prepared statement would stay on a server connection that other clients use.
   const prepare = isDirect && options.prepare === true
-  return { isDirect, query: serializeQueries((text, parameter) => sql.unsafe(text, text.includes('$1') ? [parameter] : [], { prepare })) }
+  return { isDirect, query: serializeQueries((text, parameters) => sql.unsafe(text, toValues(text, parameters), { prepare })) }
 }
 
 /**

@@ -5,7 +5,7 @@ import { createKeepAliveToggle, KeepAlive } from '../../util/process/keep-alive.
 import { systemClock } from '../../util/time/clock.js'
 import { AbortController } from '../../util/time/native-timers.js'
 import { closedFailure, type StoreFailure } from '../store.js'
-import type { ConnectFunction, DriverConnection, PostgresRow } from './driver-connection.js'
+import type { ConnectFunction, DriverConnection, PostgresRow, SqlParameters } from './driver-connection.js'
 import { isPoolerError, needsNewConnection, toRejectedLogin } from './failures.js'
 
 /** Statements take a few milliseconds. After this timeout, the connection is considered dead. */
@@ -48,8 +48,12 @@ export class ReconnectingConnection {
   ) {}
 
   /** Runs a statement with {@link run}. A function is called for the statement once the connection has been set up. */
-  query(sql: string | (() => string), parameter = '', onRetry?: (failure: StoreFailure) => void): Promise<readonly PostgresRow[]> {
-    return this.run((connection) => connection.query(typeof sql === 'string' ? sql : sql(), parameter), onRetry)
+  query(
+    sql: string | (() => string),
+    parameters: SqlParameters = '',
+    onRetry?: (failure: StoreFailure) => void,
+  ): Promise<readonly PostgresRow[]> {
+    return this.run((connection) => connection.query(typeof sql === 'string' ? sql : sql(), parameters), onRetry)
   }
 
   /**

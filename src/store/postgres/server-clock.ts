@@ -2,6 +2,9 @@
 
 import { systemClock } from '../../util/time/clock.js'
 
+/** The server's time, in milliseconds since the Unix epoch. Unlike `extract()`, `date_part()` avoids the slow type `numeric`. */
+export const SERVER_TIME_SQL = "(date_part('epoch', clock_timestamp()) * 1000)"
+
 /** The assumed maximum drift between the two clocks: 1%. */
 const DRIFT = 0.01
 /** How long a sample remains usable. */

@@ -1,6 +1,6 @@
 /** A connection that shares the application's postgres.js instance: statements use its pool, and notifications use `sql.listen`. */
 
-import { type DriverConnection, type DriverConnectionEvents, type PostgresRow, serializeQueries } from './driver-connection.js'
+import { type DriverConnection, type DriverConnectionEvents, type PostgresRow, serializeQueries, toValues } from './driver-connection.js'
 
 interface PostgresJsSubscription {
   unlisten(): Promise<void>
@@ -44,8 +44,8 @@ export function createSharedConnection(sql: PostgresJsClient, events: DriverConn
 
   return {
     isDirect: false,
-    query: serializeQueries(async (text, parameter) =>
-      toRows(await sql.unsafe(text, text.includes('$1') ? [parameter] : [], { prepare: sql.options.prepare === true }).raw()),
+    query: serializeQueries(async (text, parameters) =>
+      toRows(await sql.unsafe(text, toValues(text, parameters), { prepare: sql.options.prepare === true }).raw()),
     ),
     channels: { listen, unlisten: async (channel) => unlisten(channel) },
     close: () => {

@@ -2,7 +2,8 @@ import { expect, test } from 'vitest'
 import { usePostgres } from '../../../../support/servers/postgres.js'
 import { usePostgresLocksmiths } from '../../../../support/servers/postgres-locks.js'
 
-const postgres = usePostgres()
+/** With this delay, a crash loses a write that its own commit did not flush. */
+const postgres = usePostgres({ settings: { wal_writer_delay: '10s' } })
 const makeLocksmith = usePostgresLocksmiths()
 
 /** A deferred trigger runs at the commit, so it sees the setting that the commit uses. */
@@ -22,6 +23,16 @@ test.each([
   const locksmith = makeLocksmith({ url: database.url() })
   await locksmith.using('creates the table', () => {})
   await database.query(RECORD_COMMITS)
-  await locksmith.using('k', (lock) => lock.extend(60_000))
+  // A single name and a batch use different statements.
+  for (const names of [['k'], ['a', 'b']]) await Promise.all(names.map((name) => locksmith.using(name, (lock) => lock.extend(60_000))))
   expect(await database.query('SELECT DISTINCT setting FROM commits')).toEqual([{ setting: used }])
+})
+
+test('a released lock is still free after a crash of the server', async () => {
+  const database = await postgres.createDatabase()
+  await database.query(`ALTER DATABASE "${database.name}" SET synchronous_commit = off`)
+  await makeLocksmith({ url: database.url(), ttlMs: 600_000 }).using('k', () => {})
+  await postgres.server.stop()
+  await postgres.server.start()
+  expect(await makeLocksmith({ url: database.url() }).tryAcquire('k')).toMatchObject({ state: 'held' })
 })
