@@ -19,6 +19,8 @@ export interface DocumentUpdate<Result> {
   readonly writeDeadlineMs: number
   /** The first token of the new holders if the lock has changed hands. Undefined if a previous holder remains or the lock is free. */
   readonly newToken: number | undefined
+  /** How many operations the update combines. */
+  readonly operationCount: number
   /** Sent after the update has been written. */
   readonly messages: readonly SessionMessage[]
 }

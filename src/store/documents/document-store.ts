@@ -263,7 +263,8 @@ export class DocumentStore implements LockStore {
     // The extra 2 µs allow for rounding.
     const expiresAtMs = Math.max(lock.getStateExpiryMs(nowMs), (state.lastToken + 2) / 1_000)
     const encoded = this.backend.hasMonotonicClock && expiresAtMs <= nowMs ? null : encodeState(state, nowMs, document, codecs)
-    return { result, messages, expiresAtMs, writeDeadlineMs, newToken, document: encoded === (document ?? null) ? undefined : encoded }
+    const newDocument = encoded === (document ?? null) ? undefined : encoded
+    return { result, messages, expiresAtMs, writeDeadlineMs, newToken, operationCount: operations.length, document: newDocument }
   }
 
   /** Advances a queue that a transaction blocked by guarding the lock. */

@@ -94,6 +94,7 @@ interface PlannedWrite extends RowWrite {
   /** The row that the jobs were applied to. */
   readonly base: CachedRow
   readonly results: readonly unknown[]
+  readonly operationCount: number
 }
 
 /** The outcome of an entry's jobs. `state` is undefined if they changed nothing. */
@@ -254,10 +255,10 @@ export class PostgresBackend implements DocumentBackend {
     const cached = this.cache.get(entry.key)
     const nowMs = this.serverClock.now()
     const seemsFree = cached === undefined || (cached.expiresAtMs !== undefined && cached.expiresAtMs < nowMs)
-    // A single job that grants a lock is an acquisition, which may be applied again if its write is in doubt.
-    if (seemsFree && !entry.firstLineOnly && entry.jobs.length === 1) {
+    if (seemsFree && !entry.firstLineOnly) {
       const plan = await this.plan(entry, MISSING_ROW)
-      if (!isWrite(plan) || plan.newToken === undefined) return undefined
+      // A single operation that grants a free lock is an acquisition. Unlike others, it may be applied again if its write is in doubt.
+      if (!isWrite(plan) || plan.newToken === undefined || plan.operationCount > 1) return undefined
       // A row does not expire before the time of its last token, so the new token is greater than any that it replaces.
       const freeAtMs = Math.min(nowMs, plan.newToken / 1_000)
       // After the server's clock was set forward, the lease may have expired already.
@@ -296,6 +297,7 @@ export class PostgresBackend implements DocumentBackend {
     let writeDeadlineMs = Number.POSITIVE_INFINITY
     let expiresAtMs = Number.POSITIVE_INFINITY
     let newToken: number | undefined
+    let operationCount = 0
     try {
       // Each job takes time in proportion to the document, and a name can have thousands of jobs.
       await forEachYielding(entry.jobs, ({ apply }) => {
@@ -307,6 +309,7 @@ export class PostgresBackend implements DocumentBackend {
         expiresAtMs = update.expiresAtMs
         writeDeadlineMs = Math.min(writeDeadlineMs, update.writeDeadlineMs)
         newToken = update.newToken ?? newToken
+        operationCount += update.operationCount
       })
     } catch (error) {
       rejectJobs(entry, error)
@@ -319,9 +322,22 @@ export class PostgresBackend implements DocumentBackend {
     const [firstLine, secondLine = null] = document?.split('\n') ?? []
     const state = document === null ? null : firstLine
     const queue = entry.firstLineOnly ? undefined : secondLine
-    const { key } = entry
-    const freeAtMs = undefined
-    return { entry, base, results, key, expectedVersion, isNew, freeAtMs, state, queue, expiresAtMs, writeDeadlineMs, newToken, messages }
+    return {
+      entry,
+      base,
+      results,
+      operationCount,
+      key: entry.key,
+      expectedVersion,
+      isNew,
+      freeAtMs: undefined,
+      state,
+      queue,
+      expiresAtMs,
+      writeDeadlineMs,
+      newToken,
+      messages,
+    }
   }
 
   /** Returns the entries that must be retried. The statement is safe to repeat, because it depends on the version or expiry of each row. */
@@ -388,6 +404,8 @@ export class PostgresBackend implements DocumentBackend {
   private onConnectionLost(error: Error): void {
     // In-flight statements may have been executed, and other processes may have updated rows since.
     this.cache = new BoundedMap(CACHE_SIZE)
+    // The next connection may lead to another server, with another clock.
+    this.serverClock.invalidate()
     this.notifications.onConnectionLost(error, this.connection)
   }
 

@@ -15,12 +15,19 @@ export class ServerClock {
   private minOffsetMs = 0
   private maxOffsetMs = 0
   private sampledAtMs = Number.NEGATIVE_INFINITY
+  private isValid = false
 
   get isSynchronized(): boolean {
-    return systemClock.now() - this.sampledAtMs < MAX_SAMPLE_AGE_MS
+    return this.isValid && systemClock.now() - this.sampledAtMs < MAX_SAMPLE_AGE_MS
+  }
+
+  /** Requires a new sample. The last one still applies to the rows that were read with it. */
+  invalidate(): void {
+    this.isValid = false
   }
 
   recordSample(timeMs: number, sentMs: number): void {
+    this.isValid = true
     this.sampledAtMs = systemClock.now()
     this.minOffsetMs = timeMs - this.sampledAtMs
     this.maxOffsetMs = timeMs - sentMs

@@ -81,6 +81,7 @@ function fromReleasedUpdate<Result>(update: ReleasedUpdate<Result>): DocumentUpd
     expiresAtMs: update.endsMs,
     writeDeadlineMs: update.rightUntilMs,
     newToken: update.newToken,
+    operationCount: 1,
     messages: update.messages.map(({ session, text }) => ({ session, payload: text })),
   }
 }

@@ -10,7 +10,13 @@ function open(dir: string): FileBackend {
   return backend
 }
 
-const UPDATE = { expiresAtMs: Number.POSITIVE_INFINITY, writeDeadlineMs: Number.POSITIVE_INFINITY, newToken: undefined, messages: [] }
+const UPDATE = {
+  expiresAtMs: Number.POSITIVE_INFINITY,
+  writeDeadlineMs: Number.POSITIVE_INFINITY,
+  newToken: undefined,
+  operationCount: 1,
+  messages: [],
+}
 const noop = () => {}
 const LISTENER = { onMessage: noop, onRestored: noop, onDisconnected: noop, onWarning: noop }
 

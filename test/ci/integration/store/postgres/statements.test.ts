@@ -136,3 +136,12 @@ describe.each([1, 3])('a grant of %i names that were not read', (count) => {
     expect(proxy.repliesToDrop).toBe(0)
   })
 })
+
+test('a forced release that is sent together with a grant is not repeated after a lost reply', async () => {
+  const proxy = await PostgresProxy.start(postgres.port)
+  const locksmith = await connect(await postgres.createDatabase(), proxy.port)
+  for (let i = 0; i < 2; i++) await locksmith.query()
+  proxy.dropReplies()
+  expect(await Promise.all([locksmith.forceRelease('k'), locksmith.tryAcquire('k')])).toMatchObject([0, { state: 'held' }])
+  expect(proxy.repliesToDrop).toBe(0)
+})
