@@ -15,8 +15,8 @@ const MAX_LISTED_HOLDERS = 3
 const MAX_LABEL_LENGTH = 80
 
 export class HolderLookup {
-  /** Claims on the same name that time out together share one request. */
-  private readonly inFlight = new Map<string, Promise<readonly HolderRecord[]>>()
+  /** Lookups of one name share a request until it settles, so that they do not pile up in an overloaded store. */
+  private readonly inFlight = new Map<string, Promise<{ held: readonly HolderRecord[] }>>()
 
   constructor(
     private readonly query: (filter: StoreFilter) => Promise<{ held: readonly HolderRecord[] }>,
@@ -41,17 +41,12 @@ export class HolderLookup {
 
   /** Resolves to an empty array if the store does not respond in time. */
   getHolders(name: string): Promise<readonly HolderRecord[]> {
-    const existing = this.inFlight.get(name)
-    if (existing !== undefined) return existing
-    const timeoutError = () => new Error('no answer')
-    const lookup = withTimeout(LOOKUP_TIMEOUT_MS, this.clock, this.query({ name, holdersOnly: true }), timeoutError)
-      .then(
-        ({ held }) => held,
-        () => [],
-      )
-      .finally(() => this.inFlight.delete(name))
-    this.inFlight.set(name, lookup)
-    return lookup
+    const request = this.inFlight.get(name) ?? this.query({ name, holdersOnly: true }).finally(() => this.inFlight.delete(name))
+    this.inFlight.set(name, request)
+    return withTimeout(LOOKUP_TIMEOUT_MS, this.clock, request, () => new Error('no answer')).then(
+      ({ held }) => held,
+      () => [],
+    )
   }
 
   /** Names each process once. Returns undefined if there are no holders. @param withExpiry whether to add when each lease expires */

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { createLocksmith } from '../../../../src/index.js'
 import type { LockInfo } from '../../../../src/locks/lock-info.js'
 import { HolderLookup } from '../../../../src/locksmith/diagnostics/holder-lookup.js'
@@ -66,4 +66,16 @@ test.each([
 ])('identifies this process by both host and PID: %s, %i', (host, pid, description) => {
   const lookup = new HolderLookup(async () => ({ held: [] }), new FakeClock(), { label: undefined, host: 'web-1', pid: 1 })
   expect(lookup.describeProcess({ host, pid } as LockInfo)).toBe(description)
+})
+
+test('sends no second request while one that timed out is still pending', async () => {
+  const clock = new FakeClock()
+  const query = vi.fn(() => new Promise<never>(() => {}))
+  const lookup = new HolderLookup(query, clock, { label: undefined, host: 'host', pid: 1 })
+  for (let i = 0; i < 2; i++) {
+    const holders = lookup.getHolders('a')
+    await clock.advance(1_000)
+    expect(await holders).toEqual([])
+  }
+  expect(query).toHaveBeenCalledTimes(1)
 })
