@@ -152,6 +152,8 @@ describe('a queue', () => {
     const messages = await collectEvents('halocksmith:warning', async () => {
       const locks = [locksmith, another].map((each) => (limit === undefined ? each.mutex('a') : each.semaphore('a', limit)))
       const jobs = locks.flatMap((lock) => Array.from({ length: 15 }, () => lock.using(work)))
+      // The first jobs must start before the clock moves.
+      await clock.advance(0)
       await clock.advance(150_000)
       await Promise.all(jobs)
     })
