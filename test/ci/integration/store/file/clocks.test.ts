@@ -1,5 +1,6 @@
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
+import { processState } from '../../../../../scripts/processes.mjs'
 import { useFileLocksmiths } from '../../../../support/file/locks.js'
 import { createTempDir } from '../../../../support/file/temp-dir.js'
 import { type LockWorker, spawnLockWorker } from '../../../../support/processes/lock-worker.js'
@@ -120,7 +121,10 @@ describe.each<Kind>(['Node.js', 'own origin'])('%s', (kind) => {
 
     const other = await start(kind, directory)
     expect(await other.tryOnce('job', DAILY)).toBe(false)
-    expect(await other.tryAcquire({ name: 'leased' })).toBeNull()
+    const stolen = await other.tryAcquire({ name: 'leased' })
+    // The lock of a holder that was killed is released, which is not the fault that this test looks for.
+    expect(processState(holder.process.pid), holder.process.output).toBe('stopped')
+    expect(stolen).toBeNull()
     holder.process.resume()
     await expectIncreasingTokens([other, holder], lastToken)
 
