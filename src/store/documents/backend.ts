@@ -38,7 +38,7 @@ export interface DocumentSnapshot {
 }
 
 /** The documents of several locks, all read at the same time. */
-export interface DocumentPage extends Omit<DocumentSnapshot, 'document'> {
+export interface DocumentPage extends Pick<DocumentSnapshot, 'nowMs'> {
   readonly entries: readonly { readonly name: string; readonly document: string }[]
   /** The cursor for the next page. Undefined on the last page. */
   readonly nextCursor?: string | undefined

@@ -31,7 +31,7 @@ import type { DocumentBackend, DocumentPage, DocumentSnapshot, DocumentUpdate, S
 import { getBlockerNotifications, getHolderSessions, getPredecessorSessions } from './blockers.js'
 import { decodeNotification, encodeNotification, type SessionNotification } from './notification-codec.js'
 import { OperationBatcher } from './operation-batcher.js'
-import { decodeState, encodeState, getListCodecs, HELD_MARKER } from './state-codec.js'
+import { decodeHolders, decodeState, encodeState, getListCodecs, HELD_MARKER } from './state-codec.js'
 
 /** See `MemoryStoreOptions`, which has the same members. */
 export interface DocumentStoreTimings {
@@ -43,7 +43,7 @@ export interface DocumentStoreTimings {
 /** The poll interval if the backend cannot deliver notifications. */
 const FALLBACK_POLL_MS = 200
 /** See {@link RulesContext.maxPollMultiplier}. */
-const MAX_POLL_MULTIPLIER = 60
+const MAX_POLL_MULTIPLIER = 15
 /** Every update rewrites the whole document, which has about 2 MB with this many holders and waiters. */
 const MAX_CLAIMS = 10_000
 const NO_SESSIONS: ReadonlySet<string> = new Set()
@@ -171,7 +171,7 @@ export class DocumentStore implements LockStore {
     const snapshot: StoreSnapshot = { held: [], pending: [] }
     const context = this.createContext([])
     await this.forEachDocument(filter, ({ name, document }, { nowMs }) => {
-      const state = decodeState(document, nowMs, getListCodecs(name, document))
+      const state = filter.holdersOnly ? decodeHolders(document, nowMs) : decodeState(document, nowMs, getListCodecs(name, document))
       const { held, pending } = new LockStateMachine(name, state, context).inspect(nowMs)
       for (const holder of held) snapshot.held.push(holder)
       for (const waiter of pending) snapshot.pending.push(waiter)
@@ -202,19 +202,14 @@ export class DocumentStore implements LockStore {
 
   /** Releases the locks of exited processes, so that a query does not return them. */
   private async reapExitedHolders(filter: StoreFilter): Promise<void> {
-    const holders: { name: string; sessions: readonly string[] }[] = []
-    const allSessions = new Set<string>()
-    let isListening: DocumentPage['isListening'] = () => true
-    await this.forEachDocument(filter, ({ name, document }, page) => {
-      // Decode only the first line, because the second contains the waiters.
-      const sessions = getHolderSessions(decodeState(document.split('\n', 1)[0], page.nowMs).holders)
-      holders.push({ name, sessions })
-      for (const session of sessions) allSessions.add(session)
-      isListening = page.isListening
+    const names: string[] = []
+    const sessions = new Set<string>()
+    await this.forEachDocument(filter, ({ name, document }, { nowMs }) => {
+      names.push(name)
+      for (const session of getHolderSessions(decodeHolders(document, nowMs).holders)) sessions.add(session)
     })
-    await this.backend.checkForExits([...allSessions])
-    const orphaned = holders.filter(({ sessions }) => !sessions.every(isListening))
-    await forEachYielding(orphaned, ({ name }) => this.update(name, () => undefined))
+    // Every update removes the holders whose sessions have ended.
+    if (await this.backend.checkForExits([...sessions])) await forEachYielding(names, (name) => this.update(name, () => undefined))
   }
 
   /** Visits the documents of all locks that have holders or waiters, yielding to the event loop in between. */

@@ -114,6 +114,11 @@ export function decodeState(document: string | undefined, nowMs: number, codecs 
   return state
 }
 
+/** Decodes a state without its waiters, which are on the second line. */
+export function decodeHolders(document: string, nowMs: number): LockState {
+  return decodeState(document.split('\n', 1)[0], nowMs)
+}
+
 /** If the clock was set back since the state was written, shifts all of its times by the same amount, so that leases do not get longer. */
 function adjustForClockRollback(state: LockState, writtenMs: number, nowMs: number): void {
   const rollbackMs = writtenMs - nowMs

@@ -1,15 +1,28 @@
-/** Names the process that is stalled inside a write transaction and therefore blocks all others. */
+/** Explains why the database stays locked: a process is stalled inside a write transaction, or others keep writing. */
 
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { hrtimeMs } from '../../util/time/native-timers.js'
 import type { StoreFailure } from '../store.js'
-import { createDirectoryFailure } from './directory.js'
+import { createDirectoryFailure } from './failures.js'
 
 /** How long a lookup is reused. It takes milliseconds if the system has many file locks, and many callers time out together. */
 const LOOKUP_TTL_MS = 200
 
 let lookup: { readonly dir: string; readonly pid: number | undefined; readonly atMs: number } | undefined
+
+/** Returns a value that changes when any process commits. Depending on the journal mode, a commit modifies one of two files. */
+export function getLastWriteMs(dir: string): number | undefined {
+  try {
+    return (statSync(join(dir, 'locks.db-wal'), { throwIfNoEntry: false }) ?? statSync(join(dir, 'locks.db'))).mtimeMs
+  } catch {
+    return undefined
+  }
+}
+
+export function createOverloadedError(dir: string): StoreFailure {
+  return createDirectoryFailure('unreachable', dir, 'other processes keep the database locked. Use fewer processes, PostgreSQL or Redis')
+}
 
 export function createBlockedError(dir: string): StoreFailure {
   if (lookup?.dir !== dir || hrtimeMs() - lookup.atMs > LOOKUP_TTL_MS) {

@@ -10,9 +10,6 @@ import { DATABASE_FILE, FILE_PATTERNS } from './file-names.js'
 import { copyDirectoryPermissions, inheritParentPermissions } from './permissions.js'
 import { getSqliteDriver } from './sqlite.js'
 
-export { createDirectoryFailure, translateFileError } from './failures.js'
-export { copyDirectoryPermissions } from './permissions.js'
-
 /** `shared` means that another operating system on the same machine may also use the directory. */
 export type DirectoryKind = 'local' | 'shared'
 

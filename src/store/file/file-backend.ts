@@ -5,6 +5,7 @@
 
 import { backoff } from '../../util/async/backoff.js'
 import { sleep } from '../../util/async/timeout.js'
+import { BoundedMap } from '../../util/collections/bounded-map.js'
 import { atExit } from '../../util/process/at-exit.js'
 import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { hrtimeClock, type Timer } from '../../util/time/clock.js'
@@ -20,7 +21,8 @@ import type {
 import { fromKey, toKey } from '../documents/keys.js'
 import { closedFailure, StoreFailure, type StoreFilter } from '../store.js'
 import { openSharedDatabase } from './database-files.js'
-import { type DirectoryKind, prepareDirectory, translateFileError } from './directory.js'
+import { type DirectoryKind, prepareDirectory } from './directory.js'
+import { translateFileError } from './failures.js'
 import { BUSY, LockDatabase } from './lock-database.js'
 import { decodeMessage, encodeMessage } from './message-codec.js'
 import { MutexRecovery } from './mutex-recovery.js'
@@ -43,6 +45,12 @@ interface OpenDirectory {
 interface Transaction extends OpenDirectory {
   readonly tables: Tables
 }
+
+/**
+ * By directory. The locksmiths of a thread take turns, so that only one of them retries a locked database. Hundreds that retry separately
+ * would leave no CPU time for the process that has locked it.
+ */
+const schedulers = new BoundedMap<string, { queue: TransactionQueue<Transaction>; mutexRecovery: MutexRecovery }>(100)
 
 export class FileBackend implements DocumentBackend {
   readonly detectsProcessExit = true
@@ -70,8 +78,10 @@ export class FileBackend implements DocumentBackend {
     private readonly onSessionsEnded: SessionExitHandler,
     private readonly prepare: (dir: string) => DirectoryKind = prepareDirectory,
   ) {
-    this.queue = new TransactionQueue(dir, hrtimeClock, (work, spin) => this.attempt(work, spin))
-    this.mutexRecovery = new MutexRecovery(dir)
+    const shared = schedulers.get(dir) ?? { queue: new TransactionQueue(dir, hrtimeClock), mutexRecovery: new MutexRecovery(dir) }
+    schedulers.set(dir, shared)
+    this.queue = shared.queue
+    this.mutexRecovery = shared.mutexRecovery
   }
 
   get lastError(): StoreFailure | undefined {
@@ -85,7 +95,7 @@ export class FileBackend implements DocumentBackend {
   async update<Result>(name: string, apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>): Promise<Result> {
     const key = toKey(this.prefix + name)
     let outgoing: [SessionMessage, string | undefined][] = []
-    const result = await this.queue.run(({ tables, database: { clock } }) => {
+    const result = await this.transact(({ tables, database: { clock } }) => {
       const nowMs = clock.now()
       const isListening = (session: string) => tables.getProcess(session) !== undefined
       const snapshot = { document: tables.getDocument(key), nowMs, minTokenMs: clock.minTokenMs, isListening }
@@ -107,15 +117,13 @@ export class FileBackend implements DocumentBackend {
 
   async list({ name, prefix = '' }: StoreFilter, marker: string, cursor?: string): Promise<DocumentPage> {
     const key = toKey(this.prefix + (name ?? prefix))
-    return this.queue.run(({ tables, database }) => {
+    return this.transact(({ tables, database }) => {
       const page = name === undefined ? tables.listPage(cursor ?? key, marker) : undefined
       const rows = page?.rows ?? [{ name: key, state: tables.getDocument(key) }]
       const matches = (rows as DocumentRow[]).filter((row) => row.state !== undefined && row.name.startsWith(key))
-      const sessions = new Set(tables.listSessions())
       return {
         nowMs: database.clock.now(),
         entries: matches.map((row) => ({ name: fromKey(row.name).slice(this.prefix.length), document: row.state })),
-        isListening: (session: string) => sessions.has(session),
         // Names are sorted, so all names with the prefix are contiguous.
         nextCursor: page?.next?.startsWith(key) ? page.next : undefined,
       }
@@ -123,14 +131,14 @@ export class FileBackend implements DocumentBackend {
   }
 
   async listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
-    await this.queue.run(({ tables, peers }) => tables.insertSession(session, peers.id))
+    await this.transact(({ tables, peers }) => tables.insertSession(session, peers.id))
     this.listeners.set(session, listener)
     this.healthTimer ??= hrtimeClock.after(HEALTH_CHECK_MS, () => this.checkHealth())
     return async () => {
       if (this.listeners.get(session) !== listener) return
       this.listeners.delete(session)
       if (this.closed) return
-      await this.queue.run(({ tables }) => tables.deleteSession(session))
+      await this.transact(({ tables }) => tables.deleteSession(session))
       await this.onSessionsEnded([session], true)
     }
   }
@@ -143,7 +151,7 @@ export class FileBackend implements DocumentBackend {
   }
 
   private async watch(sessions: readonly string[]): Promise<void> {
-    const { peers, processes, endedSessions } = await this.queue.run((transaction) => this.trackProcesses(transaction, sessions))
+    const { peers, processes, endedSessions } = await this.transact((transaction) => this.trackProcesses(transaction, sessions))
     if (this.opened?.peers !== peers) return
     for (const process of processes) peers.watch(process)
     // These sessions ended after the store's reply, and their exit will not be reported again.
@@ -152,7 +160,7 @@ export class FileBackend implements DocumentBackend {
 
   async checkForExits(sessions: readonly string[]): Promise<boolean> {
     if (sessions.length === 0) return false
-    const { processes, endedSessions } = await this.queue.run((transaction) => this.trackProcesses(transaction, sessions))
+    const { processes, endedSessions } = await this.transact((transaction) => this.trackProcesses(transaction, sessions))
     let anyExited = endedSessions.length > 0
     // The caller awaits each check, which may sleep.
     for (const process of processes) anyExited = (await withProcessAlive(() => this.reapIfExited(process))) || anyExited
@@ -172,7 +180,11 @@ export class FileBackend implements DocumentBackend {
     if (this.opened !== undefined) this.closeDirectory(this.opened)
   }
 
-  private attempt(work: (transaction: Transaction) => void, spin: boolean): typeof BUSY | undefined {
+  private transact<Result>(work: (transaction: Transaction) => Result): Promise<Result> {
+    return this.queue.run(this.attempt, work)
+  }
+
+  private readonly attempt = (work: (transaction: Transaction) => void, spin: boolean): typeof BUSY | undefined => {
     if (this.closed) throw closedFailure()
     try {
       const { database, peers } = this.opened?.database.isIntact ? this.opened : this.open()
@@ -310,7 +322,7 @@ export class FileBackend implements DocumentBackend {
    * Resolves to undefined if the process is alive after all: it was still starting when it was checked.
    */
   private reap(process: string): Promise<string[] | undefined> {
-    return this.queue.run(({ tables, peers }) => {
+    return this.transact(({ tables, peers }) => {
       if (peers.isLivenessFileLocked(process)) return undefined
       const sessions = tables.listSessions(process)
       if (sessions.length > 0) tables.deleteProcessSessions(process)
@@ -321,7 +333,7 @@ export class FileBackend implements DocumentBackend {
 
   /** Whether a process of unknown status is alive. It then repairs its liveness file and its socket within {@link HEALTH_CHECK_MS}. */
   private async reappears(process: string, { peers }: OpenDirectory): Promise<boolean> {
-    if (await this.queue.run(({ tables }) => tables.listSessions(process).length === 0)) return false
+    if (await this.transact(({ tables }) => tables.listSessions(process).length === 0)) return false
     await sleep(hrtimeClock, 2 * HEALTH_CHECK_MS)
     return this.opened?.peers === peers && (await peers.getStatus(process)) === 'alive'
   }
@@ -355,7 +367,7 @@ export class FileBackend implements DocumentBackend {
     const deliver = () => this.listeners.get(message.session)?.onMessage(message.payload)
     // A grant expires in the store's time. After a suspend, this process must resynchronize before converting that time.
     if (this.opened?.database.clock.hasClockJumped !== true) deliver()
-    else this.queue.run(({ database }) => database.clock.now()).then(deliver, () => undefined)
+    else this.transact(({ database }) => database.clock.now()).then(deliver, () => undefined)
   }
 
   private onListenError(error: Error): void {

@@ -5,7 +5,7 @@
 
 import { existsSync, readdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { copyDirectoryPermissions } from './directory.js'
+import { copyDirectoryPermissions } from './permissions.js'
 import { tryRemoveFile } from './remove-file.js'
 import { isBusyError, openDatabase, type SqliteDatabase } from './sqlite.js'
 

@@ -6,10 +6,10 @@ import type { LockStore } from '../store.js'
 import { FileBackend } from './file-backend.js'
 
 /**
- * Waiters are notified, and detect the exit of the processes ahead of them (see `../documents/blockers.ts`). Polling (every second, less
- * often further back in the queue) covers the rest, such as a process that is killed between a forced release and its notifications.
+ * Waiters are notified, and detect the exit of the processes ahead of them (see `../documents/blockers.ts`). Polling covers the rest, such as
+ * a process that is killed between a forced release and its notifications. The first waiter polls once within each claim window.
  */
-const TIMINGS: DocumentStoreTimings = { claimWindowMs: 5_000, checkEveryMs: 1_000, waiterLifeMs: 10_000 }
+const TIMINGS: DocumentStoreTimings = { claimWindowMs: 5_000, checkEveryMs: 4_000, waiterLifeMs: 10_000 }
 
 /**
  * @param dir the absolute path of the lock directory

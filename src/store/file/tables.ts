@@ -17,7 +17,6 @@ const STATEMENTS = {
   listPage: `SELECT name, state FROM names WHERE name >= ? AND name < coalesce(?, x'') AND (instr(substr(state, 1, ${MARKER_SEARCH_LENGTH}), ?) > 0 OR instr(state, char(10)) > 0)`,
   nextPageStart: `SELECT name FROM names WHERE name >= ? ORDER BY name LIMIT 1 OFFSET ${LIST_PAGE_SIZE}`,
   getProcess: 'SELECT process FROM sessions WHERE session = ?',
-  listSessions: 'SELECT session FROM sessions',
   listProcessSessions: 'SELECT session FROM sessions WHERE process = ?',
   insertSession: 'INSERT OR REPLACE INTO sessions VALUES (?, ?)',
   deleteSession: 'DELETE FROM sessions WHERE session = ?',
@@ -81,10 +80,8 @@ export class Tables {
     return process
   }
 
-  /** Returns the sessions of one process, or of all. */
-  listSessions(process?: string): string[] {
-    const rows = process === undefined ? this.sql.listSessions.all() : this.sql.listProcessSessions.all(process)
-    return (rows as { session: string }[]).map(({ session }) => session)
+  listSessions(process: string): string[] {
+    return (this.sql.listProcessSessions.all(process) as { session: string }[]).map(({ session }) => session)
   }
 
   insertSession(session: string, process: string): void {

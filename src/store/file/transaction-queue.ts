@@ -1,6 +1,6 @@
 /**
- * Schedules the database work of a locksmith. Concurrent work shares a transaction, because beginning and committing one costs more than
- * the work itself. While another process has locked the database, the work is retried without blocking the event loop.
+ * Schedules the work of a thread on one database. Concurrent work of a locksmith shares a transaction, because beginning and committing one
+ * costs more than the work itself. While another process has locked the database, the work is retried without blocking the event loop.
  */
 
 import { sleep } from '../../util/async/timeout.js'
@@ -8,14 +8,16 @@ import { yieldToEventLoop } from '../../util/async/yielding.js'
 import { withProcessAlive } from '../../util/process/keep-alive.js'
 import type { Clock } from '../../util/time/clock.js'
 import type { StoreFailure } from '../store.js'
-import { createBlockedError } from './blocking-writer.js'
+import { createBlockedError, createOverloadedError, getLastWriteMs } from './blocking-writer.js'
 import { BUSY } from './lock-database.js'
 
 /** A transaction takes no more work after this time, because it blocks other processes and the event loop. */
 const BATCH_MS = 1
-/** How long work waits for a locked database. Transactions are short, so by then the lock's owner has stalled inside one. */
-const TIMEOUT_MS = 2_000
-/** After this wait, {@link TransactionQueue.lastError} reports why work is blocked. */
+/** How long work waits for a locked database in which nothing is committed. Transactions are short, so the lock's owner has stalled. */
+const STALL_TIMEOUT_MS = 2_000
+/** How long work waits for its turn while other processes commit. */
+const OVERLOAD_TIMEOUT_MS = 10_000
+/** After a stall of this length, {@link TransactionQueue.lastError} reports why work is blocked. */
 const REPORT_AFTER_MS = 200
 /** The random part of the retry delay grows with the wait, within these limits. Many processes would otherwise do nothing but retry. */
 const MIN_JITTER_MS = 2
@@ -26,9 +28,18 @@ export type TryTransaction<Context> = (work: (context: Context) => void, spin: b
 
 interface Entry<Context> {
   readonly sinceMs: number
+  readonly tryTransaction: TryTransaction<Context>
   work(context: Context): unknown
   resolve(result: unknown): void
   reject(error: unknown): void
+}
+
+interface Blocked {
+  readonly sinceMs: number
+  /** See {@link getLastWriteMs}. */
+  readonly lastWriteMs: number | undefined
+  /** Since when no other process has committed either. */
+  readonly stalledSinceMs: number
 }
 
 /** Work runs in FIFO order, so that a later claim never overtakes a release. */
@@ -36,29 +47,30 @@ export class TransactionQueue<Context> {
   private readonly queue: Entry<Context>[] = []
   private isDraining = false
   private isExiting = false
-  /** Since when every attempt has found the database locked. */
-  private blockedSinceMs: number | undefined
+  /** Set while every attempt finds the database locked. */
+  private blocked: Blocked | undefined
   /** How many entries at the front shared a transaction that failed. Each now gets its own, and thus its own result or error. */
   private soloCount = 0
 
   constructor(
     private readonly dir: string,
     private readonly clock: Clock,
-    private readonly tryTransaction: TryTransaction<Context>,
   ) {}
 
   /** Why work is blocked, or undefined if it is not. */
   get lastError(): StoreFailure | undefined {
-    return this.blockedMs > REPORT_AFTER_MS ? createBlockedError(this.dir) : undefined
+    return this.stalledMs > REPORT_AFTER_MS ? createBlockedError(this.dir) : undefined
   }
 
   /**
    * Resolves to the result of `work` once it is committed. It runs synchronously if no other work is pending, and runs again if its
    * transaction is rolled back because of other work.
+   *
+   * @param tryTransaction identifies the connection: only consecutive work with the same function shares a transaction
    */
-  run<Result>(work: (context: Context) => Result): Promise<Result> {
+  run<Result>(tryTransaction: TryTransaction<Context>, work: (context: Context) => Result): Promise<Result> {
     return new Promise((resolve, reject) => {
-      this.queue.push({ sinceMs: this.clock.now(), work, resolve, reject })
+      this.queue.push({ sinceMs: this.clock.now(), tryTransaction, work, resolve, reject })
       if (!this.isDraining) void this.drain()
       else if (this.isExiting) this.flush()
     })
@@ -67,7 +79,7 @@ export class TransactionQueue<Context> {
   /** Runs all queued work synchronously, unless the database is locked. */
   flush(): void {
     do this.runBatch(true)
-    while (this.queue.length > 0 && this.blockedSinceMs === undefined)
+    while (this.queue.length > 0 && this.blocked === undefined)
   }
 
   /** Flushes now and after each later call of {@link run}, because nothing asynchronous runs anymore. */
@@ -77,7 +89,11 @@ export class TransactionQueue<Context> {
   }
 
   private get blockedMs(): number {
-    return this.blockedSinceMs === undefined ? 0 : this.clock.now() - this.blockedSinceMs
+    return this.blocked === undefined ? 0 : this.clock.now() - this.blocked.sinceMs
+  }
+
+  private get stalledMs(): number {
+    return this.blocked === undefined ? 0 : this.clock.now() - this.blocked.stalledSinceMs
   }
 
   private async drain(): Promise<void> {
@@ -85,40 +101,46 @@ export class TransactionQueue<Context> {
     this.runBatch(true)
     // Collects concurrent work. This continues before the first caller does, so sequential work is never queued.
     await Promise.resolve()
-    if (this.blockedSinceMs === undefined) this.runBatch(true)
+    if (this.blocked === undefined) this.runBatch(true)
     while (this.queue.length > 0) {
-      const isBlocked = this.blockedSinceMs !== undefined
+      const isBlocked = this.blocked !== undefined
       await (isBlocked ? this.waitToRetry() : yieldToEventLoop())
       this.runBatch(!isBlocked)
-      if (this.blockedMs >= TIMEOUT_MS) this.rejectExpired()
+      if (this.stalledMs >= STALL_TIMEOUT_MS) this.rejectExpired(STALL_TIMEOUT_MS, createBlockedError)
+      else if (this.blockedMs >= OVERLOAD_TIMEOUT_MS) this.rejectExpired(OVERLOAD_TIMEOUT_MS, createOverloadedError)
     }
-    this.blockedSinceMs = undefined
+    this.blocked = undefined
     this.isDraining = false
   }
 
   /** Runs the work at the front of the queue in one transaction. */
   private runBatch(spin: boolean): void {
     const { queue, clock } = this
-    if (queue.length === 0) return
+    if (queue[0] === undefined) return
+    const { tryTransaction } = queue[0]
     const maxCount = this.soloCount > 0 ? 1 : queue.length
     const results: unknown[] = []
     let count = 0
     const runEntries = (context: Context): void => {
       const untilMs = maxCount > 1 ? clock.now() + BATCH_MS : 0
       do results.push(queue[count++]?.work(context))
-      while (count < maxCount && clock.now() < untilMs)
+      while (count < maxCount && queue[count]?.tryTransaction === tryTransaction && clock.now() < untilMs)
     }
     try {
-      if (this.tryTransaction(runEntries, spin) === BUSY) {
-        this.blockedSinceMs ??= clock.now()
-        return
-      }
+      if (tryTransaction(runEntries, spin) === BUSY) return this.onBusy()
       for (const result of results) this.dequeue()?.resolve(result)
     } catch (error) {
       if (count > 1) this.soloCount = count
       else this.dequeue()?.reject(error)
     }
-    this.blockedSinceMs = undefined
+    this.blocked = undefined
+  }
+
+  private onBusy(): void {
+    const lastWriteMs = getLastWriteMs(this.dir)
+    if (this.blocked !== undefined && this.blocked.lastWriteMs === lastWriteMs) return
+    const nowMs = this.clock.now()
+    this.blocked = { sinceMs: this.blocked?.sinceMs ?? nowMs, lastWriteMs, stalledSinceMs: nowMs }
   }
 
   private waitToRetry(): Promise<void> {
@@ -127,11 +149,11 @@ export class TransactionQueue<Context> {
     return withProcessAlive(() => sleep(this.clock, 1 + jitterMs * Math.random()))
   }
 
-  private rejectExpired(): void {
-    const cutoffMs = this.clock.now() - TIMEOUT_MS
+  private rejectExpired(timeoutMs: number, createError: (dir: string) => StoreFailure): void {
+    const cutoffMs = this.clock.now() - timeoutMs
     let error: StoreFailure | undefined
     while (this.queue[0] !== undefined && this.queue[0].sinceMs <= cutoffMs) {
-      error ??= createBlockedError(this.dir)
+      error ??= createError(this.dir)
       this.dequeue()?.reject(error)
     }
   }

@@ -2,19 +2,20 @@
 
 /** How many batches may be in flight. Jobs that are submitted meanwhile accumulate into one larger batch. */
 const MAX_IN_FLIGHT = 2
-const MAX_BATCH_KEYS = 500
+/** A larger burst is split, so that this process prepares one batch while the server executes another. */
+const MAX_BATCH_KEYS = 128
 
 type Batch<Job> = readonly (readonly [key: string, jobs: readonly Job[]])[]
 
 export class KeyedBatcher<Job> {
   private readonly waiting = new Map<string, Job[]>()
   private readonly busyKeys = new Set<string>()
-  private inFlight = 0
+  private readonly inFlight = new Set<Batch<Job>>()
   private isScheduled = false
 
   constructor(
-    /** Executes a batch. Must not reject. */
-    private readonly run: (batch: Batch<Job>) => Promise<void>,
+    /** Executes a batch. Must not reject. Before a pause, it calls `keepOnly` with its unfinished keys, so that it delays no others. */
+    private readonly run: (batch: Batch<Job>, keepOnly: (keys: readonly string[]) => void) => Promise<void>,
   ) {}
 
   add(key: string, job: Job): void {
@@ -25,20 +26,28 @@ export class KeyedBatcher<Job> {
   }
 
   private schedule(): void {
-    if (this.isScheduled || this.inFlight === MAX_IN_FLIGHT) return
+    if (this.isScheduled || this.inFlight.size === MAX_IN_FLIGHT) return
     this.isScheduled = true
     void Promise.resolve().then(() => {
       this.isScheduled = false
       const batch = this.takeBatch()
       if (batch.length === 0) return
-      this.inFlight += 1
-      void this.run(batch).then(() => {
-        this.inFlight -= 1
-        for (const [key] of batch) this.busyKeys.delete(key)
-        this.schedule()
-      })
+      this.start(batch)
       this.schedule()
     })
+  }
+
+  private start(batch: Batch<Job>): void {
+    let keys: readonly string[] = batch.map(([key]) => key)
+    const keepOnly = (unfinished: readonly string[]): void => {
+      this.inFlight.delete(batch)
+      for (const key of keys) this.busyKeys.delete(key)
+      for (const key of unfinished) this.busyKeys.add(key)
+      keys = unfinished
+      this.schedule()
+    }
+    this.inFlight.add(batch)
+    void this.run(batch, keepOnly).then(() => keepOnly([]))
   }
 
   private takeBatch(): Batch<Job> {

@@ -36,6 +36,8 @@ import type { TableSetup } from './table-setup.js'
 
 /** How many times an update is attempted while it conflicts with other processes. */
 const MAX_ATTEMPTS = 100
+/** The longest delay between two attempts. */
+const MAX_RETRY_DELAY_MS = 500
 /** After this long without a reply, {@link PostgresBackend.lastError} reports the server as unresponsive. */
 const UNRESPONSIVE_MS = 500
 const CACHE_SIZE = 10_000
@@ -80,6 +82,8 @@ interface BatchEntry {
   /** Whether all jobs need only the first line of the document. */
   readonly firstLineOnly: boolean
   isGuarded: boolean
+  /** The last write that conflicted would have renewed a lease or passed the lock on, so others are waiting for it. */
+  isUrgent: boolean
   /** The jobs have been resolved or rejected, and must not be applied again. */
   isSettled: boolean
   /**
@@ -108,7 +112,10 @@ export class PostgresBackend implements DocumentBackend {
   private readonly notifications: NotificationListener
   private cache = new BoundedMap<string, CachedRow>(CACHE_SIZE)
   private readonly serverClock = new ServerClock()
-  private readonly batcher = new KeyedBatcher<UpdateJob>((batch) => this.runBatch(batch.map(([key, jobs]) => createEntry(key, jobs))))
+  private readonly batcher = new KeyedBatcher<UpdateJob>((batch, keepOnly) => {
+    const entries = batch.map(([key, jobs]) => createEntry(key, jobs))
+    return this.runBatch(entries, keepOnly)
+  })
   private readonly pruner: Pruner
   private closed = false
 
@@ -174,7 +181,7 @@ export class PostgresBackend implements DocumentBackend {
       name: fromKey(getColumn(row, 'name')).slice(storePrefix.length),
       document: joinDocument(getColumn(row, 'state'), row.queue),
     }))
-    return { nowMs: Number(getColumn(timeRow, 'state')), entries, isListening: () => true, nextCursor }
+    return { nowMs: Number(getColumn(timeRow, 'state')), entries, nextCursor }
   }
 
   async listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
@@ -213,12 +220,16 @@ export class PostgresBackend implements DocumentBackend {
     }
   }
 
-  private async runBatch(entries: readonly BatchEntry[]): Promise<void> {
+  private async runBatch(entries: readonly BatchEntry[], keepOnly?: (keys: readonly string[]) => void): Promise<void> {
+    const startedMs = systemClock.now()
     let remaining = entries
     try {
       for (let round = 0; remaining.length > 0; round++) {
         if (round === MAX_ATTEMPTS) throw new StoreFailure('unreachable', `PostgreSQL: ${MAX_ATTEMPTS} conflicting updates in a row`)
-        if (round > 2) await withProcessAlive(() => sleep(systemClock, Math.random() * 2 * round))
+        if (round > 2) {
+          keepOnly?.(remaining.map(({ key }) => key))
+          await waitToRetry(remaining, round, systemClock.now() - startedMs)
+        }
         remaining = await this.attempt(remaining, round === 0)
       }
     } catch (error) {
@@ -368,6 +379,7 @@ export class PostgresBackend implements DocumentBackend {
       this.invalidate(key)
       entry.isGuarded = guarded.has(key) && entry.guardedAtVersion === base.version
       entry.guardedAtVersion = guarded.has(key) ? base.version : undefined
+      entry.isUrgent = entry.firstLineOnly || write.newToken !== undefined
       skipped.push(write)
     }
     this.pruner.onWrite(planned.filter(({ key, expectedVersion }) => versions.get(key) === expectedVersion).length)
@@ -416,7 +428,17 @@ export class PostgresBackend implements DocumentBackend {
 }
 
 function createEntry(key: string, jobs: readonly UpdateJob[]): BatchEntry {
-  return { key, jobs, firstLineOnly: jobs.every((job) => job.firstLineOnly), isGuarded: false, isSettled: false }
+  return { key, jobs, firstLineOnly: jobs.every((job) => job.firstLineOnly), isGuarded: false, isUrgent: false, isSettled: false }
+}
+
+/**
+ * Only one of the processes that update a row at the same time succeeds. The delay grows with the time already spent, or hundreds of waiters
+ * would do little but invalidate each other's reads.
+ */
+function waitToRetry(entries: readonly BatchEntry[], round: number, elapsedMs: number): Promise<void> {
+  const maxDelayMs = entries.some(({ isUrgent }) => isUrgent) ? 2 * round : Math.min(elapsedMs, MAX_RETRY_DELAY_MS)
+  // The caller awaits the update, and nothing else may be keeping the process alive.
+  return withProcessAlive(() => sleep(systemClock, Math.random() * maxDelayMs))
 }
 
 function isWrite(plan: Plan | undefined): plan is PlannedWrite {

@@ -67,7 +67,12 @@ function toReleasedEngine(backend: DocumentBackend): object {
     },
     async list(filter: StoreFilter, marker: string, cursor?: string) {
       const page = await backend.list(filter, marker, cursor)
-      return { ...page, texts: page.entries.map(({ name, document }) => ({ name, text: document })), next: page.nextCursor }
+      return {
+        ...page,
+        isListening: () => true,
+        texts: page.entries.map(({ name, document }) => ({ name, text: document })),
+        next: page.nextCursor,
+      }
     },
     listen: (session: string, { heard, restored, disconnected, warning }: ReleasedListener) =>
       backend.listen(session, { onMessage: heard, onRestored: restored, onDisconnected: disconnected, onWarning: warning }),

@@ -239,11 +239,11 @@ test('the write deadline is the expiry of the current lease, and no longer appli
   expect(remainingMs).toEqual([Number.POSITIVE_INFINITY, 1, Number.POSITIVE_INFINITY])
 })
 
-test('the poll multiplier of a waiter is its queue position, up to 60', async () => {
+test('the poll multiplier of a waiter is its queue position, up to 15', async () => {
   await subscribe('a')
   await documents.store.acquire(claim('a.0'))
-  for (let position = 1; position <= 61; position++) {
-    expect(await documents.store.acquire(claim(`a.${position}`))).toMatchObject({ pollMultiplier: Math.min(position, 60) })
+  for (let position = 1; position <= 16; position++) {
+    expect(await documents.store.acquire(claim(`a.${position}`))).toMatchObject({ pollMultiplier: Math.min(position, 15) })
   }
 })
 

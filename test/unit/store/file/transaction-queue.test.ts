@@ -1,10 +1,13 @@
+import { utimesSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { BUSY } from '../../../../src/store/file/lock-database.js'
-import { TransactionQueue } from '../../../../src/store/file/transaction-queue.js'
+import { TransactionQueue, type TryTransaction } from '../../../../src/store/file/transaction-queue.js'
 import type { Clock } from '../../../../src/util/time/clock.js'
+import { createTempDir } from '../../../support/file/temp-dir.js'
 
 /** A queue whose work appends to a list. Time passes only when work takes time, or when the queue sleeps. */
-function setUp() {
+function setUp(dir = 'locks', onAttempt = (_count: number) => {}) {
   const state = { nowMs: 0, busyUntilMs: 0, attempts: 0, committed: [] as string[][] }
   const clock: Clock = {
     now: () => state.nowMs,
@@ -14,21 +17,23 @@ function setUp() {
       return { cancel: () => clearImmediate(immediate) }
     },
   }
-  const queue = new TransactionQueue<string[]>('locks', clock, (work) => {
-    state.attempts += 1
+  const queue = new TransactionQueue<string[]>(dir, clock)
+  const connect = (): TryTransaction<string[]> => (work) => {
+    onAttempt(++state.attempts)
     if (state.nowMs < state.busyUntilMs) return BUSY
     const writes: string[] = []
     work(writes)
     return state.committed.push(writes)
-  })
-  const write = (value: string, durationMs = 0) =>
-    queue.run((writes) => {
+  }
+  const firstConnection = connect()
+  const write = (value: string, durationMs = 0, connection = firstConnection) =>
+    queue.run(connection, (writes) => {
       state.nowMs += durationMs
       writes.push(value)
       if (value === 'bad') throw new Error('bad work')
       return value
     })
-  return { state, queue, write }
+  return { state, queue, write, connect }
 }
 
 test('commits sequential work synchronously', async () => {
@@ -73,6 +78,28 @@ test('retries less and less often, and then names the cause', async () => {
   state.busyUntilMs = Number.POSITIVE_INFINITY
   await expect(write('a')).rejects.toThrow(/stalled in a write transaction/)
   expect(state.attempts).toBeLessThan(150)
+})
+
+test('waits longer while other processes commit, and does not call that a stall', async () => {
+  const dir = createTempDir()
+  const wal = join(dir, 'locks.db-wal')
+  writeFileSync(wal, '')
+  const { state, queue, write } = setUp(dir, (count) => {
+    expect(queue.lastError).toBeUndefined()
+    utimesSync(wal, count, count)
+  })
+  state.busyUntilMs = 5_000
+  expect(await write('a')).toBe('a')
+  state.busyUntilMs = Number.POSITIVE_INFINITY
+  await expect(write('b')).rejects.toThrow(/other processes keep the database locked/)
+})
+
+test('gives each connection its own transactions, and lets only one of them retry', async () => {
+  const { state, write, connect } = setUp()
+  state.busyUntilMs = 500
+  await Promise.all(Array.from({ length: 100 }, (_, i) => write(`${i}`, 0, connect())))
+  expect(state.committed).toEqual(Array.from({ length: 100 }, (_, i) => [`${i}`]))
+  expect(state.attempts).toBeLessThan(200)
 })
 
 test('commits synchronously while the process exits', () => {
