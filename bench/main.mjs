@@ -35,6 +35,7 @@ const WORKLOADS = [
   'queue',
   'killed',
   'capacity',
+  'growth',
   'startup',
   'dashboard',
   'summary',
@@ -59,7 +60,9 @@ for (const name of options.workloads) {
  */
 async function run(name, workload, storeName) {
   const store = await startStore(storeName, { fsync: !options['no-fsync'] })
-  const nodeOptions = options.profile === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${options.profile}`]
+  const profileOptions = options.profile === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${options.profile}`]
+  // Several workloads keep requests waiting on purpose.
+  const nodeOptions = ['--disable-warning=HALOCKSMITH_WAITING', ...profileOptions]
   /** @type {Worker[]} */
   const started = []
   /** @type {Bench['startWorkers']} */

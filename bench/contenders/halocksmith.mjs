@@ -20,6 +20,11 @@ export async function connectIoredis(url) {
   return createLocker(createLocksmith({ client }), () => client.disconnect())
 }
 
+/** Each request has its own queue slot, because none is passed on within the process. @param {string} url */
+export async function connectWithoutHandoff(url) {
+  return createLocker(createLocksmith({ url, handOverLimit: 0 }))
+}
+
 /**
  * Creates a locksmith per request, so that each request has its own queue slot, as a separate process would.
  *

@@ -13,9 +13,10 @@ const TTL_MS = 30_000
 const IN_FLIGHT = 64
 const PARAMS = {
   // A lease is renewed after a third of its duration, so the window includes one renewal of each lock.
-  full: { processes: 4, locks: 10_000, waiters: 1_000, warmUpMs: 1_000, busyMs: 3_000, windowMs: 11_000, singleMs: 30_000 },
-  tiny: { processes: 2, locks: 40, waiters: 10, warmUpMs: 20, busyMs: 50, windowMs: 50, singleMs: 50 },
+  full: { processes: 4, fleetSize: 6, locks: 10_000, waiters: 1_000, warmUpMs: 1_000, busyMs: 3_000, windowMs: 11_000, singleMs: 30_000 },
+  tiny: { processes: 2, fleetSize: 2, locks: 40, waiters: 10, warmUpMs: 20, busyMs: 50, windowMs: 50, singleMs: 50 },
 }
+const FLEET_NAMES = 50
 const POLL_MS = 5
 const MONTH_MS = 30 * 86_400_000
 const CONTENDED_PREFIX = 'contended'
@@ -24,6 +25,7 @@ const CONTENDED_PREFIX = 'contended'
 export async function run(bench) {
   const params = PARAMS[bench.scale]
   const { heldRequests, waitingRequests } = await measureSingle(bench, params)
+  const fleetRequests = await measureWaitingFleet(bench, params)
   const { cyclesPerSecond, heldPercent, waitingPercent } = await measureCapacity(bench)
   const cells = {
     [`max cycles/s on ${cpus().length} cores`]: cyclesPerSecond,
@@ -31,6 +33,7 @@ export async function run(bench) {
     [`${params.waiters} waiters: CPU %`]: waitingPercent,
     'one held lock: requests/month': heldRequests,
     'one waiter: requests/month': waitingRequests,
+    [`${params.fleetSize} processes that each wait for ${FLEET_NAMES} names: requests/s`]: fleetRequests,
   }
   const title = `${params.processes} processes, with leases of ${TTL_MS / 1_000} s. CPU % is of one core, for store and clients together.`
   return [{ title, columns: Object.keys(cells), rows: [Object.values(cells)] }]
@@ -80,6 +83,26 @@ async function measureSingle(bench, { singleMs }) {
   await waiter.stop()
   await holder.stop()
   return { heldRequests, waitingRequests }
+}
+
+/**
+ * Returns the requests per second of one process that holds several names, and of processes that each wait for all of them.
+ *
+ * @param {import('../main.mjs').Bench} bench
+ * @param {typeof PARAMS.full} params
+ */
+async function measureWaitingFleet(bench, { fleetSize, singleMs, windowMs }) {
+  const workers = await bench.startWorkers(new Array(fleetSize + 1).fill(getHalocksmith(bench)))
+  const [holder, ...waiters] = /** @type {[typeof workers[0], ...typeof workers]} */ (workers)
+  const meter = await bench.store.meter(() => callAll(workers, 'probe'))
+  await holder.call('hold', { prefix: CONTENDED_PREFIX, count: FLEET_NAMES })
+  await callAll(waiters, 'wait', { first: 0, step: 1, count: FLEET_NAMES })
+  // Skips the queries for the warnings about long waits.
+  await delay(windowMs)
+  const { requests } = await metered(meter, () => delay(singleMs, {}))
+  await stopAll(waiters)
+  await holder.stop()
+  return (requests / singleMs) * 1_000
 }
 
 /**

@@ -26,10 +26,11 @@ export async function run(bench) {
 /**
  * @param {import('../main.mjs').Bench} bench
  * @param {number} waiters a multiple of the number of processes
+ * @param {'connectSessions' | 'connectWithoutHandoff'} factory whether each waiter is a locksmith, or a request of its process's locksmith
  */
-export async function measureQueue(bench, waiters) {
+export async function measureQueue(bench, waiters, factory = 'connectSessions') {
   const { processes, windowMs } = PARAMS[bench.scale]
-  const contender = { ...getHalocksmith(bench), factory: 'connectSessions' }
+  const contender = { ...getHalocksmith(bench), factory }
   const idle = await measureIdleWaiters(bench, contender, { processes, waiters, queued: waiters, windowMs })
   return { ...idle, cycleMs: (idle.drainedMs ?? DRAIN_MS) / idle.acquired }
 }

@@ -29,13 +29,14 @@ export async function run(bench) {
   if (isPostgres) comparisons.push(await measureLatency('uncontended cycle, new names', Number.POSITIVE_INFINITY))
   comparisons.push(...(await runPart(bench, 'throughput', runThroughput)))
   const { locks, heldPercent, waiters, waitingPercent } = await runPart(bench, 'capacity', measureCapacity)
-  const short = await runPart(bench, 'queue', (part) => measureQueue(part, shortQueue))
-  const long = await runPart(bench, 'queue', (part) => measureQueue(part, longQueue))
+  const short = await runPart(bench, 'queue', (part) => measureQueue(part, shortQueue, 'connectWithoutHandoff'))
+  const long = await runPart(bench, 'queue', (part) => measureQueue(part, longQueue, 'connectWithoutHandoff'))
+  const sessions = isPostgres ? undefined : await runPart(bench, 'queue', (part) => measureQueue(part, longQueue))
   const rows = [
     ...(isPostgres ? [[`${locks} held locks: % of a core`, heldPercent]] : []),
     [`${waiters} idle waiters: % of a core`, waitingPercent],
     [`one handoff with ${longQueue} in the queue ÷ with ${shortQueue}`, long.cycleMs / short.cycleMs],
-    ...(isPostgres ? [] : [[`${longQueue} locksmiths on one name: handoffs/s`, 1_000 / long.cycleMs]]),
+    ...(sessions === undefined ? [] : [[`${longQueue} locksmiths on one name: handoffs/s`, 1_000 / sessions.cycleMs]]),
   ]
   return [mergeComparisons(bench, comparisons), { columns: ['', 'halocksmith'], rows }]
 }
