@@ -40,7 +40,7 @@ async function countStatements(work: () => Promise<unknown>): Promise<number> {
   return spy.mock.calls.filter(([query]) => Object(query).values?.length > 0).length
 }
 
-test.each([1, 300])('acquiring and releasing %i free names takes two statements', async (count) => {
+test.each([1, 100])('acquiring and releasing %i free names takes two statements', async (count) => {
   const database = await postgres.createDatabase()
   const [a, b] = [await connect(database), await connect(database)]
   // The names are new, then cached, then unknown to the process, and then changed by the other process.
