@@ -108,6 +108,7 @@ export class LockDatabase {
       inTransaction = true
       this.validateCaches()
       const result = work(this.tables)
+      this.clock.flush()
       sql.commit.run()
       return result
     } catch (error) {

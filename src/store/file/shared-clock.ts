@@ -81,6 +81,7 @@ export class SharedClock {
   private uptime: UptimeRecord | undefined
   /** The stored row, as of the last read or write. */
   private cachedRow: ClockRow | undefined
+  private unwrittenMs: number | undefined
   private readonly sql: Readonly<Record<'read' | 'record' | 'checkpoint' | 'machine', SqliteStatement>>
 
   /** Must be called in a write transaction, before this process locks its liveness file. */
@@ -120,8 +121,14 @@ export class SharedClock {
 
   /** Ensures that no process reads an earlier time from now on. Call it when deleting a lock's state and thus its last fencing token. */
   record(nowMs: number): void {
-    this.sql.record.run(nowMs)
+    this.unwrittenMs = nowMs
     if (this.cachedRow !== undefined) this.cachedRow.time_ms = Math.max(this.cachedRow.time_ms, nowMs)
+  }
+
+  /** Writes the last time of {@link record}. Must be called before each commit. */
+  flush(): void {
+    if (this.unwrittenMs !== undefined) this.sql.record.run(this.unwrittenMs)
+    this.unwrittenMs = undefined
   }
 
   /** Must be called when another connection has written to the database, and after a rollback. */

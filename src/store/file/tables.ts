@@ -1,5 +1,6 @@
 /** The queries on the `names` and `sessions` tables. All of them must run in a write transaction. */
 
+import { BoundedMap } from '../../util/collections/bounded-map.js'
 import { MARKER_SEARCH_LENGTH } from '../documents/backend.js'
 import type { SqliteConnection, SqliteStatement } from './sqlite.js'
 
@@ -7,6 +8,7 @@ import type { SqliteConnection, SqliteStatement } from './sqlite.js'
 const LIST_PAGE_SIZE = 250
 /** How many expired rows {@link Tables.prune} deletes at a time. */
 const PRUNE_BATCH_SIZE = 4
+const MAX_CACHED_DOCUMENTS = 1_000
 
 const STATEMENTS = {
   get: 'SELECT state FROM names WHERE name = ?',
@@ -31,8 +33,8 @@ export interface DocumentRow {
 /** Caches what an uncontended lock reads again and again. The cache is valid until another connection writes, or a rollback. */
 export class Tables {
   private readonly sql: Readonly<Record<keyof typeof STATEMENTS, SqliteStatement>>
-  /** The document that was last written or deleted. */
-  private written: { readonly key: string; readonly document: string | undefined } | undefined
+  /** The documents that this connection wrote last, by key. */
+  private readonly written = new BoundedMap<string, string>(MAX_CACHED_DOCUMENTS)
   /** The process id of each session that has been looked up and exists. */
   private readonly processes = new Map<string, string>()
 
@@ -41,29 +43,29 @@ export class Tables {
   }
 
   clearCache(): void {
-    this.written = undefined
+    this.written.clear()
     this.processes.clear()
   }
 
   getDocument(key: string): string | undefined {
-    return this.written?.key === key ? this.written.document : (this.sql.get.get(key) as { state: string } | undefined)?.state
+    return this.written.get(key) ?? (this.sql.get.get(key) as { state: string } | undefined)?.state
   }
 
   /** @param expiresAtMs when the document may be pruned, or null for never */
   putDocument(key: string, document: string, expiresAtMs: number | null): void {
     this.sql.put.run(key, document, expiresAtMs)
-    this.written = { key, document }
+    this.written.set(key, document)
   }
 
   deleteDocument(key: string): void {
     this.sql.remove.run(key)
-    this.written = { key, document: undefined }
+    this.written.delete(key)
   }
 
   /** Deletes a few expired documents, and returns whether there were any. */
   prune(nowMs: number): boolean {
     const hasPruned = this.sql.prune.run(nowMs).changes > 0
-    if (hasPruned) this.written = undefined
+    if (hasPruned) this.written.clear()
     return hasPruned
   }
 
@@ -75,7 +77,9 @@ export class Tables {
 
   /** Returns the id of a session's process, or undefined if the session has ended. */
   getProcess(session: string): string | undefined {
-    const process = this.processes.get(session) ?? (this.sql.getProcess.get(session) as { process: string } | undefined)?.process
+    const cached = this.processes.get(session)
+    if (cached !== undefined) return cached
+    const process = (this.sql.getProcess.get(session) as { process: string } | undefined)?.process
     if (process !== undefined) this.processes.set(session, process)
     return process
   }

@@ -1,6 +1,9 @@
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { processState } from '../../../../../scripts/processes.mjs'
+import { DATABASE_FILE } from '../../../../../src/store/file/file-names.js'
+import { openReadOnly } from '../../../../../src/store/file/sqlite.js'
 import { useFileLocksmiths } from '../../../../support/file/locks.js'
 import { createTempDir } from '../../../../support/file/temp-dir.js'
 import { type LockWorker, spawnLockWorker } from '../../../../support/processes/lock-worker.js'
@@ -131,6 +134,16 @@ describe.each<Kind>(['Node.js', 'own origin'])('%s', (kind) => {
     clocks.set({ ...asleep(25 * HOUR_MS), wall: wall + 25 * HOUR_MS })
     expect(await other.tryOnce('job', DAILY)).toBe(true)
   })
+})
+
+test("a release that deletes a lock's last token records the time in its place", async () => {
+  const directory = createTempDir()
+  const token = await nextToken(await start('Node.js', directory))
+  const db = openReadOnly(join(directory, DATABASE_FILE))
+  const row = db.prepare('SELECT time_ms, (SELECT count(*) FROM names) AS names FROM clock').get() as { time_ms: number; names: number }
+  db.close()
+  expect(row.names).toBe(0)
+  expect(row.time_ms * 1_000).toBeGreaterThan(token)
 })
 
 test("processes that see different dates and boot ids neither steal each other's locks nor advance the time", async () => {
