@@ -1,18 +1,15 @@
 /** Promise timeouts and delays on a {@link Clock}. Like all clock timers, they do not keep the process alive. */
 
-import type { Clock, Timer } from '../time/clock.js'
+import type { Clock } from '../time/clock.js'
 
 /** Settles like `promise`, or rejects with the result of `createError` if it is still pending after `limitMs`. */
-export async function withTimeout<T>(limitMs: number, clock: Clock, promise: Promise<T>, createError: () => Error): Promise<T> {
-  let timer: Timer | undefined
-  const timeout = new Promise<never>((_, reject) => {
-    timer = clock.after(limitMs, () => reject(createError()))
+export function withTimeout<T>(limitMs: number, clock: Clock, promise: Promise<T>, createError: () => Error): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = clock.after(limitMs, () => reject(createError()))
+    const cancel = () => timer.cancel()
+    promise.then(cancel, cancel)
+    promise.then(resolve, reject)
   })
-  try {
-    return await Promise.race([promise, timeout])
-  } finally {
-    timer?.cancel()
-  }
 }
 
 /** Waits until `promise` settles or `limitMs` has passed, whichever comes first. Never rejects: the promise's error is ignored. */
