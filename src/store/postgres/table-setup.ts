@@ -12,6 +12,10 @@ const IN_PUBLIC: TableLocation = { schema: 'public', name: 'halocksmith', create
 /** Migration tools and web APIs do not look in this schema. */
 const IN_OWN_SCHEMA: TableLocation = { schema: 'halocksmith', name: 'halocksmith', createsSchema: true }
 
+const MAY_USE_PUBLIC_SQL = "has_schema_privilege(to_regnamespace('public'), 'USAGE')"
+/** For a role that may use the schema: much faster than a query of the catalog. It is also true once the role has lost that privilege. */
+const FINDS_PUBLIC_TABLE_SQL = `CASE WHEN ${MAY_USE_PUBLIC_SQL} THEN to_regclass('${qualify(IN_PUBLIC)}') IS NOT NULL ELSE true END`
+
 /** What to report if both default tables exist. */
 export const TWO_TABLES = {
   what: 'two lock tables exist, public.halocksmith and halocksmith.halocksmith',
@@ -50,7 +54,7 @@ export class TableSetup {
   async locate(connection: DriverConnection): Promise<readonly PostgresRow[]> {
     const selects = this.locations.map(
       (location, i) => `SELECT '${i}' AS rank, obj_description(oid, 'pg_class') AS comment, row_security_active(oid)::text AS secured,
-        quote_ident(current_user) AS role FROM (${buildOidSql(location)}) AS t`,
+        quote_ident(current_user) AS role, ${MAY_USE_PUBLIC_SQL}::text AS may_use_public FROM (${buildOidSql(location)}) AS t`,
     )
     const tables = await connection.query(`${selects.join(' UNION ALL ')} ORDER BY rank`, '')
     if (tables.length > 0) this.location = this.locations[Number(getColumn(tables[0], 'rank'))] as TableLocation
@@ -77,7 +81,8 @@ export class TableSetup {
     checkFormat(getColumn(table, 'comment'), name)
     const isSecured = getColumn(table, 'secured') === 'true'
     const changes = [isSecured ? await checkPolicies(connection, name, getColumn(table, 'role')) : buildRowSecuritySql(name)]
-    if (this.location === IN_OWN_SCHEMA) changes.push(`EXISTS (${buildOidSql(IN_PUBLIC)})`)
+    const mayUsePublic = getColumn(table, 'may_use_public') === 'true'
+    if (this.location === IN_OWN_SCHEMA) changes.push(mayUsePublic ? FINDS_PUBLIC_TABLE_SQL : `EXISTS (${buildOidSql(IN_PUBLIC)})`)
     this.current = new LockTable(this.location, changes.join(' OR '))
   }
 

@@ -153,6 +153,19 @@ describe.each(ON_ALL_STORES)('when $commit joins', (release) => {
   })
 })
 
+test('a role that loses its access to the schema public keeps locking, and still detects a second table there', async () => {
+  const database = await createDatabaseWithTable()
+  const locksmith = createLocksmith({ url: database.url(await database.createUser(GRANTS)) })
+  const warnings = recordWarnings()
+  const lock = await locksmith.acquire('held before')
+  await database.query('REVOKE USAGE ON SCHEMA public FROM PUBLIC')
+  await locksmith.using('k', () => {})
+  await lock.extend(60_000)
+  await createLocksmith({ url: database.url(), postgres: { table: PUBLIC } }).using('k', () => {})
+  await expect(locksmith.tryAcquire('k')).rejects.toThrow('permission denied')
+  expect(warnings).toContain('TWO_TABLES')
+})
+
 describe('other roles', () => {
   test('get no access from default privileges', async () => {
     const database = await postgres.createDatabase()
