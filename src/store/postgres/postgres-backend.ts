@@ -8,7 +8,7 @@
 
 import { randomInt } from 'node:crypto'
 import { sleep } from '../../util/async/timeout.js'
-import { forEachYielding, mapYielding } from '../../util/async/yielding.js'
+import { mapYielding } from '../../util/async/yielding.js'
 import { BoundedMap } from '../../util/collections/bounded-map.js'
 import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { systemClock } from '../../util/time/clock.js'
@@ -246,12 +246,12 @@ export class PostgresBackend implements DocumentBackend {
     const unread: BatchEntry[] = []
     const mayUseCache = isFirst && this.serverClock.isSynchronized
     for (const entry of entries) {
-      const write = mayUseCache ? await this.planWithoutRead(entry) : undefined
+      const write = mayUseCache ? this.planWithoutRead(entry) : undefined
       if (write !== undefined) planned.push(write)
       else if (!entry.isSettled) unread.push(entry)
     }
     for (const [entry, row] of unread.length > 0 ? await this.read(unread) : []) {
-      const plan = await this.plan(entry, row)
+      const plan = this.plan(entry, row)
       if (isWrite(plan)) planned.push(plan)
       else if (plan !== undefined) resolveJobs(entry, plan.results)
     }
@@ -262,21 +262,22 @@ export class PostgresBackend implements DocumentBackend {
    * Plans a write from the cached row, or a grant on the assumption that the name is free. Returns undefined if the row must be read, which
    * includes jobs that change nothing: only a write checks that the row is as assumed.
    */
-  private async planWithoutRead(entry: BatchEntry): Promise<PlannedWrite | undefined> {
+  private planWithoutRead(entry: BatchEntry): PlannedWrite | undefined {
     const cached = this.cache.get(entry.key)
-    const nowMs = this.serverClock.now()
+    // The token comes from this time. If the name's rows have been deleted, nothing else makes it greater than their last token.
+    const nowMs = this.serverClock.estimate()
     const seemsFree = cached === undefined || (cached.expiresAtMs !== undefined && cached.expiresAtMs < nowMs)
     if (seemsFree && !entry.firstLineOnly) {
-      const plan = await this.plan(entry, MISSING_ROW)
+      const plan = this.plan(entry, MISSING_ROW, nowMs)
       // A single operation that grants a free lock is an acquisition. Unlike others, it may be applied again if its write is in doubt.
       if (!isWrite(plan) || plan.newToken === undefined || plan.operationCount > 1) return undefined
       // A row does not expire before the time of its last token, so the new token is greater than any that it replaces.
       const freeAtMs = Math.min(nowMs, plan.newToken / 1_000)
       // After the server's clock was set forward, the lease may have expired already.
-      return { ...plan, freeAtMs, writeDeadlineMs: plan.expiresAtMs }
+      return { ...plan, isNew: cached === undefined, freeAtMs, writeDeadlineMs: plan.expiresAtMs }
     }
     if (cached?.isContended !== false || (cached.queue === undefined && !entry.firstLineOnly)) return undefined
-    const plan = await this.plan(entry, cached)
+    const plan = this.plan(entry, cached)
     return isWrite(plan) ? plan : undefined
   }
 
@@ -299,8 +300,7 @@ export class PostgresBackend implements DocumentBackend {
   }
 
   /** Applies the entry's jobs to the row's document. If one throws, rejects all of them and returns undefined. */
-  private async plan(entry: BatchEntry, base: CachedRow): Promise<Plan | undefined> {
-    const nowMs = this.serverClock.now()
+  private plan(entry: BatchEntry, base: CachedRow, nowMs = this.serverClock.now()): Plan | undefined {
     const sessionMessages: SessionMessage[] = []
     const results: unknown[] = []
     const original = base.state === undefined ? undefined : joinDocument(base.state, entry.firstLineOnly ? null : base.queue)
@@ -310,8 +310,7 @@ export class PostgresBackend implements DocumentBackend {
     let newToken: number | undefined
     let operationCount = 0
     try {
-      // Each job takes time in proportion to the document, and a name can have thousands of jobs.
-      await forEachYielding(entry.jobs, ({ apply }) => {
+      for (const { apply } of entry.jobs) {
         const current = document === undefined ? original : (document ?? undefined)
         const update = apply({ document: current, nowMs, isListening: () => true, isGuarded: entry.isGuarded })
         results.push(update.result)
@@ -321,7 +320,7 @@ export class PostgresBackend implements DocumentBackend {
         writeDeadlineMs = Math.min(writeDeadlineMs, update.writeDeadlineMs)
         newToken = update.newToken ?? newToken
         operationCount += update.operationCount
-      })
+      }
     } catch (error) {
       rejectJobs(entry, error)
       return undefined

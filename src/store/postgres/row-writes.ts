@@ -1,5 +1,5 @@
 /**
- * The statements that write the rows of lock names: one for any batch, and two small ones for the most frequent writes of a single name.
+ * The statements that write the rows of lock names: one for any batch, and three small ones for the most frequent writes of a single name.
  * The server initializes every node of a plan for each execution, so a small statement takes a fraction of the time.
  */
 
@@ -15,6 +15,11 @@ const QUEUE_UNCHANGED = ''
  */
 const TIME_AND_DURABILITY = `${NOW}::text AS now,
   CASE WHEN current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN set_config('synchronous_commit', 'on', true) END AS commits`
+
+/** Parts of both grant statements. {@link encodeWrites} shows the order of the parameters. */
+const IS_GRANT_IN_TIME = `${NOW} < $6::text::float8 AND $7::text::float8 <= ${NOW}`
+const HAS_EXPIRED = 't.ends_ms < $7::text::float8'
+const GRANT_ASSIGNMENTS = 'number = t.number + $2::text::bigint, state = $3::text, queue = $4::text, ends_ms = $5::text::float8'
 
 /** A conditional write of the state of one lock name. */
 export interface RowWrite {
@@ -48,11 +53,16 @@ export interface WriteResult {
   readonly guarded: ReadonlySet<string>
 }
 
-export type WriteStatements = Readonly<Record<'batch' | 'grant' | 'update', string>>
+export type WriteStatements = Readonly<Record<'batch' | 'grant' | 'regrant' | 'update', string>>
 
 /** @param isUnchanged a condition that raises an error if the table has to be checked again. It is evaluated before any row is written */
 export function buildWriteStatements(table: string, isUnchanged: string): WriteStatements {
-  return { batch: buildBatchSql(table, isUnchanged), grant: buildGrantSql(table, isUnchanged), update: buildUpdateSql(table, isUnchanged) }
+  return {
+    batch: buildBatchSql(table, isUnchanged),
+    grant: buildGrantSql(table, isUnchanged),
+    regrant: buildRegrantSql(table, isUnchanged),
+    update: buildUpdateSql(table, isUnchanged),
+  }
 }
 
 /** Selects the statement for these writes, and encodes its parameters. @param versionStep the amount to add to each row version */
@@ -60,9 +70,12 @@ export function encodeWrites(writes: readonly RowWrite[], versionStep: number): 
   const [write] = writes
   if (write !== undefined && writes.length === 1 && write.messages.length === 0) {
     const { key, expectedVersion, state, isNew, freeAtMs, queue = QUEUE_UNCHANGED, expiresAtMs, writeDeadlineMs, newToken } = write
-    const common = [key, `${expectedVersion}`, `${versionStep}`, state, queue, `${expiresAtMs}`, `${writeDeadlineMs}`]
-    if (freeAtMs !== undefined) return ['grant', [...common, `${freeAtMs}`, `${newToken}`]]
-    if (newToken === undefined && !isNew) return ['update', common]
+    const common = [key, `${versionStep}`, state, queue, `${expiresAtMs}`, `${writeDeadlineMs}`]
+    if (freeAtMs !== undefined) {
+      const grant = [...common, `${freeAtMs}`, `${newToken}`]
+      return isNew ? ['grant', [...grant, `${expectedVersion}`]] : ['regrant', grant]
+    }
+    if (newToken === undefined && !isNew) return ['update', [...common, `${expectedVersion}`]]
   }
   return ['batch', [JSON.stringify(writes.map(toRecord)), `${versionStep}`]]
 }
@@ -115,7 +128,7 @@ function buildBatchSql(table: string, isUnchanged: string): string {
   put AS (
     INSERT INTO ${table} AS t (name, part, number, state, queue, ends_ms)
     SELECT name, 0, number, state, queue, ends_ms FROM given WHERE is_guarded IS FALSE ORDER BY name
-    ON CONFLICT (name, part) DO UPDATE SET ${buildAssignments('$2', 'excluded.state', 'excluded.queue', 'excluded.ends_ms')}
+    ON CONFLICT (name, part) DO UPDATE SET ${buildAssignments('excluded.state', 'excluded.queue', 'excluded.ends_ms')}
     WHERE t.number = excluded.number
     RETURNING t.name, t.number),
   done AS MATERIALIZED (SELECT name, token, messages FROM given WHERE (name IN (SELECT name FROM put)) IS TRUE),
@@ -133,29 +146,42 @@ function buildBatchSql(table: string, isUnchanged: string): string {
  * commit wait for the disk. The second sees concurrent writes.
  */
 function buildGrantSql(table: string, isUnchanged: string): string {
-  const isUnguarded = `EXISTS (SELECT FROM ${table} WHERE name = $1::text AND part = 1 FOR UPDATE SKIP LOCKED)`
   return `WITH put AS (
-    INSERT INTO ${table} AS t (name, part, number, state, queue, ends_ms) SELECT $1::text, 0, $2::text::bigint, $4::text, $5::text, $6::text::float8
-    WHERE ${isUnchanged} AND ${NOW} < $7::text::float8 AND $8::text::float8 <= ${NOW}
-      AND (SELECT ends_ms < $8::text::float8 AND ${isUnguarded} FROM ${table} WHERE name = $1::text AND part = 0) IS NOT FALSE
-    ON CONFLICT (name, part) DO UPDATE SET number = t.number + $3::text::bigint, state = excluded.state, queue = excluded.queue, ends_ms = excluded.ends_ms
-    WHERE t.ends_ms < $8::text::float8
+    INSERT INTO ${table} AS t (name, part, number, state, queue, ends_ms) SELECT $1::text, 0, $9::text::bigint, $3::text, $4::text, $5::text::float8
+    WHERE ${isUnchanged} AND ${IS_GRANT_IN_TIME}
+      AND (SELECT ${HAS_EXPIRED} AND ${buildIsUnguardedSql(table)} FROM ${table} AS t WHERE name = $1::text AND part = 0) IS NOT FALSE
+    ON CONFLICT (name, part) DO UPDATE SET ${GRANT_ASSIGNMENTS} WHERE ${HAS_EXPIRED}
     RETURNING t.number)
-  INSERT INTO ${table} (name, part, number) SELECT $1::text, 1, $9::text::bigint FROM put
+  INSERT INTO ${table} (name, part, number) SELECT $1::text, 1, $8::text::bigint FROM put
   ON CONFLICT (name, part) DO UPDATE SET number = excluded.number
   RETURNING (SELECT number::text FROM put) AS version, ${TIME_AND_DURABILITY}`
 }
 
+/** Like {@link buildGrantSql}, for a name whose rows exist. `CASE` fixes the order of the checks. */
+function buildRegrantSql(table: string, isUnchanged: string): string {
+  return `WITH put AS (
+    UPDATE ${table} AS t SET ${GRANT_ASSIGNMENTS} WHERE ${isUnchanged} AND name = $1::text AND part = 0
+      AND CASE WHEN ${IS_GRANT_IN_TIME} AND ${HAS_EXPIRED} THEN ${buildIsUnguardedSql(table)} END
+    RETURNING number)
+  UPDATE ${table} SET number = $8::text::bigint WHERE name = $1::text AND part = 1 AND EXISTS (SELECT FROM put)
+  RETURNING (SELECT number::text FROM put) AS version, ${TIME_AND_DURABILITY}`
+}
+
+/** Locks the guard row, unless a transaction has. */
+function buildIsUnguardedSql(table: string): string {
+  return `EXISTS (SELECT FROM ${table} WHERE name = $1::text AND part = 1 FOR UPDATE SKIP LOCKED)`
+}
+
 /** Updates the state of one name whose lock does not change hands, as in a release or a renewal. */
 function buildUpdateSql(table: string, isUnchanged: string): string {
-  return `UPDATE ${table} AS t SET ${buildAssignments('$3', '$4::text', '$5::text', '$6::text::float8')}
-  WHERE ${isUnchanged} AND name = $1::text AND part = 0 AND number = $2::text::bigint AND ${NOW} < $7::text::float8
+  return `UPDATE ${table} AS t SET ${buildAssignments('$3::text', '$4::text', '$5::text::float8')}
+  WHERE ${isUnchanged} AND name = $1::text AND part = 0 AND number = $7::text::bigint AND ${NOW} < $6::text::float8
   RETURNING number::text AS version, ${TIME_AND_DURABILITY}`
 }
 
 /** Returns the SET clause for the state row `t`. If the queue is unchanged, the writer does not know when its entries expire. */
-function buildAssignments(versionStep: string, state: string, queue: string, endsMs: string): string {
-  return `number = t.number + ${versionStep}::text::bigint, state = ${state},
+function buildAssignments(state: string, queue: string, endsMs: string): string {
+  return `number = t.number + $2::text::bigint, state = ${state},
     queue = CASE ${queue} WHEN '${QUEUE_UNCHANGED}' THEN t.queue ELSE ${queue} END,
     ends_ms = CASE ${queue} WHEN '${QUEUE_UNCHANGED}' THEN greatest(t.ends_ms, ${endsMs}) ELSE ${endsMs} END`
 }

@@ -39,6 +39,11 @@ export class ServerClock {
     return nowMs + this.minOffsetMs - DRIFT * (nowMs - this.sampledAtMs)
   }
 
+  /** Like {@link now}, without the margin for drift. It lags by about one round trip at most, but may be ahead, so the server must check it. */
+  estimate(): number {
+    return systemClock.now() + this.minOffsetMs
+  }
+
   /** The maximum by which {@link now} may lag behind the server. */
   get maxLagMs(): number {
     return this.maxOffsetMs - this.minOffsetMs + DRIFT * (systemClock.now() - this.sampledAtMs)

@@ -2,6 +2,7 @@ import pg from 'pg'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Locksmith } from '../../../../../src/index.js'
 import { ServerClock } from '../../../../../src/store/postgres/server-clock.js'
+import { systemClock } from '../../../../../src/util/time/clock.js'
 import { type TestDatabase, usePostgres } from '../../../../support/servers/postgres.js'
 import { usePostgresLocksmiths } from '../../../../support/servers/postgres-locks.js'
 import { PostgresProxy } from '../../../../support/servers/postgres-proxy.js'
@@ -56,6 +57,7 @@ test('no statement scans the table after it was analyzed while it was small', as
   const locksmith = await connect(database)
   const useAllStatements = async (prefix: string) => {
     await cycle(locksmith, [prefix])
+    await cycle(locksmith, [prefix])
     await cycle(locksmith, createNames(3, prefix))
     await locksmith.forceRelease(`${prefix} unknown`)
     await locksmith.query({ name: prefix })
@@ -91,9 +93,10 @@ describe.each([1, 3])('a grant of %i names that were not read', (count) => {
     await lock.release().finally(() => spy.mockRestore())
   }
 
-  test("does not replace holders after the server's clock was set back", async () => {
+  test.each(['new', 'known'])("does not replace the holders of %s names after the server's clock was set back", async (kind) => {
     const database = await postgres.createDatabase()
     const [holder, other] = [await connect(database), await connect(database)]
+    if (kind === 'known') await cycle(other, names)
     await misreportTime(other, HOUR_MS)
     await tryAll(holder)
     expect(await tryAll(other)).toEqual(names.map(() => null))
@@ -114,15 +117,50 @@ describe.each([1, 3])('a grant of %i names that were not read', (count) => {
     for (const [i, lock] of (await tryAll(next)).entries()) expect(lock?.fencingToken).toBeGreaterThan(tokens[i] as number)
   })
 
-  test('neither succeeds nor blocks while a transaction guards the names', async () => {
+  test('has greater tokens than holders whose rows were deleted, however old its sample of the time is', async () => {
     const database = await postgres.createDatabase()
-    const locksmith = await connect(database)
-    await cycle(locksmith, names)
-    const transaction = await database.connect()
-    onTestFinished(() => transaction.end())
-    await transaction.query('BEGIN; SELECT FROM locks WHERE part = 1 FOR SHARE')
-    expect(await tryAll(locksmith)).toEqual(names.map(() => null))
+    const [previous, next] = [await connect(database), await connect(database)]
+    const lock = await next.acquire('first')
+    const { recordSample } = ServerClock.prototype
+    let roundTripMs = 0
+    const spy = vi.spyOn(ServerClock.prototype, 'recordSample').mockImplementation(function (this: ServerClock, timeMs, sentMs) {
+      const nowMs = systemClock.now()
+      roundTripMs = nowMs - sentMs
+      const past = vi.spyOn(systemClock, 'now').mockReturnValue(nowMs - HOUR_MS)
+      recordSample.call(this, timeMs - HOUR_MS, sentMs - HOUR_MS)
+      past.mockRestore()
+    })
+    await lock.release().finally(() => spy.mockRestore())
+    const tokens = (await tryAll(previous)).map((held) => held?.fencingToken as number)
+    // The guarantee starts one round trip after the grant.
+    await database.query(`SELECT pg_sleep(${roundTripMs / 1_000})`)
+    await database.query('DELETE FROM locks')
+    for (const [i, held] of (await tryAll(next)).entries()) expect(held?.fencingToken).toBeGreaterThan(tokens[i] as number)
   })
+
+  test('reads names that it has used before if their rows were deleted', async () => {
+    const database = await postgres.createDatabase()
+    const next = await connect(database)
+    await cycle(next, names)
+    await cycle(next, ['first'])
+    await database.query('DELETE FROM locks')
+    // The grant has no effect. Then come the read and the write.
+    expect(await countStatements(() => Promise.all(names.map((name) => next.acquire(name))))).toBe(3)
+  })
+
+  test.each(['the same', 'another'])(
+    'neither succeeds nor blocks while a transaction guards names that %s locksmith used',
+    async (user) => {
+      const database = await postgres.createDatabase()
+      const locksmith = await connect(database)
+      await cycle(user === 'another' ? await connect(database) : locksmith, names)
+      await cycle(locksmith, ['first'])
+      const transaction = await database.connect()
+      onTestFinished(() => transaction.end())
+      await transaction.query('BEGIN; SELECT FROM locks WHERE part = 1 FOR SHARE')
+      expect(await tryAll(locksmith)).toEqual(names.map(() => null))
+    },
+  )
 
   test('finds the names busy if its reply is lost', async () => {
     const database = await postgres.createDatabase()
