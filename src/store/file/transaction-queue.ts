@@ -12,7 +12,7 @@ import { createBlockedError, createOverloadedError, getLastWriteMs } from './blo
 import { BUSY } from './lock-database.js'
 
 /** A transaction takes no more work after this time, because it blocks other processes and the event loop. */
-const BATCH_MS = 1
+const BATCH_MS = 3
 /** How long work waits for a locked database in which nothing is committed. Transactions are short, so the lock's owner has stalled. */
 const STALL_TIMEOUT_MS = 2_000
 /** How long work waits for its turn while other processes commit. */

@@ -40,15 +40,22 @@ export async function mapYielding<T, U>(items: Iterable<T>, fn: (item: T) => U):
 /** Limits the time per event loop tick for stores that reply without I/O. Calling one in a loop would otherwise starve the event loop. */
 export class TickBudget {
   private sliceStartMs: number | undefined
+  /** Shared, so that the callers resume together and their next requests can be batched. */
+  private nextTick: Promise<void> | undefined
 
   /** If this tick has used up its time slice, returns a promise that resolves in the next tick. Otherwise returns undefined. */
   yieldIfExhausted(): Promise<void> | undefined {
     const nowMs = monotonicMs()
-    if (this.sliceStartMs !== undefined) return nowMs - this.sliceStartMs < SLICE_MS ? undefined : yieldToEventLoop()
+    if (this.sliceStartMs === undefined) this.startSlice(nowMs)
+    else if (nowMs - this.sliceStartMs >= SLICE_MS) this.nextTick ??= yieldToEventLoop()
+    return this.nextTick
+  }
+
+  private startSlice(nowMs: number): void {
     this.sliceStartMs = nowMs
     setImmediate(() => {
       this.sliceStartMs = undefined
+      this.nextTick = undefined
     })
-    return undefined
   }
 }

@@ -17,3 +17,17 @@ test('a TickBudget yields only after 3 ms in the same tick, and starts over in t
   await yieldToEventLoop()
   expect(budget.yieldIfExhausted()).toBeUndefined()
 })
+
+test('the callers that exhaust a TickBudget resume together', async () => {
+  const budget = new TickBudget()
+  budget.yieldIfExhausted()
+  time.nowMs += 3
+  const order: string[] = []
+  const resume = async (name: string) => {
+    await budget.yieldIfExhausted()
+    order.push(name)
+    queueMicrotask(() => order.push('microtask'))
+  }
+  await Promise.all([resume('first'), resume('second')])
+  expect(order).toEqual(['first', 'second', 'microtask', 'microtask'])
+})
