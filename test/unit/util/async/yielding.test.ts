@@ -20,7 +20,7 @@ test('a TickBudget yields only after 3 ms in the same tick, and starts over in t
 
 test('the callers that exhaust a TickBudget resume together', async () => {
   const budget = new TickBudget()
-  budget.yieldIfExhausted()
+  expect(budget.yieldIfExhausted()).toBeUndefined()
   time.nowMs += 3
   const order: string[] = []
   const resume = async (name: string) => {
