@@ -60,7 +60,7 @@ describe('an error', () => {
   test('that the server raises and that is not known to be transient rejects a request without waitMs', async () => {
     const { database, locksmith } = await connectThroughProxy()
     await database.query(`CREATE FUNCTION deny() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'denied by a trigger'; END $$;
-      CREATE TRIGGER deny BEFORE INSERT ON locks FOR EACH ROW EXECUTE FUNCTION deny()`)
+      CREATE TRIGGER deny BEFORE INSERT OR UPDATE ON locks FOR EACH ROW EXECUTE FUNCTION deny()`)
     await expectPermanentError(() => locksmith.acquire('k'), /denied by a trigger/)
   })
 })
