@@ -11,7 +11,7 @@ const PARAMS = {
   full: { rounds: 5, cycles: 500, warmUpMs: 1_500 },
   tiny: { rounds: 1, cycles: 10, warmUpMs: 0 },
 }
-/** In PostgreSQL, a new name takes one more statement than a known one. New names come last, so that no earlier variant has used them. */
+/** In PostgreSQL, a new name takes a larger statement than a known one. New names come last, so that no earlier variant has used them. */
 const VARIANTS = { 'One name.': 1, '50 names, round-robin.': 50, 'A new name each time.': Number.POSITIVE_INFINITY }
 
 /** @param {import('../main.mjs').Bench} bench */

@@ -81,6 +81,7 @@ export class SharedClock {
   private uptime: UptimeRecord | undefined
   /** The stored row, as of the last read or write. */
   private cachedRow: ClockRow | undefined
+  /** The last time of {@link record}, until {@link flush} writes it. */
   private unwrittenMs: number | undefined
   private readonly sql: Readonly<Record<'read' | 'record' | 'checkpoint' | 'machine', SqliteStatement>>
 
