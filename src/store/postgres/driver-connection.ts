@@ -34,10 +34,15 @@ export interface DriverConnection {
  * transaction pooler may then release the server connection after the first reply, which leaves the second statement unanswered.
  */
 export function serializeQueries(query: DriverConnection['query']): DriverConnection['query'] {
-  let previous: Promise<unknown> = Promise.resolve()
+  /** Resolves when the last statement has settled. Undefined if it has, so that the next one is sent synchronously. */
+  let pending: Promise<void> | undefined
   return (sql, parameter) => {
-    const result = previous.then(() => query(sql, parameter))
-    previous = result.catch(() => undefined)
+    const result = pending === undefined ? query(sql, parameter) : pending.then(() => query(sql, parameter))
+    const onSettled = () => {
+      if (pending === settled) pending = undefined
+    }
+    const settled = result.then(onSettled, onSettled)
+    pending = settled
     return result
   }
 }

@@ -26,7 +26,7 @@ export class KeyedBatcher<Job> {
   }
 
   private schedule(): void {
-    if (this.isScheduled || this.inFlight.size === MAX_IN_FLIGHT) return
+    if (this.isScheduled || this.waiting.size === 0 || this.inFlight.size === MAX_IN_FLIGHT) return
     this.isScheduled = true
     void Promise.resolve().then(() => {
       this.isScheduled = false

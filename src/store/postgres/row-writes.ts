@@ -10,11 +10,13 @@ import { SERVER_TIME_SQL as NOW } from './server-clock.js'
 const QUEUE_UNCHANGED = ''
 
 /**
- * The columns that every write returns. The second makes the commit wait until the primary and its synchronous standbys have flushed it, so
- * that a grant or release survives a crash or a failover. `synchronous_commit` values `off`, `local` and `remote_write` do not ensure that.
+ * Every write evaluates this. It makes the commit wait until the primary and its synchronous standbys have flushed it, so that a grant or
+ * release survives a crash or a failover. `synchronous_commit` values `off`, `local` and `remote_write` do not ensure that.
  */
-const TIME_AND_DURABILITY = `${NOW}::text AS now,
-  CASE WHEN current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN set_config('synchronous_commit', 'on', true) END AS commits`
+const COMMIT_DURABLY =
+  "CASE WHEN current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN set_config('synchronous_commit', 'on', true) END"
+
+const NO_KEYS: ReadonlySet<string> = new Set()
 
 /** Parts of both grant statements. {@link encodeWrites} shows the order of the parameters. */
 const IS_GRANT_IN_TIME = `${NOW} < $6::text::float8 AND $7::text::float8 <= ${NOW}`
@@ -81,9 +83,13 @@ export function encodeWrites(writes: readonly RowWrite[], versionStep: number): 
 }
 
 /** @param row the statement's only row. The small statements return none if they had no effect */
-export function decodeWriteResult(writes: readonly RowWrite[], row: PostgresRow | undefined): WriteResult {
-  const { now, version, written, guarded } = row ?? {}
-  const pairs: [string, string][] = version ? writes.map(({ key }) => [key, version]) : JSON.parse(written ?? '[]')
+export function decodeWriteResult([write]: readonly RowWrite[], row: PostgresRow | undefined): WriteResult {
+  const { result, now, written, guarded } = row ?? {}
+  if (result && write !== undefined) {
+    const [version, time] = result.split(' ')
+    return { nowMs: Number(time), versions: new Map<string, number>().set(write.key, Number(version)), guarded: NO_KEYS }
+  }
+  const pairs: [string, string][] = JSON.parse(written ?? '[]')
   return {
     nowMs: now ? Number(now) : undefined,
     versions: new Map(pairs.map(([key, number]) => [key, Number(number)])),
@@ -137,7 +143,8 @@ function buildBatchSql(table: string, isUnchanged: string): string {
     ON CONFLICT (name, part) DO UPDATE SET number = excluded.number)
   SELECT array_to_json(ARRAY(SELECT ARRAY[name, number::text] FROM put))::text AS written,
     array_to_json(ARRAY(SELECT name FROM given WHERE is_guarded))::text AS guarded,
-    (SELECT count(pg_notify(m->>0, m->>1))::text FROM done, json_array_elements(messages) AS m) AS notified, ${TIME_AND_DURABILITY}
+    (SELECT count(pg_notify(m->>0, m->>1))::text FROM done, json_array_elements(messages) AS m) AS notified,
+    ${NOW}::text AS now, ${COMMIT_DURABLY} AS commits
   WHERE ${isUnchanged}`
 }
 
@@ -154,7 +161,7 @@ function buildGrantSql(table: string, isUnchanged: string): string {
     RETURNING t.number)
   INSERT INTO ${table} (name, part, number) SELECT $1::text, 1, $8::text::bigint FROM put
   ON CONFLICT (name, part) DO UPDATE SET number = excluded.number
-  RETURNING (SELECT number::text FROM put) AS version, ${TIME_AND_DURABILITY}`
+  RETURNING ${buildResultSql('(SELECT number FROM put)')}`
 }
 
 /** Like {@link buildGrantSql}, for a name whose rows exist. `CASE` fixes the order of the checks. */
@@ -164,7 +171,7 @@ function buildRegrantSql(table: string, isUnchanged: string): string {
       AND CASE WHEN ${IS_GRANT_IN_TIME} AND ${HAS_EXPIRED} THEN ${buildIsUnguardedSql(table)} END
     RETURNING number)
   UPDATE ${table} SET number = $8::text::bigint WHERE name = $1::text AND part = 1 AND EXISTS (SELECT FROM put)
-  RETURNING (SELECT number::text FROM put) AS version, ${TIME_AND_DURABILITY}`
+  RETURNING ${buildResultSql('(SELECT number FROM put)')}`
 }
 
 /** Locks the guard row, unless a transaction has. */
@@ -176,7 +183,12 @@ function buildIsUnguardedSql(table: string): string {
 function buildUpdateSql(table: string, isUnchanged: string): string {
   return `UPDATE ${table} AS t SET ${buildAssignments('$3::text', '$4::text', '$5::text::float8')}
   WHERE ${isUnchanged} AND name = $1::text AND part = 0 AND number = $7::text::bigint AND ${NOW} < $6::text::float8
-  RETURNING number::text AS version, ${TIME_AND_DURABILITY}`
+  RETURNING ${buildResultSql('number')}`
+}
+
+/** The new version and the server's time, separated by a space. They share a column because the driver's time grows with each column. */
+function buildResultSql(version: string): string {
+  return `concat_ws(' ', ${version}, ${NOW}, ${COMMIT_DURABLY}) AS result`
 }
 
 /** Returns the SET clause for the state row `t`. If the queue is unchanged, the writer does not know when its entries expire. */
