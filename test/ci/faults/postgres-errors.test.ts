@@ -15,7 +15,7 @@ import { until } from '../../support/util/until.js'
 const postgres = usePostgres()
 const createLocksmith = usePostgresLocksmiths()
 
-const OPTIONS = { postgres: { table: 'public.locks' }, ttlMs: 600_000 }
+const OPTIONS = { postgres: { table: 'public.locks' }, prefix: 'app:', ttlMs: 600_000 }
 
 /** Returns a locksmith that is connected through a proxy and has used the lock `k`, which is free. */
 async function connectThroughProxy() {
@@ -137,13 +137,21 @@ describe('an idle locksmith', () => {
     await until(() => lock.state === 'lost', { description: 'the holder is notified' })
   })
 
-  test('prunes expired names when it becomes active', async () => {
+  test('prunes expired names when it becomes active, except those that a transaction guards', async () => {
     const { database, locksmith } = await connectThroughProxy()
-    await database.query("UPDATE locks SET ends_ms = 0 WHERE name = 'k' AND part = 0")
+    await locksmith.using('guarded', () => {})
+    const transaction = await database.connect()
+    onTestFinished(() => transaction.end())
+    await transaction.query("BEGIN; SELECT FROM locks WHERE name = 'app:guarded' AND part = 1 FOR SHARE")
+    // A name that was never granted has no guard row.
+    await database.query("INSERT INTO locks VALUES ('app:never granted', 0, 1); UPDATE locks SET ends_ms = 0 WHERE part = 0")
+    const listRows = async () => (await database.query("SELECT name FROM locks WHERE name <> 'app:other'")).map(({ name }) => name)
+    expect(await listRows()).toHaveLength(5)
     await until(async () => {
       await skipAhead(10_000)
       await locksmith.using('other', () => {})
-      return (await database.query("SELECT FROM locks WHERE name = 'k'")).length === 0
+      return (await listRows()).length < 5
     })
+    expect(await listRows()).toEqual(['app:guarded', 'app:guarded'])
   })
 })
