@@ -22,7 +22,7 @@ export default defineConfig({
       'test/unit/{acquire,fence,lease,locks,locksmith,options,util}/**/*.test.ts',
       'test/unit/store/**/*.test.ts',
       'test/conformance/{document,memory}-store.test.ts',
-      'test/integration/{locksmith/{api,lead,once,operators,reentrant,using,web-locks/requests},locks/{downgrade,shared-modes},options/validation,store/file/event-loop}.test.ts',
+      'test/integration/{locksmith/{api,lead,once,once-keep-time,operators,printing,reentrant,using,web-locks/requests},locks/{downgrade,shared-modes},options/validation,store/file/event-loop}.test.ts',
       'test/ci/integration/locksmith/{once-results,reentrant-concurrent,web-locks/*}.test.ts',
     ],
     globalSetup: './test/support/global-setup.ts',

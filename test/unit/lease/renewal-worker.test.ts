@@ -39,6 +39,14 @@ test('opens no connection for a lock that is released quickly', async () => {
   expect(store.pending).toEqual([])
 })
 
+test('tells the store that it is idle once it has no lock to watch', async () => {
+  worker.track(createEntry())
+  await clock.advance(WATCH_AFTER_MS)
+  expect(store.listener?.isIdle?.()).toBe(false)
+  worker.untrack('s.1')
+  expect(store.listener?.isIdle?.()).toBe(true)
+})
+
 test('does not renew a lease that the main thread renews in time', async () => {
   worker.track(createEntry())
   await clock.advance(WATCH_AFTER_MS)

@@ -8,8 +8,8 @@ import { parseSerializedLocks } from '../../../src/locks/serialization.js'
 
 class FakeLock implements ManagedLock {
   readonly throwIfLost = false
-  readonly isRevoked = false
-  readonly isReleaseUnconfirmed = false
+  isRevoked = false
+  isReleaseUnconfirmed = false
   isLossKnown = false
   readonly controller = new AbortController()
   readonly names: readonly string[]
@@ -128,6 +128,20 @@ test('is lost from the start if one of its locks is already lost', () => {
   const reason = new LockLostError('a is gone')
   a.controller.abort(reason)
   expect(new MultiHeldLock([a, b]).signal.reason).toBe(reason)
+})
+
+test('is revoked when any of its locks is revoked', () => {
+  expect(lock.isRevoked).toBe(false)
+  b.isRevoked = true
+  expect(lock.isRevoked).toBe(true)
+})
+
+test('counts as an unconfirmed release only if none of its locks was lost for another reason', () => {
+  expect(lock.isReleaseUnconfirmed).toBe(false)
+  Object.assign(a, { state: 'lost', isReleaseUnconfirmed: true })
+  expect(lock.isReleaseUnconfirmed).toBe(true)
+  b.state = 'lost'
+  expect(lock.isReleaseUnconfirmed).toBe(false)
 })
 
 test('extend() extends every lock', async () => {

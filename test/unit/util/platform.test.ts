@@ -2,8 +2,11 @@ import { describe, expect, test, vi } from 'vitest'
 import {
   type FileSystemProbe,
   getNetworkFileSystem,
+  getPosixShell,
   getSocketRoute,
   hasBootId,
+  hasPosixProcesses,
+  hasProcFileSystem,
   isHostMount,
   stopsClockInSuspend,
 } from '../../../src/util/platform.js'
@@ -45,6 +48,24 @@ test.each([
   expect(getNetworkFileSystem('/locks', 'linux', probe)).toBe(network)
   expect(isHostMount('/locks', 'linux', probe)).toBe(belongsToHost)
   expect(isHostMount('/locks', 'darwin', probe)).toBe(false)
+})
+
+test.each([
+  ['linux', true, true],
+  ['darwin', true, false],
+  ['win32', false, false],
+] as const)('%s has POSIX processes: %s, and /proc: %s', (platform, isPosix, hasProc) => {
+  expect([hasPosixProcesses(platform), hasProcFileSystem(platform)]).toEqual([isPosix, hasProc])
+})
+
+test.each([
+  ['darwin', '/bin/zsh', '/bin/zsh'],
+  ['darwin', undefined, '/bin/sh'],
+  ['win32', undefined, undefined],
+  ['win32', '/bin/bash', undefined],
+  ['win32', 'C:\\Git\\bin\\bash.exe', 'C:\\Git\\bin\\bash.exe'],
+] as const)('on %s with SHELL=%s, the POSIX shell is %s', (platform, SHELL, expected) => {
+  expect(getPosixShell({ SHELL }, platform)).toBe(expected)
 })
 
 describe('Windows', () => {

@@ -2,37 +2,10 @@ import { describe, expect, test } from 'vitest'
 import { rejectWrapper } from '../../../../src/cli/process/calling-process.js'
 import { createCmdCommand, resolveWindowsCommand } from '../../../../src/cli/process/windows/command-line.js'
 import { getWindowsCommandLine, terminateProcessTree } from '../../../../src/cli/process/windows/processes.js'
-import { getPosixShell, hasPosixProcesses, hasProcFileSystem } from '../../../../src/util/platform.js'
-import { quoteShellWord } from '../../../../src/util/quote.js'
 
 /** The CLI's branches for Windows and macOS. test/package/windows.test.ts runs those that Wine supports. */
 
 const CMD = ['cmd.exe', '/d', '/e:on', '/v:off', '/s', '/c']
-
-test.each([
-  ['linux', true, true],
-  ['darwin', true, false],
-  ['win32', false, false],
-] as const)('%s has POSIX processes: %s, and /proc: %s', (platform, isPosix, hasProc) => {
-  expect([hasPosixProcesses(platform), hasProcFileSystem(platform)]).toEqual([isPosix, hasProc])
-})
-
-test.each([
-  ['darwin', '/bin/zsh', '/bin/zsh'],
-  ['darwin', undefined, '/bin/sh'],
-  ['win32', undefined, undefined],
-  ['win32', '/bin/bash', undefined],
-  ['win32', 'C:\\Git\\bin\\bash.exe', 'C:\\Git\\bin\\bash.exe'],
-] as const)('on %s with SHELL=%s, the POSIX shell is %s', (platform, SHELL, expected) => {
-  expect(getPosixShell({ SHELL }, platform)).toBe(expected)
-})
-
-test.each([['C:\\locks', 'C:\\locks'], ["it's a&b", `"it's a&b"`], ...['%OS%', '$(x)', 'a"b', 'a\nb'].map((text) => [text, '"…"'])])(
-  'a suggested command on Windows shows %j as %s',
-  (text, expected) => {
-    expect(quoteShellWord(text, 'win32')).toBe(expected)
-  },
-)
 
 describe('a command on Windows', () => {
   const FILES = [

@@ -1,7 +1,8 @@
 import { expect, test, vi } from 'vitest'
 import { createLocksmith } from '../../../../src/index.js'
-import type { LockInfo } from '../../../../src/locks/lock-info.js'
+import { encodeClaimInfo, type LockInfo } from '../../../../src/locks/lock-info.js'
 import { HolderLookup } from '../../../../src/locksmith/diagnostics/holder-lookup.js'
+import type { HolderRecord } from '../../../../src/store/store.js'
 import { FakeClock, TestStore } from '../../../../src/testing/index.js'
 import { getRejection } from '../../../support/locksmiths.js'
 
@@ -66,6 +67,17 @@ test.each([
 ])('identifies this process by both host and PID: %s, %i', (host, pid, description) => {
   const lookup = new HolderLookup(async () => ({ held: [] }), new FakeClock(), { label: undefined, host: 'web-1', pid: 1 })
   expect(lookup.describeProcess({ host, pid } as LockInfo)).toBe(description)
+})
+
+test('describes the oldest holder first, whatever order the store returns', () => {
+  const lookup = new HolderLookup(async () => ({ held: [] }), new FakeClock(), { label: undefined, host: 'web-1', pid: 1 })
+  const createReader = (pid: number, ageMs: number): HolderRecord => {
+    const info = encodeClaimInfo({ label: undefined, host: 'web-2', pid })
+    return { name: 'a', id: `s${pid}.${ageMs}`, mode: 'counted', permits: 1, limit: 0, info, ageMs, fencingToken: 1, expiresInMs: 1 }
+  }
+  expect(lookup.describeHolders([createReader(2, 1_500), createReader(3, 500), createReader(3, 10_000)])).toBe(
+    'process 3 on "web-2" 2 times, for up to 10 s, process 2 on "web-2" for 1.5 s',
+  )
 })
 
 test('sends no second request while one that timed out is still pending', async () => {

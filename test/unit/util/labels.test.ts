@@ -1,0 +1,27 @@
+import { expect, test } from 'vitest'
+import { getStoreLabel, getUsageLabel } from '../../../src/util/labels.js'
+
+test.each([
+  [{ store: 'Redis', servers: ['a:1', 'b:2'], database: 3, prefix: 'lock:' }, 'Redis a:1, b:2, database 3, prefix "lock:"'],
+  [{ store: 'SQLite', directory: '/var/locks', prefix: '' }, 'SQLite /var/locks'],
+  [{ store: 'PostgreSQL', prefix: 'app:' }, 'PostgreSQL, prefix "app:"'],
+  [{ store: 'custom' }, 'Custom store'],
+])('the store %j has the label %s', (fields, label) => {
+  expect(getStoreLabel({ toJSON: () => fields })).toBe(label)
+})
+
+test('an object that does not describe its store has no label', () => {
+  expect(getStoreLabel({})).toBe('')
+})
+
+const shared = (permits: number, limit: number | null) => ({ mode: 'shared', permits, limit })
+
+test.each([
+  ['a free lock', [], undefined],
+  ['a mutex', [{ mode: 'exclusive', permits: 1, limit: 1 }], undefined],
+  ['a read lock', [shared(1, null)], undefined],
+  ['a semaphore with one permit', [shared(1, 1)], '1 of 1 permit'],
+  ['a semaphore whose holders use different limits', [shared(2, 5), shared(1, 3)], '3 of 5 permits'],
+])('the usage label of %s', (_, held, label) => {
+  expect(getUsageLabel(held)).toBe(label)
+})
