@@ -1,21 +1,21 @@
 import { defineConfig } from 'vitest/config'
 import { requireAsImport } from './scripts/require-as-import.mjs'
 
-/** A project for the tests in these folders of `test/`. CONTRIBUTING.md says which command runs which. */
-function project(name: string, folders: string, options: object = {}) {
+/** A project for the tests in these directories of `test/`. CONTRIBUTING.md says which command runs which. */
+function project(name: string, directories: string, options: object = {}) {
   return {
     plugins: [requireAsImport],
     test: {
       name,
-      include: [`test/${folders}/**/*.test.ts`],
-      // A test file is a process: it can be killed, paused and searched for leaks without touching another.
+      include: [`test/${directories}/**/*.test.ts`],
+      // Each test file has its own process, which can be killed, paused and checked for leaks without affecting other files.
       pool: 'forks',
       // Tests mostly wait, so more of them run at once than there are cores.
       maxWorkers: 4,
       // These only catch hangs.
       testTimeout: 60_000,
       hookTimeout: 60_000,
-      // A test that passes at the second attempt has shown a fault, not passed.
+      // A retry would hide an intermittent bug.
       retry: 0,
       ...options,
     },

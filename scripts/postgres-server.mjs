@@ -204,7 +204,7 @@ export class Postgres {
     closeSync(log)
     const watchdog = child.pid === undefined ? undefined : spawnWatchdog(child.pid, this.dir)
     // The test run uses this pid file to find leaked processes.
-    const pidFile = process.env.HALOCKSMITH_RUN_FOLDER && join(process.env.HALOCKSMITH_RUN_FOLDER, `postgres-${child.pid}.pid`)
+    const pidFile = process.env.HALOCKSMITH_RUN_DIR && join(process.env.HALOCKSMITH_RUN_DIR, `postgres-${child.pid}.pid`)
     if (pidFile) writeFileSync(pidFile, `${child.pid}`)
     this.#child = child
     this.#exited = new Promise((resolve) => child.once('exit', resolve).once('error', resolve)).then(() => {

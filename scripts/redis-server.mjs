@@ -46,7 +46,7 @@ const WATCHDOG_SCRIPT = `trap '' INT TERM HUP; read -r _; kill -9 "$1"; [ -z "$2
 /**
  * Starts a server and resolves when it accepts commands.
  *
- * Its temporary directory is created in `HALOCKSMITH_RUN_FOLDER`, where the test run looks for leaked servers, or else in the system's
+ * Its temporary directory is created in `HALOCKSMITH_RUN_DIR`, where the test run looks for leaked servers, or else in the system's
  * temporary directory.
  *
  * @param {StartOptions} [options]
@@ -134,7 +134,7 @@ export class RedisServer {
 
   /** Starts the server, initially or after `kill`, and resolves when it accepts commands. */
   async start() {
-    this.dir ||= await mkdtemp(join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'halocksmith-redis-'))
+    this.dir ||= await mkdtemp(join(process.env.HALOCKSMITH_RUN_DIR ?? tmpdir(), 'halocksmith-redis-'))
     const deadline = performance.now() + TIMEOUT_MS
     this.#launch()
     try {

@@ -1,37 +1,43 @@
 // @ts-check
 /**
- * What the scripts of a version write, answer and publish: operations with ids, and at times, that are always the same. So one version's
- * recording can be held against another's letter by letter, and each can go on from what the other has written.
+ * Records the keys, replies and messages of a version's Lua scripts. Ids and times are fixed, so the recordings of two versions can be
+ * compared exactly, and one version can continue from the other's state.
  */
 
 import { createHash } from 'node:crypto'
 
 /** @typedef {import('../../scripts/bare-redis.mjs').BareRedis} BareRedis */
-/** @typedef {{ type: string, value: unknown, expiresInS: number }} Key `value`: a text, an object, or a list of members with their scores */
+/** @typedef {{ type: string, value: unknown, expiresInS: number }} Key `value`: a string, an object, or a list of members with their scores */
 /** @typedef {Record<string, Key>} Keys */
 /** @typedef {{ operation: string, reply: unknown, messages: string[], keys: Keys }} Step */
-/** @typedef {{ script: 'queue' | 'voter' | 'setnx', sharded?: boolean, operations: readonly string[] }} Scenario `sharded`: as on a Cluster */
+/**
+ * @typedef {object} Scenario
+ * @property {string} [title] for test names. Default: the scenario's key
+ * @property {'queue' | 'voter' | 'setnx'} script
+ * @property {boolean} [sharded] uses sharded channels, as on a Cluster
+ * @property {readonly string[]} operations
+ */
 /** @typedef {(settings: any) => { source: string }} ScriptFor `script.ts` of a version */
 
 export const PREFIX = '__halocksmith:'
 const KEY = `${PREFIX}{k}`
 const VOTER = `${PREFIX}voter`
-/** The first operation is carried out at this second, each further one a second later. */
-const BEGINS_S = 1_790_000_000
+/** The Unix time of the first operation. Each further operation runs one second later. */
+const START_S = 1_790_000_000
 const SETTINGS = { inboxPrefix: `${PREFIX}inbox:`, claimWindowMs: 5_000, waiterLifeMs: 10_000 }
 
-/** Of four processes; a claim's id is that and a number. */
+/** The session ids of four processes. A claim's id is its session id and a number. */
 const SESSIONS = ['a', 'b', 'c', 'd'].map((letter) => letter.repeat(22))
 const [A = '', B = '', C = '', D = ''] = SESSIONS.map((session) => `${session}.1`)
-/** What a claim says of itself that wants what came of a section rather than the lock. */
+/** The claim info of a `once` call. */
 const ONCE = '["host",1,null,null,"once"]'
-/** @param {number} step a token that is made by that one, and what its holder may add to it */
-const token = (step, added = 0) => BEGINS_S * 1e6 + step * 1e6 + added
+/** Returns the token that a step grants, plus what local handoffs have added. @param {number} step */
+const token = (step, added = 0) => START_S * 1e6 + step * 1e6 + added
 
 /** @param {string} text */
 const sha1 = (text) => createHash('sha1').update(text).digest('hex')
 
-/** @type {Record<string, Scenario>} */
+/** @type {Record<string, Scenario>} by the key of the recording in the fixtures, which must not change */
 export const SCENARIOS = {
   'an exclusive lock': {
     script: 'queue',
@@ -65,6 +71,7 @@ export const SCENARIOS = {
     ],
   },
   'one of several servers': {
+    title: 'a server in a quorum',
     script: 'voter',
     operations: [
       `${token(50)} A ${A} x 1 0 30000 0 0 1 p ["host",1]`,
@@ -86,11 +93,13 @@ export const SCENARIOS = {
     ],
   },
   'a lock that version 2 knows': {
+    title: 'a lock shared with halocksmith 2',
     script: 'setnx',
     operations: [`A ${A} x 1 0 35000 0 0 0 - ["host",1]`, `A ${B} x 1 0 35000 0 0 1 - ["host",2]`, `R ${A} 65000`, `L ${A} 0 0 0`],
   },
   // Since b351d6e.
   'what came of a section': {
+    title: 'cached results of once()',
     script: 'queue',
     operations: [
       `O ${A} x 1 0 30000 0 0 1 p ${ONCE}`,
@@ -106,6 +115,7 @@ export const SCENARIOS = {
     ],
   },
   'a thief, and a writer that becomes a reader': {
+    title: 'steal and downgrade',
     script: 'queue',
     operations: [
       `A ${A} x 1 0 30000 0 0 1 p ["host",1]`,
@@ -118,70 +128,70 @@ export const SCENARIOS = {
 }
 
 /**
- * Carries out one step of a scenario with the scripts of a version.
+ * Runs one step of a scenario with the scripts of a version.
  *
- * @param {{ redis: BareRedis, ears: BareRedis }} server `ears`: a connection of its own
+ * @param {{ redis: BareRedis, subscriber: BareRedis }} server two connections to one server
  * @param {ScriptFor} scriptFor
  * @param {Scenario} scenario
  * @param {number} index
  * @returns {Promise<Step>}
  */
-async function carryOut({ redis, ears }, scriptFor, { script, sharded, operations }, index) {
+async function runStep({ redis, subscriber }, scriptFor, { script, sharded, operations }, index) {
   const voterKey = script === 'voter' ? VOTER : undefined
   const oldPrefix = script === 'voter' || sharded ? undefined : PREFIX
   const { source } = scriptFor({ ...SETTINGS, oldPrefix, voterKey, protocol: script === 'setnx' ? 'setnx' : 'queue' })
   const parts = source.split("redis.call('TIME')")
-  if (parts.length !== 2) throw new Error('the script does not ask once for the time')
+  if (parts.length !== 2) throw new Error('the script must call TIME exactly once')
   const [kind, end] = sharded ? /** @type {const} */ (['SSUBSCRIBE', 'SUNSUBSCRIBE']) : /** @type {const} */ (['SUBSCRIBE', 'UNSUBSCRIBE'])
   const inboxes = SESSIONS.map((session) => `${sharded ? `${KEY}:` : PREFIX}inbox:${sha1(session)}`)
   /** @type {string[]} */
   const messages = []
-  for (const inbox of inboxes) await ears.subscribe(inbox, (text) => messages.push(`${inbox} ${text}`), kind)
+  for (const inbox of inboxes) await subscriber.subscribe(inbox, (text) => messages.push(`${inbox} ${text}`), kind)
   const operation = String(operations[index])
-  const returned = await redis.command('EVAL', parts.join(`{'${BEGINS_S + index}', '0'}`), 1, KEY, operation)
-  // A connection hears in the order in which things are said.
-  await ears.command('PING')
-  for (const inbox of inboxes) await ears.unsubscribe(inbox, end)
+  const returned = await redis.command('EVAL', parts.join(`{'${START_S + index}', '0'}`), 1, KEY, operation)
+  // The reply arrives after all earlier messages.
+  await subscriber.command('PING')
+  for (const inbox of inboxes) await subscriber.unsubscribe(inbox, end)
   const reply = typeof returned === 'string' ? returned.split('\n')[1] : /** @type {unknown[]} */ (returned)[1]
-  const { [VOTER]: _, ...keys } = await keysOf(redis)
+  const { [VOTER]: _, ...keys } = await readKeys(redis)
   return { operation, reply, messages, keys }
 }
 
 /**
- * All steps of a scenario, one after the other; or each from what was there before it in a recording.
+ * Runs all steps of a scenario. With `recorded`, each step starts from the recorded state of the previous one.
  *
- * @param {{ redis: BareRedis, ears: BareRedis }} server an empty one, or one whose data may go
+ * @param {{ redis: BareRedis, subscriber: BareRedis }} server its data is deleted
  * @param {ScriptFor} scriptFor
  * @param {Scenario} scenario
  * @param {readonly Step[]} [recorded]
  * @returns {Promise<Step[]>}
  */
-export async function carryOutAll(server, scriptFor, scenario, recorded) {
+export async function runScenario(server, scriptFor, scenario, recorded) {
   const steps = []
   await load(server.redis, {})
   const run = /run_id:(\w+)/.exec(String(await server.redis.command('INFO', 'server')))?.[1]
   for (const index of scenario.operations.keys()) {
     if (recorded !== undefined) await load(server.redis, recorded[index - 1]?.keys ?? {})
     if (scenario.script === 'voter') await server.redis.command('HSET', VOTER, 'until', 0, 'longest', 30_000, 'run', `${run}`)
-    steps.push(await carryOut(server, scriptFor, scenario, index))
+    steps.push(await runStep(server, scriptFor, scenario, index))
   }
   return steps
 }
 
 /**
- * All keys of a server.
+ * Returns all keys of a server.
  *
  * @param {BareRedis} redis
  * @returns {Promise<Keys>}
  */
-export async function keysOf(redis) {
+export async function readKeys(redis) {
   /** @type {Keys} */
   const found = {}
   for (const key of /** @type {string[]} */ (await redis.command('KEYS', '*')).sort()) {
     const type = String(await redis.command('TYPE', key))
     const ttlMs = Number(await redis.command('PTTL', key))
-    // A slow machine may take its time to look.
-    found[key] = { type, value: await contentOf(redis, key, type), expiresInS: Math.ceil(ttlMs / 10_000) * 10 }
+    // The TTL is rounded up, because a slow machine may read it seconds later.
+    found[key] = { type, value: await readValue(redis, key, type), expiresInS: Math.ceil(ttlMs / 10_000) * 10 }
   }
   return found
 }
@@ -191,7 +201,7 @@ export async function keysOf(redis) {
  * @param {string} key
  * @param {string} type
  */
-async function contentOf(redis, key, type) {
+async function readValue(redis, key, type) {
   if (type === 'string') return redis.command('GET', key)
   if (type === 'zset') return redis.command('ZRANGE', key, 0, -1, 'WITHSCORES')
   const fields = /** @type {string[]} */ (await redis.command('HGETALL', key))
@@ -200,7 +210,7 @@ async function contentOf(redis, key, type) {
 }
 
 /**
- * Puts recorded keys into the place of all that a server has.
+ * Replaces all keys of a server with recorded ones.
  *
  * @param {BareRedis} redis
  * @param {Keys} keys

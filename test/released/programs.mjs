@@ -1,14 +1,14 @@
 // @ts-check
-/** What programs of a version leave in Redis, and give each other as text: with ids and times of that run. */
+/** Records the Redis data and the serialized locks of typical programs. Ids and times differ between runs. */
 
 import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { keysOf } from './operations.mjs'
+import { readKeys } from './operations.mjs'
 
 /** @typedef {import('../../scripts/bare-redis.mjs').BareRedis} BareRedis */
 /** @typedef {import('./operations.mjs').Keys} Keys */
 /** @typedef {{ redis: BareRedis, port: number }} Server */
-/** @typedef {Record<string, any>} Package what a version exports */
+/** @typedef {Record<string, any>} Package the exports of a version */
 
 /**
  * @typedef {object} Programs
@@ -19,15 +19,15 @@ import { keysOf } from './operations.mjs'
  * @property {number} atMs the server's time
  */
 
-/** What is locked: by the first program, while the second waits for the first of them. */
+/** The lock that one locksmith holds and the other waits for. */
 const NAME = 'a {name}, 100 %'
 
 /**
  * @param {Package} version
- * @param {Server} server an empty one
+ * @param {Server} server must be empty
  * @returns {Promise<Programs>}
  */
-export async function locksOf({ createLocksmith }, { redis, port }) {
+export async function recordLocks({ createLocksmith }, { redis, port }) {
   const [holder, other] = ['holder', 'waiter'].map((name) => createLocksmith({ nodes: [port], name }))
   const abort = new AbortController()
   try {
@@ -43,12 +43,12 @@ export async function locksOf({ createLocksmith }, { redis, port }) {
     const serialized = locks.map((lock) => lock.serialize())
     for (;;) {
       const [seconds = '', us = ''] = /** @type {string[]} */ (await redis.command('TIME'))
-      const keys = await keysOf(redis)
-      // Whoever holds them may know more of them than the server.
+      const keys = await readKeys(redis)
+      // The holder would add local information to the server's.
       const { held, pending } = await other.query()
-      // A lock that was given on may be written once more.
-      if (!isDeepStrictEqual(keys, await keysOf(redis))) continue
-      // Some versions subscribe when they hold a lock or wait for one already, and say then how to wake the waiter.
+      // A serialized lock may be written once more.
+      if (!isDeepStrictEqual(keys, await readKeys(redis))) continue
+      // Some versions subscribe only after their first request, and then update the waiter's record.
       const channels = /** @type {string[]} */ (await redis.command('PUBSUB', 'CHANNELS', '*')).sort()
       if (channels.length < 2 || !JSON.stringify(keys).includes(' p [')) continue
       return {
@@ -66,49 +66,49 @@ export async function locksOf({ createLocksmith }, { redis, port }) {
 }
 
 /**
- * The same with the v2 API, and with the protocol of version 2.
+ * Records the keys of a lock from the v2 API, and of one with `protocol: 'setnx'`.
  *
  * @param {Package} version
- * @param {Server} server an empty one
+ * @param {Server} server must be empty
  * @returns {Promise<{ api: Keys, protocol: Keys }>}
  */
-export async function locksAsOfV2({ default: halocksmith, createLocksmith }, { redis, port }) {
+export async function recordV2Locks({ default: halocksmith, createLocksmith }, { redis, port }) {
   const lock = halocksmith({ nodes: [port], prefix: 'locks:' })
   await lock('job')
-  const api = await keysOf(redis)
+  const api = await readKeys(redis)
   await lock.close()
   await redis.command('FLUSHALL')
   const locksmith = createLocksmith({ nodes: [port], prefix: 'locks:', protocol: 'setnx' })
   await locksmith.acquire('job', { ttlMs: 35_000 })
-  const protocol = await keysOf(redis)
+  const protocol = await readKeys(redis)
   await locksmith.close()
   return { api, protocol }
 }
 
 /**
- * What each of several independent servers knows of itself after the first lock on all of them.
+ * Records the voter key of each server in a quorum after the first lock.
  *
  * @param {Package} version
- * @param {readonly Server[]} servers empty ones
+ * @param {readonly Server[]} servers must be empty
  * @returns {Promise<Keys[]>}
  */
-export async function votersOf({ createLocksmith }, servers) {
+export async function recordVoters({ createLocksmith }, servers) {
   const locksmith = createLocksmith({ nodes: servers.map(({ port }) => port) })
   await (await locksmith.acquire('k')).release()
   await locksmith.close()
   return Promise.all(
-    servers.map(async ({ redis }) => Object.fromEntries(Object.entries(await keysOf(redis)).filter(([key]) => /voter$/.test(key)))),
+    servers.map(async ({ redis }) => Object.fromEntries(Object.entries(await readKeys(redis)).filter(([key]) => /voter$/.test(key)))),
   )
 }
 
 /**
- * Where those that promote a replica take their votes.
+ * Records the channel that locksmiths subscribe to while they promote a replica.
  *
  * @param {Package} version
- * @param {import('../support/servers/redis-replicas.mjs').ReplicaSet} set loses its primary
+ * @param {import('../support/servers/redis-replicas.mjs').ReplicaSet} set its primary is killed
  * @returns {Promise<string>}
  */
-export async function promoterChannelOf({ createLocksmith }, set) {
+export async function recordPromoterChannel({ createLocksmith }, set) {
   const locksmith = createLocksmith({ nodes: set.addresses, failover: 'promote', failoverAfterMs: 1_000 })
   await (await locksmith.acquire('k')).release()
   const [primary, replica] = set.nodes

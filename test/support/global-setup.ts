@@ -37,9 +37,9 @@ export default async function setup(project: TestProject): Promise<() => Promise
 
   // Test processes inherit the variable. scripts/redis-server.mjs and processes.ts write a PID file there for every process they start.
   const runDir = mkdtempSync(join(tmpdir(), 'halocksmith-run-'))
-  process.env.HALOCKSMITH_RUN_FOLDER = runDir
+  process.env.HALOCKSMITH_RUN_DIR = runDir
   return async () => {
-    delete process.env.HALOCKSMITH_RUN_FOLDER
+    delete process.env.HALOCKSMITH_RUN_DIR
     const leftovers = await until(async () => findRunningProcesses(runDir).length === 0, { timeoutMs: EXIT_TIMEOUT_MS }).then(
       () => [],
       () => findRunningProcesses(runDir),

@@ -38,7 +38,7 @@ const unpacked = new Map<string, string>()
 
 /** Unpacks a version's package and returns its path, for a lock worker's `module`. It is removed with the test run's other files. */
 export function unpackRelease({ commit }: ReleasedVersion): string {
-  const module = unpacked.get(commit) ?? unpack(file(`${commit}.package.br`), process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir())
+  const module = unpacked.get(commit) ?? unpack(file(`${commit}.package.br`), process.env.HALOCKSMITH_RUN_DIR ?? tmpdir())
   unpacked.set(commit, module)
   return module
 }

@@ -26,7 +26,7 @@ test('is unaffected when another process backs up the directory', async () => {
   const dir = createTempDir()
   const historyFile = createTempFile('history')
   const workers = await spawnLockWorkers(dir, 3)
-  await spawnWorker(READER_SCRIPT, { folder: dir }).next('reads')
+  await spawnWorker(READER_SCRIPT, { dir }).next('reads')
   // Every hold is brief, so a timeout means that a release was lost.
   const job = { names: ['a'], forMs: 4_000, witnessFile: historyFile, options: { ...LONG_LEASE, waitMs: HANG_MS } }
   expectNoFailures(await startCycles(workers, () => job))
@@ -59,10 +59,10 @@ describe('preserves mutual exclusion when', () => {
 
   test('the holder reads the files in the directory, as for a backup', async () => {
     const dir = createTempDir()
-    const program = spawnWorker(SCRIPTS, { folder: dir, does: 'reads the files of the folder' })
-    await program.next('has it')
-    program.send({ type: 'go on' })
-    await program.next('did it')
+    const program = spawnWorker(SCRIPTS, { dir, scenario: 'reads the files of the directory' })
+    await program.next('acquired')
+    program.send({ type: 'continue' })
+    await program.next('done')
     const locksmith = createLocksmith(dir)
     expect((await locksmith.query()).held).toHaveLength(1)
     expect(await locksmith.tryAcquire('k')).toBeNull()

@@ -26,11 +26,11 @@ async function expectUnavailable(acquire: () => Promise<unknown>, dir: string, .
 }
 
 /** Creates a directory with a `locks.db` written by another application. */
-async function createDirWithDatabase(...sql: string[]): Promise<{ folder: string; database: RemoteDatabase }> {
+async function createDirWithDatabase(...sql: string[]): Promise<{ dir: string; database: RemoteDatabase }> {
   const dir = createTempDir()
   const database = new RemoteDatabase(join(dir, 'locks.db'))
   for (const statement of sql) await database.run(statement)
-  return { folder: dir, database }
+  return { dir, database }
 }
 
 describe('rejects', () => {
@@ -61,7 +61,7 @@ describe('rejects', () => {
   })
 
   test.each(['users', 'names'])("another application's database with a table %j, without modifying it", async (table) => {
-    const { folder: dir, database } = await createDirWithDatabase(
+    const { dir, database } = await createDirWithDatabase(
       `CREATE TABLE ${table} (first, last)`,
       `INSERT INTO ${table} VALUES ('Ada', 'Lovelace')`,
     )

@@ -4,8 +4,8 @@ import * as halocksmith from '../../../src/index.js'
 import { sha1 } from '../../../src/store/redis/protocol/messages.js'
 import { scriptFor } from '../../../src/store/redis/script.js'
 import { systemClock } from '../../../src/util/time/clock.js'
-import { carryOutAll, load, SCENARIOS, type Scenario, type Step } from '../../released/operations.mjs'
-import { locksAsOfV2, locksOf, type Programs, votersOf } from '../../released/programs.mjs'
+import { load, runScenario, SCENARIOS, type Scenario, type Step } from '../../released/operations.mjs'
+import { type Programs, recordLocks, recordV2Locks, recordVoters } from '../../released/programs.mjs'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { RELEASES, type ReleasedVersion } from '../../support/released.js'
 import { startQuorumServers } from '../../support/servers/quorum.js'
@@ -20,7 +20,7 @@ import { until } from '../../support/util/until.js'
 
 const redis = useRedis()
 const createTestLocksmith = useLocksmiths(redis)
-const connectServer = async () => ({ redis: await redis.connect(), ears: await redis.connect(), port: redis.port })
+const connectServer = async () => ({ redis: await redis.connect(), subscriber: await redis.connect(), port: redis.port })
 
 /** Memoizes a capture of the current version's behavior, which is the same for every released version that it is compared with. */
 function memoize<T>(capture: () => Promise<T>): () => Promise<T> {
@@ -33,13 +33,15 @@ function memoize<T>(capture: () => Promise<T>): () => Promise<T> {
 const getCurrentLocks = memoize(async () => {
   // A serialized lock includes the remaining `minHoldMs`, so freeze the clock.
   const now = vi.spyOn(systemClock, 'now').mockReturnValue(systemClock.now())
-  return locksOf(halocksmith, await connectServer()).finally(() => now.mockRestore())
+  return recordLocks(halocksmith, await connectServer()).finally(() => now.mockRestore())
 })
-const getCurrentV2Locks = memoize(async () => locksAsOfV2(halocksmith, await connectServer()))
+const getCurrentV2Locks = memoize(async () => recordV2Locks(halocksmith, await connectServer()))
 
 describe.each(RELEASES)('compared with $commit, the scripts', ({ operations }) => {
   const effects = (steps: readonly Step[]) => steps.map(({ reply, messages, keys }) => ({ reply, messages, keys: roundTtls(keys) }))
-  const scenarios = Object.entries(operations).map(([name, steps]) => [name, SCENARIOS[name] as Scenario, steps] as const)
+  const scenarios = Object.entries(operations).map(
+    ([key, steps]) => [SCENARIOS[key]?.title ?? key, SCENARIOS[key] as Scenario, steps] as const,
+  )
 
   /** Sharded channels require Redis 7. */
   async function skipIfUnsupported({ sharded }: Scenario, skip: (reason: string) => never): Promise<void> {
@@ -49,12 +51,12 @@ describe.each(RELEASES)('compared with $commit, the scripts', ({ operations }) =
 
   test.for(scenarios)('produce the same keys, replies and messages: %s', async ([, scenario, recorded], { skip }) => {
     await skipIfUnsupported(scenario, skip)
-    expect(effects(await carryOutAll(await connectServer(), scriptFor, scenario))).toMatchObject(effects(recorded))
+    expect(effects(await runScenario(await connectServer(), scriptFor, scenario))).toMatchObject(effects(recorded))
   })
 
   test.for(scenarios)('continue from every state that the released version wrote: %s', async ([, scenario, recorded], { skip }) => {
     await skipIfUnsupported(scenario, skip)
-    expect(effects(await carryOutAll(await connectServer(), scriptFor, scenario, recorded))).toMatchObject(effects(recorded))
+    expect(effects(await runScenario(await connectServer(), scriptFor, scenario, recorded))).toMatchObject(effects(recorded))
   })
 })
 
@@ -73,7 +75,7 @@ describe.each(RELEASES)('compared with $commit, a locksmith', ({ programs, v2, v
   test('writes the same voter record on each independent server', async ({ skip }) => {
     const { servers } = await startQuorumServers(3, skip)
     const connected = await Promise.all(servers.map(async ({ port }) => ({ port, redis: await BareRedis.connect({ port }) })))
-    const voterRecords = await votersOf(halocksmith, connected)
+    const voterRecords = await recordVoters(halocksmith, connected)
     for (const { redis } of connected) redis.close()
     expect(normalize(voterRecords)).toMatchObject(normalize(withoutSaves(voters)) as object)
   })

@@ -23,11 +23,11 @@ test('a killed cluster worker loses its locks although the cluster primary is st
   const program = spawnWorker(CLUSTER, { url: `file:${dir}`, workers: 3 })
   for (let remaining = 3; remaining > 0; remaining--) await program.next('started')
   program.send({ type: 'ask' })
-  const { pid } = await program.next('has it')
+  const { pid } = await program.next('acquired')
   program.send({ type: 'ask' })
   await waitForWaiters(locksmith, 'k')
   program.send({ type: 'kill', pid })
-  const nextWaiter = await settles(program.next('has it'))
+  const nextWaiter = await settles(program.next('acquired'))
 
   // A waiter outside the cluster acquires the lock too.
   const next = locksmith.acquire('k')

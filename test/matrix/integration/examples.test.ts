@@ -19,7 +19,7 @@ const startProgram = usePrograms()
  * Both variables get the same URL, because an example reads at most one of them.
  */
 function createProject(example: string, url: string): () => Program {
-  const cwd = mkdtempSync(join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'example-'))
+  const cwd = mkdtempSync(join(process.env.HALOCKSMITH_RUN_DIR ?? tmpdir(), 'example-'))
   onTestFinished(() => rmSync(cwd, { recursive: true }))
   cpSync(join(root, 'examples', example), cwd, { recursive: true, filter: (path) => !/node_modules|database\.json|\/\.locks$/.test(path) })
   mkdirSync(join(cwd, 'node_modules'))

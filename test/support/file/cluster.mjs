@@ -13,7 +13,7 @@ async function runWorker() {
   createServer().listen(0, '127.0.0.1', () => process.send?.({ type: 'started', pid: process.pid }))
   process.on('message', async () => {
     await locksmith.acquire('k', { ttlMs: 600_000 })
-    process.send?.({ type: 'has it', pid: process.pid })
+    process.send?.({ type: 'acquired', pid: process.pid })
   })
 }
 

@@ -4,7 +4,7 @@ import { readdir, readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { args, send } from '../processes/workers/channel.mjs'
 
-const { folder: dir } = args
+const { dir } = args
 for (let round = 0; ; round++) {
   const entries = await readdir(dir, { withFileTypes: true })
   // A file may have been deleted since it was listed.

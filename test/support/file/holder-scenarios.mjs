@@ -1,11 +1,11 @@
 // @ts-check
-/** Acquires `k` and reports it, then runs the scenario named by `does` when the test sends `go on`. */
+/** Acquires `k` and reports it, then runs the scenario named by `scenario` when the test sends `continue`. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createLocksmith } from 'halocksmith'
 import { args, onMessage, send } from '../processes/workers/channel.mjs'
 
-const { folder: dir, does: scenario } = args
+const { dir, scenario } = args
 const locksmith = createLocksmith({ url: `file:${dir}` })
 const lock = await locksmith.acquire('k', { ttlMs: 600_000 })
 
@@ -16,17 +16,17 @@ const scenarios = {
     process.exit()
   },
   'exits without a release': () => process.exit(),
-  'closes its locksmith, and lives on': () => locksmith.close(),
-  'reads the files of the folder': () => {
+  'closes its locksmith and keeps running': () => locksmith.close(),
+  'reads the files of the directory': () => {
     const files = readdirSync(dir, { withFileTypes: true }).filter((entry) => entry.isFile())
     for (const { name } of files) readFileSync(join(dir, name))
-    send({ type: 'did it' })
+    send({ type: 'done' })
   },
-  'says something itself': async () => {
+  'emits its own warning': async () => {
     await lock.release()
     process.emitWarning('of the program itself', 'ExperimentalWarning')
     setImmediate(() => process.exit())
   },
 }
-onMessage(({ type }) => type === 'go on' && scenarios[scenario]?.())
-send({ type: 'has it' })
+onMessage(({ type }) => type === 'continue' && scenarios[scenario]?.())
+send({ type: 'acquired' })

@@ -44,7 +44,7 @@ export class CliProcess {
     child.stdout.on('data', (chunk) => (this.out += chunk))
     child.stderr.on('data', (chunk) => (this.err += chunk))
     child.stdin.on('error', () => {}).end(input)
-    const dir = process.env.HALOCKSMITH_RUN_FOLDER
+    const dir = process.env.HALOCKSMITH_RUN_DIR
     const pidFile = dir && join(dir, `cli-${child.pid}.pid`)
     if (pidFile) writeFileSync(pidFile, `${child.pid}`)
     this.exited = new Promise((resolve) => {

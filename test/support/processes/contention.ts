@@ -12,7 +12,7 @@ import { measureStall } from './stall.js'
 
 /** Creates an empty temporary file, which is removed when the test finishes. */
 export function createTempFile(name: string): string {
-  const dir = mkdtempSync(join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'contention-'))
+  const dir = mkdtempSync(join(process.env.HALOCKSMITH_RUN_DIR ?? tmpdir(), 'contention-'))
   onTestFinished(() => rmSync(dir, { recursive: true }))
   const file = join(dir, name)
   writeFileSync(file, '')

@@ -26,7 +26,7 @@ export function useMachineClocks(): { readonly env: Record<string, string>; set(
     writeFileSync(join(dir, 'clocks'), new BigInt64Array([slept, paused, wall].map(BigInt)), { flag: 'r+' })
   }
   beforeAll(() => {
-    dir = mkdtempSync(join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'clocks-'))
+    dir = mkdtempSync(join(process.env.HALOCKSMITH_RUN_DIR ?? tmpdir(), 'clocks-'))
     writeFileSync(join(dir, 'clocks'), Buffer.alloc(24))
     try {
       execFileSync('gcc', ['-D_GNU_SOURCE', '-O1', '-Wall', '-shared', '-fPIC', '-o', join(dir, 'clocks.so'), SOURCE])

@@ -190,6 +190,6 @@ interface MessageWaiter {
 
 /** Returns the path of the PID file by which global-setup.ts detects leaked processes. */
 function getPidFile(pid: number): string | undefined {
-  const dir = process.env.HALOCKSMITH_RUN_FOLDER
+  const dir = process.env.HALOCKSMITH_RUN_DIR
   return dir && join(dir, `worker-${pid}.pid`)
 }

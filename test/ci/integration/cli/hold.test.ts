@@ -12,7 +12,7 @@ const { start, call, shell } = useCli(redis)
 const HOLD_LINE = 'halocksmith hold x || exit'
 
 test('holds the lock until the script exits, and does not keep its output open afterwards', async () => {
-  const triggerFile = join(process.env.HALOCKSMITH_RUN_FOLDER!, `end-${process.pid}`)
+  const triggerFile = join(process.env.HALOCKSMITH_RUN_DIR!, `end-${process.pid}`)
   const script = shell(`${HOLD_LINE}; echo ready; until [ -e "${triggerFile}" ]; do sleep 0.1; done; echo done`)
   await script.waitForOutput(/ready/)
   expect(await shell('halocksmith hold -nE 9 x || exit; echo never').exited).toMatchObject({

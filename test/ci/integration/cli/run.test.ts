@@ -126,7 +126,7 @@ describe('--once', () => {
   })
 
   test('skips a running job; with --wait, waits for the job and reruns it if it failed', async () => {
-    const triggerFile = join(process.env.HALOCKSMITH_RUN_FOLDER!, `end-${process.pid}`)
+    const triggerFile = join(process.env.HALOCKSMITH_RUN_DIR!, `end-${process.pid}`)
     const first = start(once('x', '--', 'sh', '-c', 'echo ready; until [ -e "$0" ]; do sleep 0.1; done; exit 3', triggerFile))
     await first.waitForOutput(/ready/)
     const waiting = start(once('--wait', '1m', 'x', '--', 'echo', 'retried'))

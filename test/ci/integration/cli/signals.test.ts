@@ -59,7 +59,7 @@ describe('a signal', () => {
   })
 
   test.skipIf(process.platform !== 'linux')('that arrives just after the command has exited does not change the exit code', async () => {
-    const triggerFile = join(process.env.HALOCKSMITH_RUN_FOLDER!, `signal-${process.pid}`)
+    const triggerFile = join(process.env.HALOCKSMITH_RUN_DIR!, `signal-${process.pid}`)
     const running = start([
       'run',
       'x',
@@ -122,7 +122,7 @@ describe('a signal', () => {
 
 describe('a child process orphaned when a signal kills the script', () => {
   let triggerFile: string
-  beforeEach(({ task }) => (triggerFile = join(process.env.HALOCKSMITH_RUN_FOLDER!, `left-${process.pid}-${task.id}`)))
+  beforeEach(({ task }) => (triggerFile = join(process.env.HALOCKSMITH_RUN_DIR!, `left-${process.pid}-${task.id}`)))
   /** Prints when it receives SIGTERM, and exits once the trigger file exists. */
   const program = () => `
     process.on('SIGTERM', () => console.log('caught'))
@@ -220,7 +220,7 @@ describe('losing the lock', () => {
 
   test('with --lead reacquires the lock and restarts the command', async () => {
     const line = '[ -e "$0" ] && next="exit 5" || next="exec sleep 30"; : > "$0"; echo "leads $HALOCKSMITH_TOKEN"; $next'
-    const file = `${process.env.HALOCKSMITH_RUN_FOLDER}/lead-${process.pid}`
+    const file = `${process.env.HALOCKSMITH_RUN_DIR}/lead-${process.pid}`
     const running = start(['run', '--lead', 'x', '--', 'sh', '-c', line, file])
     await running.waitForOutput(/leads/)
     await until(async () => (await call('release', '--yes', 'x')).out.startsWith('released'))

@@ -30,7 +30,7 @@ class Run {
     // When started by root, PostgreSQL runs as another user.
     chmodSync(this.dir, 0o755)
     const { REDIS_URL: _, DEMO_STORE: __, DATABASE_URL: ___, ...inherited } = process.env
-    const overrides = { TMPDIR: this.dir, HALOCKSMITH_RUN_FOLDER: this.dir, DEMO_INCREMENTS: '5', [MARKER]: this.dir }
+    const overrides = { TMPDIR: this.dir, HALOCKSMITH_RUN_DIR: this.dir, DEMO_INCREMENTS: '5', [MARKER]: this.dir }
     this.child = spawn(process.execPath, [PROGRAM, ...args], {
       env: { ...inherited, ...overrides, ...env },
       stdio: ['ignore', 'pipe', 'pipe'],

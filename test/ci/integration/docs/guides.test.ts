@@ -218,7 +218,7 @@ test('Semaphore: concurrency across all processes stays within the limit', async
 })
 
 test('Hot reload: the reloaded module reuses the locksmith', async () => {
-  const dir = mkdtempSync(join(process.env.HALOCKSMITH_RUN_FOLDER ?? tmpdir(), 'guides-'))
+  const dir = mkdtempSync(join(process.env.HALOCKSMITH_RUN_DIR ?? tmpdir(), 'guides-'))
   onTestFinished(() => rmSync(dir, { recursive: true }))
   mkdirSync(join(dir, 'node_modules'))
   symlinkSync(root, join(dir, 'node_modules/halocksmith'), 'junction')

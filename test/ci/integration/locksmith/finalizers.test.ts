@@ -32,8 +32,8 @@ test('a garbage-collected locksmith closes its connection once it is idle', asyn
   // Still connected: the operator, and the locksmiths whose lock, lock definition or claim is still referenced.
   const countConnections = async () => (await redis.clientList()).length
   await until(async () => (await countConnections()) <= 4, { description: `4 connections are left`, timeoutMs: 20_000 })
-  worker.send('go on' as never)
-  expect(await worker.next('went on')).toMatchObject({ outcomes: [{ released: true }, { released: true }] })
+  worker.send('continue' as never)
+  expect(await worker.next('continued')).toMatchObject({ outcomes: [{ released: true }, { released: true }] })
   // The finalizer rechecks periodically.
   await until(async () => (await countConnections()) <= 2, {
     description: 'only the operator and the lock definition are left',

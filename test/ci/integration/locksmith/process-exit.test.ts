@@ -46,7 +46,7 @@ describe('a process stays alive while it', () => {
 
   test('waits for an unreachable server', async () => {
     const worker = run('waits for a server that is not there', { REDIS_URL: 'redis://127.0.0.1:1' })
-    expect(await worker.next('gave up')).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+    expect(await worker.next('rejected')).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
     expect(await worker.exited).toEqual({ code: 0, signal: null })
   })
 

@@ -31,7 +31,7 @@ describe('the check for leftover processes', () => {
 
   test('tracks the processes of this test run', async () => {
     const worker = spawnWorker('echo.mjs')
-    const dir = process.env.HALOCKSMITH_RUN_FOLDER ?? ''
+    const dir = process.env.HALOCKSMITH_RUN_DIR ?? ''
     expect(findRunningProcesses(dir)).toContainEqual({ pid: worker.pid, file: `worker-${worker.pid}.pid` })
     await worker.kill()
     expect(findRunningProcesses(dir).map(({ pid }) => pid)).not.toContain(worker.pid)

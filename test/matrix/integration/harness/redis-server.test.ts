@@ -21,7 +21,7 @@ describe('no server outlives the process that started it', () => {
     ['gets SIGKILL', (owner: ReturnType<typeof spawnWorker>) => owner.signal('SIGKILL')],
   ])('when that process %s', async (_, terminate) => {
     const owner = spawnWorker('server-owner.mjs', { redis })
-    const { pid, folder: dir } = await owner.next('started')
+    const { pid, dir } = await owner.next('started')
     expect(processState(pid)).toBe('running')
     terminate(owner)
     await owner.exited

@@ -57,7 +57,7 @@ const scenarios = {
   async 'waits for a server that is not there'() {
     createLocksmith({ url })
       .acquire('k', { waitMs: 500 })
-      .catch((error) => report('gave up', { code: error.code }))
+      .catch((error) => report('rejected', { code: error.code }))
     report('ready')
   },
   async 'holds through the callback API'() {

@@ -18,12 +18,12 @@ async function main() {
   await mutex.using(() => {})
   const waiting = createLocksmith({ url }).acquire('taken')
   process.on('message', async (message) => {
-    if (message !== 'go on') return
+    if (message !== 'continue') return
     lock.assertHeld()
     await mutex.using(() => {})
     await operatorLock.release()
     const outcomes = [await lock.release(), await (await waiting).release()]
-    process.send?.({ type: 'went on', outcomes })
+    process.send?.({ type: 'continued', outcomes })
   })
   const collect = setInterval(() => globalThis.gc?.(), 20)
   process.once('disconnect', () => clearInterval(collect))

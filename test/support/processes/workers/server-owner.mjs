@@ -8,4 +8,4 @@ onMessage(({ type }) => {
   if (type === 'exit') process.exit(0)
   if (type === 'throw') throw new Error('nobody catches this')
 })
-send({ type: 'started', pid: server.pid, folder: server.dir })
+send({ type: 'started', pid: server.pid, dir: server.dir })

@@ -50,7 +50,7 @@ describe('equivalent paths share their locks, and a missing directory is created
     const parent = createTempDir()
     mkdirSync(join(parent, 'elsewhere'))
     const holder = spawnWorker(PROGRAM, { cwd: parent, url: 'file:locks', thenCwd: join(parent, 'elsewhere') })
-    await holder.next('has it')
+    await holder.next('acquired')
     expect(readdirSync(join(parent, 'elsewhere'))).toEqual([])
     const locksmith = makeLocksmith(join(parent, 'locks'))
     expect(await locksmith.tryAcquire('k')).toBeNull()

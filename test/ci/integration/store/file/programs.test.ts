@@ -18,23 +18,23 @@ const SCRIPTS = new URL('../../../../support/file/holder-scenarios.mjs', import.
 const THREADS = new URL('../../../../support/file/threads.mjs', import.meta.url)
 
 describe('the next waiter is woken when a program', () => {
-  test.each(['releases and exits at once', 'exits without a release', 'closes its locksmith, and lives on'])('%s', async (does) => {
+  test.each(['releases and exits at once', 'exits without a release', 'closes its locksmith and keeps running'])('%s', async (scenario) => {
     const dir = createTempDir()
     const locksmith = makeLocksmith(dir)
-    const program = spawnWorker(SCRIPTS, { folder: dir, does })
-    await program.next('has it')
+    const program = spawnWorker(SCRIPTS, { dir, scenario })
+    await program.next('acquired')
     await stopPolling()
     const next = locksmith.acquire('k')
     await waitForWaiters(locksmith, 'k')
-    program.send({ type: 'go on' })
+    program.send({ type: 'continue' })
     await settles(next)
   })
 })
 
 test("the library adds no warnings to a program's output", async () => {
-  const program = spawnWorker(SCRIPTS, { folder: createTempDir(), does: 'says something itself' })
-  await program.next('has it')
-  program.send({ type: 'go on' })
+  const program = spawnWorker(SCRIPTS, { dir: createTempDir(), scenario: 'emits its own warning' })
+  await program.next('acquired')
+  program.send({ type: 'continue' })
   expect(await program.exited).toMatchObject({ code: 0 })
   const lines = program.output.split('\n').filter((line) => /warning/i.test(line) && !line.includes('--trace-warnings'))
   expect(lines).toEqual([expect.stringMatching(/ExperimentalWarning: of the program itself$/)])
