@@ -1,6 +1,9 @@
 import { expect, test } from 'vitest'
 import type { RedisServer } from '../../../scripts/redis-server.mjs'
 import type { HeldLock, Locksmith } from '../../../src/index.js'
+import type { QuorumNode } from '../../../src/store/redis/quorum/quorum-node.js'
+import { VoterAdmission } from '../../../src/store/redis/quorum/voter-admission.js'
+import { systemClock } from '../../../src/util/time/clock.js'
 import { abortedBefore, getServerExpiryMs } from '../../support/faults/event-log.js'
 import { stepClockBack } from '../../support/faults/stepped-clock.js'
 import { getRejection, waitForWaiters } from '../../support/locksmiths.js'
@@ -218,24 +221,51 @@ test('quarantines a server whose data was deleted', async ({ skip }) => {
   })
 })
 
+test('accepts a new server that was admitted concurrently, although another server has failed since', async ({ skip }) => {
+  const { servers, createLocksmith } = await startQuorumServers(3, skip)
+  const admitAllAndKillFirst = async () => {
+    await createLocksmith().acquire('first')
+    for (const server of servers) await until(() => server.command('HGET', '__halocksmith:voter', 'run'))
+    await at(servers, 0).kill()
+  }
+  let interruption: Promise<void> | undefined
+  const admission = new VoterAdmission('__halocksmith:voter', systemClock)
+  admission.nodes = servers.map((server) => {
+    const command = async (args: readonly string[]) => {
+      // The admission writes the peers after it has found that no server has a record.
+      const writesPeers = args.at(-1) !== ''
+      if (writesPeers) await (interruption ??= admitAllAndKillFirst())
+      return server.command(...args)
+    }
+    return { label: server.url, store: { command } } as unknown as QuorumNode
+  })
+  await expect(admission.admit(admission.nodes[2] as QuorumNode)).resolves.toBeUndefined()
+  expect(at(servers, 0).alive).toBe(false)
+})
+
 test('keeps a long-held lock across a rolling restart', async ({ skip }) => {
-  const { servers, nodes, createLocksmith } = await startQuorumServers(3, skip)
+  const { servers, createLocksmith } = await startQuorumServers(3, skip)
   const locksmith = createLocksmith()
   const held = await locksmith.acquire('long')
   const { fencingToken } = held
-  for (const [index, server] of servers.entries()) {
+  // Renew explicitly: a lease short enough to wait for automatic renewals would expire if the machine stalled.
+  const renewUntilStoredOn = (server: RedisServer) => {
+    const expectLockOnServer = async () => {
+      await held.extend()
+      expect(await server.command('HEXISTS', '__halocksmith:{long}', 'used')).toBe(1)
+    }
+    return eventually(expectLockOnServer, { description: `the lock is on ${server.url}` })
+  }
+  // An acquisition waits only for a majority, and a lock on two of three servers does not survive the restart of either.
+  for (const server of servers) await renewUntilStoredOn(server)
+  for (const server of servers) {
     await server.kill()
     await server.start()
     // The holder sees immediately that the server is empty. Write a voter record to skip the quarantine.
     const run = /^run_id:(\w+)/m.exec(await server.command('INFO', 'server'))?.[1] as string
     const resetVoterRecord = `redis.call('DEL', KEYS[1]) return redis.call('HSET', KEYS[1], 'until', '0', 'longest', '30000', 'run', ARGV[1])`
     await server.command('EVAL', resetVoterRecord, '1', '__halocksmith:voter', run)
-    // Renew explicitly: a lease short enough to wait for automatic renewals would expire if the machine stalled.
-    const expectLockOnServer = async () => {
-      await held.extend()
-      expect(await server.command('HEXISTS', '__halocksmith:{long}', 'used')).toBe(1)
-    }
-    await eventually(expectLockOnServer, { description: `the lock is on ${nodes[index]}` })
+    await renewUntilStoredOn(server)
   }
   expect([held.state, held.fencingToken]).toEqual(['held', fencingToken])
   expect(await createLocksmith().tryAcquire('long')).toBeNull()

@@ -123,6 +123,8 @@ export class VoterAdmission {
   private async admitAllAsNew(index: number, records: readonly VoterRecord[]): Promise<boolean> {
     const peers = [ALL_NODES, ...records.map(({ name }) => name).sort()]
     const updated = await this.writePeers(records, peers)
+    // A concurrent admission has already written this node's record, so the state of the other nodes no longer matters.
+    if (updated[index]?.state === 'present') return true
     if (!updated.every((record) => record?.peers.join() === peers.join() && record.state !== 'lost')) return false
     const writes = records.map((record, i) => this.writeDecision(this.nodes[i] as QuorumNode, { basedOn: record, quarantineMs: 0, peers }))
     // A node whose write fails now is still listed as a peer in the other records.
