@@ -21,7 +21,10 @@ function setUp() {
     cli,
     show,
     waitUntil: (condition: (lock: any) => boolean) => until(async () => condition(await show()), { timeoutMs: 60_000, intervalMs: 250 }),
-    kill: (pid: string | number) => dir.start('taskkill', '/f', '/pid', String(pid)).exited,
+    async kill(pid: string | number) {
+      const { code, output } = await dir.start('taskkill', '/f', '/pid', String(pid)).exited
+      if (code !== 0) throw new Error(`taskkill exited with code ${code}: ${output}`)
+    },
     /** Waits for the lock, and then prints whether a process is still running. */
     runNext: (pid: string) => cli('run', '--wait', '2m', 'x', '--', 'node', '..\\is-working.mjs', pid).exited,
   }

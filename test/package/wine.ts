@@ -1,6 +1,6 @@
 /** Runs Node.js for Windows under Wine, in a temporary prefix. Needs Debian's packages `wine` and `wine64`, and `micromamba`. */
 
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { closeSync, mkdirSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -15,6 +15,11 @@ const NODE_FOR_WINDOWS = 'nodejs=22.22.2'
 /** The server stays up between programs for this long, and then exits by itself, even if the tests were killed. */
 const SERVER_IDLE_SECONDS = 60
 const WAIT_MS = 60_000
+/**
+ * Disables address space randomization, unless a container forbids that. Debian's Wine has no preloader, so a randomly placed heap can
+ * cover an address that Wine needs. About one in 4,000 programs then exits at startup.
+ */
+const FIXED_ADDRESSES = spawnSync('setarch', ['-R', 'true']).status === 0 ? ['setarch', '-R'] : []
 
 export const CLI = 'C:\\app\\node_modules\\halocksmith\\dist\\cli\\main.js'
 
@@ -55,7 +60,8 @@ export function useWine(): () => WineDirectory {
     HALOCKSMITH_URL: 'file:.locks',
   }
   let logCount = 0
-  const start = (cwd: string, ...command: string[]) => startLogged(command, cwd, env, join(home, `${++logCount}.log`))
+  const start = (cwd: string, ...command: string[]) =>
+    startLogged([...FIXED_ADDRESSES, ...command], cwd, env, join(home, `${++logCount}.log`))
   const setUp = async (...command: string[]) => {
     const { code, output } = await start(home, ...command).exited
     if (code !== 0) throw new Error(`${command.join(' ')} exited with code ${code}: ${output}`)
