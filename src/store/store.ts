@@ -66,8 +66,9 @@ export interface Grant {
   readonly othersWait?: boolean | undefined
   /**
    * Whether this process may hand the lock off to its own waiters without a request to the store. Those waiters get greater, reserved tokens:
-   * {@link SPARE_TOKENS} for a counted grant, and for an exclusive grant one per microsecond since the grant, on a clock that may run 1% fast.
-   * The release reports the last token used, so that the next grant gets a greater one.
+   * {@link SPARE_TOKENS} for a counted grant. An exclusive grant reserves one per microsecond since the grant, on a clock that may run 1%
+   * fast, and at most 1,000. The release reports the last token used, so that the next grant gets a greater one. A store that removes an
+   * exclusive holder in any other way should skip 1,000 tokens, because that process may still be using them.
    * @default false
    */
   readonly allowsHandoff?: boolean | undefined
@@ -79,6 +80,9 @@ export interface Grant {
 
 /** The number of fencing tokens after that of a counted grant that are reserved for the holder's process. */
 export const SPARE_TOKENS = 15
+
+/** The same for an exclusive grant. Tokens count microseconds, so a grant that is more than 1 ms later has a greater token than all of them. */
+export const HANDOFF_TOKENS = 1_000
 
 /** The reply to a lock request. */
 export type ClaimReply = ClaimDecision & {
@@ -168,16 +172,16 @@ export interface OwnerBinding {
 
 /** Receives the notifications that a store pushes to a session. */
 export interface SessionListener {
-  /** A waiting request was granted. Until the first renewal, its lease lasts only for {@link LockStore.claimWindowMs}. */
+  /** A waiting request was granted. Until it is renewed or requested again, its lease may last only for {@link LockStore.claimWindowMs}. */
   granted(id: string, grant: Grant): void
   /** The state of this request must be checked: its lock may have been force-released, or its grant arrived too late to be used. */
   changed(id: string): void
   /** A hint that this request is no longer alone in the queue: another session is waiting too. */
   othersWait(id: string): void
   /**
-   * The store is reachable again, or notifications may have been missed. The session resends its requests and renews its uncertain locks.
+   * The store is reachable again, or notifications may have been missed. The session verifies its locks and resends its requests.
    *
-   * @param isFirst notifications start only now, although `listen()` resolved earlier. So every held lock must be checked: it may be lost
+   * @param isFirst notifications start only now, although `listen()` resolved earlier
    */
   restored(isFirst?: boolean): void
   /** The store is unreachable. If `elsewhere` is true, another server may take over without knowing the grants of this one. */
