@@ -32,6 +32,8 @@ let hasWarned = false
 const lockRegistry = new FinalizationRegistry<{ lease: Lease; leaseManager: LeaseManager }>(({ lease, leaseManager }) => {
   if (!leaseManager.isTracking(lease)) return
   leaseManager.untrack(lease)
+  // The caller may have kept only the signal, and still be working.
+  lease.requestStop('its lock object was garbage-collected, so it is no longer renewed', undefined)
   lease.emit('halocksmith:dropped', {})
   if (hasWarned || lease.isDetached) return
   hasWarned = true

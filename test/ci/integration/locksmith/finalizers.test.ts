@@ -8,10 +8,11 @@ const redis = useRedis()
 const spawnWorker = useWorkers()
 const makeLocksmith = useLocksmiths(redis)
 
-test('stops renewing a garbage-collected lock and warns once', async () => {
+test('stops renewing a garbage-collected lock, aborts its signal and warns once', async () => {
   const worker = spawnWorker('dropped-locks.cjs', {}, { execArgv: ['--expose-gc'], env: { REDIS_URL: redis.url } })
-  const { held, warnings, dropped, kept } = await worker.next('done', 30_000)
+  const { held, warnings, dropped, kept, reason } = await worker.next('done', 30_000)
   expect(held).toEqual(['kept'])
+  expect(reason).toContain('garbage-collected')
   expect(kept).toBe('held')
   expect(dropped.sort()).toEqual(['forgotten/0', 'forgotten/1', 'forgotten/2', 'forgotten/x', 'forgotten/y'])
   expect(warnings).toEqual([

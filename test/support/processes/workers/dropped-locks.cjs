@@ -16,7 +16,7 @@ halocksmith.onLockEvent('halocksmith:dropped', ({ name }) => dropped.push(name))
 async function main() {
   const locksmith = halocksmith.createLocksmith({ url: process.env.REDIS_URL })
   const kept = await locksmith.acquire('kept', { ttlMs: 2_000 })
-  await acquireAndDrop(locksmith)
+  const signal = await acquireAndDrop(locksmith)
   // A lock is watched for garbage collection only after its first renewal. Keep collecting until the leases have expired.
   const deadline = performance.now() + 8_000
   while (performance.now() < deadline) {
@@ -26,7 +26,7 @@ async function main() {
     if (held.length === 0) break
   }
   const { held } = await locksmith.query()
-  process.send?.({ type: 'done', held: held.map(({ name }) => name), warnings, dropped, kept: kept.state })
+  process.send?.({ type: 'done', held: held.map(({ name }) => name), warnings, dropped, kept: kept.state, reason: signal.reason?.message })
   await locksmith.close()
   process.disconnect()
 }
@@ -37,8 +37,9 @@ async function main() {
  * @param {import('halocksmith').Locksmith} locksmith
  */
 async function acquireAndDrop(locksmith) {
-  for (let i = 0; i < 3; i++) await locksmith.acquire(`forgotten/${i}`, { ttlMs: 2_000 })
+  for (let i = 0; i < 2; i++) await locksmith.acquire(`forgotten/${i}`, { ttlMs: 2_000 })
   await locksmith.acquire(['forgotten/x', 'forgotten/y'], { ttlMs: 2_000 })
+  return (await locksmith.acquire('forgotten/2', { ttlMs: 2_000 })).signal
 }
 
 void main()
