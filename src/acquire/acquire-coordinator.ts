@@ -87,8 +87,7 @@ export class AcquireCoordinator {
     if (queue?.parkedSlot !== undefined) this.abandonParkedSlot(queue, queue.parkedSlot)
     if (queue === undefined || nextWaiter === undefined || !isHandoffCompatible(sharedGrant.request, nextWaiter.claim)) return false
     if (this.maybeRevoked.get(sharedGrant.id)) return false
-    const { claimWindowMs } = this.context.store
-    const fencingToken = sharedGrant.handOff(nowMs, nextWaiter.priority, queue.contention, this.options.handoffLimits, claimWindowMs)
+    const fencingToken = sharedGrant.handOff(nowMs, nextWaiter.priority, queue.contention, this.options.handoffLimits)
     if (fencingToken === undefined) return false
     nextWaiter.reportWaiting()
     if (nextWaiter.settled) return false

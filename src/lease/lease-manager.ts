@@ -16,10 +16,11 @@ import { DeadlineTimer } from '../util/time/deadline-timer.js'
 import { renewalDueMs, retryDelayMs } from '../util/time/lease-timing.js'
 import { isError } from '../util/time/native-timers.js'
 import type { Lease, RenewalSupport } from './lease.js'
+import { LeasesByName } from './leases-by-name.js'
 import type { RenewalWorkerClient } from './renewal-worker-client.js'
 import type { SessionContext } from './session-context.js'
 
-/** A pushed grant is confirmed after this time. Shorter critical sections save that request. */
+/** A pushed or handed-off lease is extended to its full length after this time. Shorter critical sections save that request. */
 const CONFIRM_AFTER_MS = 50
 
 /** The delay before renewing again if the clock may have missed time since the request was sent. */
@@ -50,6 +51,7 @@ export class LeaseManager {
   private readonly worker: RenewalWorkerClient | undefined
   private readonly timer: DeadlineTimer<Lease>
   private readonly byId = new CompactingMap<string, Lease>()
+  private readonly byName = new LeasesByName()
   /** Ids to verify as soon as they are tracked: a lock may be revoked at the moment it is granted. */
   private readonly earlyNotifications = new BoundedMap<string, true>(MAX_EARLY_NOTIFICATIONS)
   private tickedAtMs: number
@@ -93,6 +95,7 @@ export class LeaseManager {
     const previous = this.byId.get(lease.id)
     if (previous !== undefined) this.untrack(previous)
     this.byId.set(lease.id, lease)
+    this.byName.add(lease)
     lease.renewalSupport = this.support
     this.worker?.track(lease)
     const mayBeStale = missedMs(this.clock, lease.sharedGrant.validFromMs) > 0
@@ -105,6 +108,7 @@ export class LeaseManager {
     // After a handoff, another lease may be tracked under the same id.
     if (!this.isTracking(lease)) return
     this.byId.delete(lease.id)
+    this.byName.delete(lease)
     this.onUntrack()
     this.worker?.untrack(lease.id)
     // The timer stays armed, even for the last lease: canceling and re-arming it would cost more than everything else here.
@@ -150,11 +154,38 @@ export class LeaseManager {
     for (const lease of this.byId.values()) if (all || lease.pendingRenewal !== undefined) lease.markUnknown(failure)
   }
 
-  /** Renews all `unknown` leases. Called after a reconnect, or when notifications were missed. */
-  renewUnknown(): void {
-    for (const lease of this.byId.values()) {
-      if (lease.state === 'unknown') void this.renew(lease, lease.renewalTtlMs())
-    }
+  /** Verifies all leases, because the store may have lost data, or a notification of a forced release may have been missed. */
+  verifyAll(): void {
+    // A detached lock belongs to another process, and only its last renewal may have to be repeated.
+    for (const lease of this.byId.values()) if (!lease.isDetached || lease.state === 'unknown') this.verify(lease.id)
+  }
+
+  /** Verifies the leases that conflict with a new one, so that their holders learn of a loss first. Undefined if there are none. */
+  verifyConflicting(lease: Lease): Promise<unknown> | undefined {
+    const conflicting = this.byName.getConflicting(lease)?.filter(({ isDetached }) => !isDetached)
+    if (conflicting === undefined) return undefined
+    return Promise.all(conflicting.map((other) => Promise.resolve(other.pendingRenewal).then(() => this.verifyNow(other))))
+  }
+
+  /**
+   * Gives a lease that no caller has received yet its full length. Resolves to whether that succeeded.
+   *
+   * @param extraMs how long the reply is expected to take. The store keeps the lock that much longer, so that a slow process can start too
+   */
+  async restart(lease: Lease, extraMs: number): Promise<boolean> {
+    while (lease.pendingRenewal !== undefined) await lease.pendingRenewal
+    if (!this.isTracking(lease)) return false
+    const { ttlMs } = lease.terms
+    // Nothing relies on the lease yet, so the deadline may pass. The reply shows whether the store has kept the lock.
+    this.timer.remove(lease)
+    lease.grantedAtMs = this.clock.now() + extraMs
+    await this.renew(lease, ttlMs + extraMs)
+    if (lease.state !== 'held') return false
+    lease.sharedGrant.isTokenUnconfirmed = false
+    lease.grantedAtMs = this.clock.now()
+    if (extraMs > 0) lease.sharedGrant.capValidity(lease.grantedAtMs + ttlMs, ttlMs)
+    this.schedule(lease, this.nextDueMs(lease))
+    return true
   }
 
   /** Checks with the store whether a lock has been revoked. An `unknown` lease gets a full renewal, which it needs anyway. */
@@ -162,11 +193,11 @@ export class LeaseManager {
     const lease = this.byId.get(id)
     if (lease === undefined) this.earlyNotifications.set(id, true)
     else if (lease.pendingRenewal !== undefined) lease.needsVerification = true
-    else this.verifyNow(lease)
+    else void this.verifyNow(lease)
   }
 
-  private verifyNow(lease: Lease): void {
-    void this.renew(lease, lease.state === 'unknown' ? lease.renewalTtlMs() : VERIFY_TTL_MS)
+  private verifyNow(lease: Lease): Promise<void> | undefined {
+    return this.renew(lease, lease.state === 'unknown' ? lease.renewalTtlMs() : VERIFY_TTL_MS)
   }
 
   /** Applies a successful renewal and schedules the next one. */
@@ -257,7 +288,7 @@ export class LeaseManager {
       lease.pendingRenewal = undefined
       if (!lease.needsVerification) return
       lease.needsVerification = false
-      this.verifyNow(lease)
+      void this.verifyNow(lease)
     })
     return lease.pendingRenewal
   }

@@ -7,6 +7,7 @@ import { type AsyncContext, captureContext, runInContext, tieContextTo } from '.
 import type { ClaimId } from '../util/claim-id.js'
 import type { HeapEntry } from '../util/collections/deadline-heap.js'
 import { type Clock, missedMs } from '../util/time/clock.js'
+import { minStartingLeaseMs } from '../util/time/lease-timing.js'
 import { AbortController } from '../util/time/native-timers.js'
 import type { SharedGrant } from './shared-grant.js'
 import { describeStall } from './stall-diagnosis.js'
@@ -61,7 +62,8 @@ const NEARLY_FULL_FRACTION = 0.9
 export class Lease implements HeapEntry {
   readonly sharedGrant: SharedGrant
   readonly fencingToken: number
-  readonly grantedAtMs: number
+  /** When the hold began. `maxHoldMs`, `minHoldMs` and a fixed-length lease count from this time. */
+  grantedAtMs: number
   private context: AsyncContext
   dueMs = 0
   heapIndex = -1
@@ -166,6 +168,12 @@ export class Lease implements HeapEntry {
     const nowMs = this.clock.now()
     this.checkDeadline(nowMs)
     return this.isActive ? Math.max(0, this.deadlineMs - this.getLatestPossibleNowMs(nowMs)) : 0
+  }
+
+  /** Whether a holder can start without a renewal. Unlike `remainingMs`, does not mark an expired lease as lost. */
+  get canStart(): boolean {
+    if (!this.isActive || this.sharedGrant.isTokenUnconfirmed) return false
+    return this.deadlineMs - this.getLatestPossibleNowMs(this.clock.now()) >= minStartingLeaseMs(this.terms.ttlMs)
   }
 
   /** Whether the lease may have expired, counting time that the clock may have missed since the last renewal. */

@@ -4,15 +4,12 @@
  */
 
 import type { HandoffLimits } from '../options/locksmith.js'
-import { type ClaimRequest, type Grant, VERIFY_TTL_MS } from '../store/store.js'
-import { deadlineMs } from '../util/time/lease-timing.js'
+import { type ClaimRequest, type Grant, HANDOFF_TOKENS, SPARE_TOKENS, VERIFY_TTL_MS } from '../store/store.js'
+import { deadlineMs, minStartingLeaseMs } from '../util/time/lease-timing.js'
 import { TokenRange } from './token-ranges.js'
 
 /** The minimum number of microseconds that the store's clock advances per local millisecond. `lease-timing.ts` explains the 1% drift. */
 const TOKENS_PER_MS = 990
-
-/** The lock is not handed off if less than this fraction of the lease remains. */
-const MIN_REMAINING_FRACTION = 2 / 3
 
 /** Whether other processes wait for a lock: `unknown`, `none`, or the time at which they started waiting. */
 export type Contention = 'unknown' | 'none' | number
@@ -35,6 +32,11 @@ export class SharedGrant {
   inDoubt: boolean
   /** Reserved tokens, used by semaphores, readers and quorum stores. */
   tokenRange: TokenRange | undefined
+  /**
+   * The current token is the first from the range of a newer grant. The store must confirm this grant before that token is used: if it was
+   * lost, the token may exceed that of the holder that replaced it.
+   */
+  isTokenUnconfirmed = false
   readonly firstToken: number
   /** The largest token used so far. */
   lastToken: number
@@ -65,7 +67,7 @@ export class SharedGrant {
     grant: Grant,
     /** When this process received the grant. */
     readonly receivedAtMs: number,
-    /** The grant arrived in a notification. Until a renewal confirms it, the store keeps it only for the claim window. */
+    /** The grant arrived in a notification. Until a renewal confirms it, the store may keep it only for the claim window. */
     readonly wasPushed = false,
   ) {
     this.request = request
@@ -87,7 +89,7 @@ export class SharedGrant {
     return this.request.id
   }
 
-  /** Whether the grant was pushed and is not confirmed yet, so that the store keeps it only for the claim window. */
+  /** Whether the grant was pushed and is not confirmed yet, so that the store may keep it only for the claim window. */
   get isProvisional(): boolean {
     return this.wasPushed && !this.confirmed
   }
@@ -141,15 +143,14 @@ export class SharedGrant {
    * Hands the lock off to the next local waiter and returns its token, or undefined if the lock must be released in the store.
    *
    * @param priority of the next waiter. Remote priorities are unknown, so under contention it must not be lower than the current holder's
-   * @param claimWindowMs how long the store keeps an unconfirmed grant
    */
-  handOff(nowMs: number, priority: number, contention: Contention, limits: HandoffLimits, claimWindowMs: number): number | undefined {
-    if (!this.allowsHandoff || this.isHandoffDisabled || limits.maxCount === 0) return undefined
-    const remainingMs = this.validUntilMs - nowMs
+  handOff(nowMs: number, priority: number, contention: Contention, limits: HandoffLimits): number | undefined {
+    if (!this.allowsHandoff || this.isHandoffDisabled || this.isTokenUnconfirmed || limits.maxCount === 0) return undefined
+    if (this.deadlineMs - nowMs < minStartingLeaseMs(this.request.ttlMs)) return undefined
     // `extend` may have made the lease longer than the next holder requested. After a crash, other processes would have to wait it out.
-    if (remainingMs > this.leaseMs || remainingMs < Math.min(claimWindowMs, this.request.ttlMs) * MIN_REMAINING_FRACTION) return undefined
+    if (this.validUntilMs - nowMs > this.leaseMs) return undefined
     if (this.mustYieldToRemoteWaiters(nowMs, priority, contention, limits)) return undefined
-    const token = this.nextToken(nowMs)
+    const token = this.request.mode === 'counted' || this.spareTokensOnly ? this.takeReservedToken() : this.nextExclusiveToken(nowMs)
     if (token === undefined) return undefined
     this.lastToken = token
     this.priority = priority
@@ -171,15 +172,17 @@ export class SharedGrant {
     return false
   }
 
-  /** See {@link Grant.allowsHandoff}. */
-  private nextToken(nowMs: number): number | undefined {
-    const usesReservedTokens = this.request.mode === 'counted' || this.spareTokensOnly
-    const token = usesReservedTokens ? this.takeReservedToken() : this.firstToken + Math.floor((nowMs - this.receivedAtMs) * TOKENS_PER_MS)
-    return token !== undefined && token > this.lastToken ? token : undefined
+  /** The store may have lost this grant, so its tokens must stay below those of any later grant. See {@link Grant.allowsHandoff}. */
+  private nextExclusiveToken(nowMs: number): number | undefined {
+    const token = this.lastToken + 1
+    return token - this.firstToken <= Math.min(HANDOFF_TOKENS, (nowMs - this.receivedAtMs) * TOKENS_PER_MS) ? token : undefined
   }
 
   private takeReservedToken(): number | undefined {
     this.tokenRange ??= new TokenRange(this.firstToken)
-    return this.tokenRange.take()
+    const token = this.tokenRange.take()
+    if (token === undefined || token <= this.lastToken) return undefined
+    this.isTokenUnconfirmed = this.lastToken < this.tokenRange.last - SPARE_TOKENS
+    return token
   }
 }

@@ -12,7 +12,7 @@ const CACHE_SIZE = 1_000
 
 export class TokenRange {
   private next: number
-  private last: number
+  last: number
 
   constructor(fencingToken: number) {
     this.next = fencingToken + 1

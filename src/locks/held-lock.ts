@@ -41,6 +41,7 @@ export interface HeldLock extends AsyncDisposable {
   /**
    * A number larger than the token of every earlier holder of this lock. Send it with each write, and have the storage reject smaller
    * tokens. Concurrent holders (semaphore holders or readers) each have their own: increasing within one `Locksmith`, otherwise unordered.
+   * After the store has lost data, this assumes that its clock has advanced by more than 1 ms since the lost grant.
    */
   readonly fencingToken: number
   /**
@@ -290,6 +291,16 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
     } catch (error) {
       if (lease.isActive) throw toUnavailableError(error, 'acquire', name)
     }
+  }
+
+  /** See {@link Lease.canStart}. */
+  get canStart(): boolean {
+    return this.#lease.canStart
+  }
+
+  /** Renews the lease of a lock that no caller has received yet. See {@link LeaseManager.restart}. */
+  renewBeforeStart(extraMs: number): Promise<boolean> {
+    return this.#services.leaseManager.restart(this.#lease, extraMs)
   }
 
   /** Releases a lock that no caller received. */

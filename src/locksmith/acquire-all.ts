@@ -15,7 +15,7 @@ import { getLockParts, isReleasedOrLost } from './section/lock-context.js'
 const getRetryDelayMs = backoff({ baseMs: 25, maxMs: 500, jitter: [0.5, 1] })
 
 /** The lock on a single name. */
-interface LockPart extends ManagedLock {
+export interface LockPart extends ManagedLock {
   raiseToken(fencingToken: number): Promise<void>
   releaseUnused(): Promise<ReleaseOutcome>
 }

@@ -6,7 +6,7 @@ import { createClosedError } from '../acquire/acquire-errors.js'
 import type { CacheHit, Claim, GrantedClaim, WaitOptions } from '../acquire/claim.js'
 import { LockClosedError, LockTimeoutError } from '../errors.js'
 import { hasSubscribers, publish } from '../events.js'
-import { Lease, type LeaseGrant, type LeaseTerms } from '../lease/lease.js'
+import { Lease } from '../lease/lease.js'
 import { LeaseManager } from '../lease/lease-manager.js'
 import { Releaser } from '../lease/releaser.js'
 import type { RenewalWorkerClient } from '../lease/renewal-worker-client.js'
@@ -37,9 +37,11 @@ import { HolderLookup } from './diagnostics/holder-lookup.js'
 import { SlowWaitReporter } from './diagnostics/slow-wait-reporter.js'
 import { WaitMonitor } from './diagnostics/wait-monitor.js'
 import { untrackWhenCollected } from './finalizers.js'
+import { HolderStarter } from './holder-starter.js'
 import { queryLocks } from './query.js'
 import { restoreGrants } from './restore.js'
 import { getLockParts, runWithHeldLocks } from './section/lock-context.js'
+import { assertNotNested, getLinkedLocks, runReentrantSection, shareEnclosingLock } from './section/reentrant.js'
 import { runSection } from './section/run-section.js'
 import { shutDown } from './shutdown.js'
 import { Subscription } from './subscription.js'
@@ -53,6 +55,7 @@ type ClaimOptions = ResolvedAcquireOptions & WaitOptions
 type BusyHandler = (name: string, options: ResolvedAcquireOptions, key?: string, reason?: string) => null | Promise<never>
 
 const returnNull = () => null
+const returnLock = <Lock>(lock: Lock) => lock
 const SIBLING_REASON = ': a concurrent reentrant call inside the same callback is using it'
 
 interface LockManagerOptions {
@@ -70,6 +73,8 @@ interface LockManagerOptions {
 
 export class LockManager implements ClaimRunner {
   readonly clock: Clock
+  /** Every lock must reach its caller through this. */
+  readonly starter: HolderStarter
   private readonly store: LockStore
   private readonly leaseManager: LeaseManager
   private readonly coordinator: AcquireCoordinator
@@ -88,6 +93,7 @@ export class LockManager implements ClaimRunner {
     const context = { store, clock, session, releaser: new Releaser(store, clock) }
     this.store = store
     this.clock = clock
+    this.starter = new HolderStarter(clock, () => this.isClosed)
     this.defaultInfo = encodeClaimInfo(identity)
     this.sectionDefaults = Object.freeze({ ...defaults, isSection: true })
     this.leaseManager = new LeaseManager(context, { worker: createWorker?.(session), stallHint })
@@ -113,7 +119,7 @@ export class LockManager implements ClaimRunner {
   ): Promise<HeldLock | null> {
     try {
       if (isTry) warnIfWaitIgnored('tryAcquire', options)
-      return this.claimOrTry(names, lockMode, resolveAcquireOptions(options, this.options.defaults), isTry)
+      return this.claimOrTry(names, lockMode, resolveAcquireOptions(options, this.options.defaults), isTry, returnLock)
     } catch (error) {
       return Promise.reject(error)
     }
@@ -134,9 +140,11 @@ export class LockManager implements ClaimRunner {
       busyName = name
       return null
     }
-    const lock = await this.claimOrTry(names, lockMode, resolved, isTry, onSkip)
-    if (lock === null) return this.getSkippedResult(busyName)
-    return { ran: true, value: await runSection(lock, this.wrapSection(lockMode, resolved, fn)) }
+    const start = async (lock: ManagedLock | null) =>
+      lock === null
+        ? this.getSkippedResult(busyName)
+        : { ran: true as const, value: await runSection(lock, this.wrapSection(lockMode, resolved, fn)) }
+    return await this.claimOrTry(names, lockMode, resolved, isTry, start, onSkip)
   }
 
   /** Returns the result of a call that was skipped because the lock was busy. */
@@ -152,10 +160,7 @@ export class LockManager implements ClaimRunner {
   ): (lock: L) => Promise<T> | T {
     const getStoreId = this.options.detectDeadlocks ? this.getStoreId : undefined
     if (!reentrant) return getStoreId === undefined ? fn : (lock) => runWithHeldLocks(getLockParts(lock), getStoreId, () => fn(lock))
-    return async (lock) => {
-      const { runReentrantSection } = await import('./section/reentrant.js')
-      return runReentrantSection(lock, getStoreId, () => fn(lock), { owner: this, lockMode })
-    }
+    return (lock) => runReentrantSection(lock, getStoreId, () => fn(lock), { owner: this, lockMode })
   }
 
   /** A linear search is enough, because only slow waits need the ID. A reentrant handle has none: its enclosing section lists the lock. */
@@ -166,11 +171,15 @@ export class LockManager implements ClaimRunner {
     return undefined
   }
 
-  async restore(serialized: string): Promise<HeldLock> {
+  restore(serialized: string): Promise<HeldLock> {
+    return this.starter.run({ waitMs: 0 }, () => this.restoreLock(serialized), returnLock)
+  }
+
+  private async restoreLock(serialized: string): Promise<HeldLock> {
     const { services, defaultInfo: info, subscription } = this
     const grants = await restoreGrants(serialized, { ...services, info, subscription, isClosed: () => this.isClosed })
     if (this.isClosed) throw new LockClosedError('Failed to restore the lock: the locksmith was closed')
-    return combineLocks(grants.map(([terms, grant]) => this.createLock(terms, grant)))
+    return combineLocks(grants.map(([terms, grant]) => this.createLock(new Lease(terms, grant, this.clock))))
   }
 
   /** Whether there are no pending claims, held locks or releases in flight. */
@@ -200,26 +209,30 @@ export class LockManager implements ClaimRunner {
     options: ClaimOptions,
     isTry: boolean,
   ): Promise<Acquired<Mode> | null>
-  acquireWithMode(name: string, lockMode: LockMode, options: ClaimOptions, isTry = false): Promise<SingleHeldLock | CacheHit | null> {
-    if (options.reentrant) {
-      const acquireDirectly = () => this.acquireWithMode(name, lockMode, { ...options, reentrant: false }, isTry)
-      return import('./section/reentrant.js').then(({ assertNotNested }) => assertNotNested(this, name)).then(acquireDirectly)
-    }
+  async acquireWithMode(name: string, lockMode: LockMode, options: ClaimOptions, isTry = false): Promise<SingleHeldLock | CacheHit | null> {
+    if (options.reentrant) assertNotNested(this, name)
     checkName(name, 'name', options.policies?.allowLongNames)
     // A process may wait years to become the leader, which deserves no warning.
     const merged = { ...options, waitMs: isTry ? 0 : options.waitMs, isLongWaitExpected: lockMode === EXCLUSIVE }
-    return this.whenLoaded(lockMode, merged, () => this.claimOne(name, lockMode, merged, merged, isTry ? returnNull : this.throwTimeout))
+    return await this.whenLoaded(lockMode, merged, () =>
+      this.claimOne(name, lockMode, merged, merged, isTry ? returnNull : this.throwTimeout),
+    )
   }
 
-  /** Resolves to null only if `isTry` is set and the lock is busy. */
-  private claimOrTry(
+  /** Calls `start` with the lock, or with null if `isTry` is set and the lock is busy. */
+  private claimOrTry<T>(
     names: string | readonly string[],
     lockMode: LockMode,
     options: ResolvedAcquireOptions,
     isTry: boolean,
+    start: (lock: ManagedLock | null) => T | Promise<T>,
     onSkip: BusyHandler = returnNull,
-  ): Promise<ManagedLock | null> {
-    return isTry ? this.claim(names, lockMode, { ...options, waitMs: 0 }, onSkip) : this.claim(names, lockMode, options, this.throwTimeout)
+  ): Promise<T> {
+    const allowLong = options.policies?.allowLongNames
+    // Copies an array, because the caller may modify it.
+    const checked = typeof names === 'string' ? checkName(names, 'name', allowLong) : checkNames(names, allowLong)
+    const claim = (attempt: ResolvedAcquireOptions) => this.claim(checked, lockMode, attempt, isTry ? onSkip : this.throwTimeout)
+    return this.starter.run(isTry ? { ...options, waitMs: 0 } : options, claim, start)
   }
 
   private claim(
@@ -228,22 +241,19 @@ export class LockManager implements ClaimRunner {
     options: ResolvedAcquireOptions,
     onBusy: BusyHandler,
   ): Promise<ManagedLock | null> {
-    const allowLong = options.policies?.allowLongNames
-    // Copies an array, because the caller may modify it.
-    const checked = typeof names === 'string' ? checkName(names, 'name', allowLong) : checkNames(names, allowLong)
-    if (options.reentrant) return this.claimNested([checked].flat(), lockMode, options, onBusy)
+    if (options.reentrant) return this.claimNested([names].flat(), lockMode, options, onBusy)
     return this.whenLoaded(lockMode, options, (): Promise<ManagedLock | null> => {
-      if (typeof checked === 'string') return this.claimOne(checked, lockMode, options, options, onBusy)
-      if (checked.length === 1) return this.claimOne(checked[0] as string, lockMode, options, options, onBusy)
-      return acquireAll(checked, options, this.clock, {
+      if (typeof names === 'string') return this.claimOne(names, lockMode, options, options, onBusy)
+      if (names.length === 1) return this.claimOne(names[0] as string, lockMode, options, options, onBusy)
+      return acquireAll(names, options, this.clock, {
         acquireOne: (name, waitMs, acquired) => {
           const claimPart = () => this.claimOne(name, lockMode, options, { waitMs, signal: options.signal }, returnNull)
           return this.options.detectDeadlocks ? runWithHeldLocks([...acquired], this.getStoreId, claimPart) : claimPart()
         },
         assertOpen: () => {
-          if (this.isClosed) throw createClosedError(checked.join(', '))
+          if (this.isClosed) throw createClosedError(names.join(', '))
         },
-        onBusy: (name) => onBusy(name, options, checked.join(', ')),
+        onBusy: (name) => onBusy(name, options, names.join(', ')),
       })
     })
   }
@@ -269,7 +279,6 @@ export class LockManager implements ClaimRunner {
       throwIfLost: options.throwIfLost,
       sequenceNumber: nextSequenceNumber(),
     }
-    const { getLinkedLocks, shareEnclosingLock } = await import('./section/reentrant.js')
     // Awaited, so that the stack trace of an immediate error includes the caller.
     return await acquireAll(names, options, this.clock, {
       acquireOne: (name, waitMs) => shareEnclosingLock(name, claim, waitMs),
@@ -321,22 +330,27 @@ export class LockManager implements ClaimRunner {
       publish('halocksmith:granted', { name, id: String(claimId), fencingToken, waitedMs: this.clock.now() - startedAtMs })
     }
     const terms = { name, claimId, info, ttlMs, autoExtend, maxHoldMs, minHoldMs, minReplicas, isSection, throwIfLost }
-    const lock = this.createLock(terms, granted)
+    const lease = new Lease(terms, granted, this.clock)
+    const lock = this.createLock(lease)
     this.subscription.scheduleSubscribe()
+    const verifying = this.leaseManager.verifyConflicting(lease)
+    return verifying === undefined ? this.rejectIfClosed(lock) : withProcessAlive(() => verifying).then(() => this.rejectIfClosed(lock))
+  }
+
+  /** Releases a lock that was granted while the locksmith was being closed. */
+  private rejectIfClosed(lock: SingleHeldLock): SingleHeldLock | Promise<never> {
     if (!this.isClosed) return lock
-    // The lock was granted while the locksmith was being closed.
     return lock.releaseUnused().then(() => {
-      throw createClosedError(name)
+      throw createClosedError(lock.name)
     })
   }
 
-  private createLock(terms: LeaseTerms, grant: LeaseGrant): SingleHeldLock {
-    const lease = new Lease(terms, grant, this.clock)
+  private createLock(lease: Lease): SingleHeldLock {
     this.leaseManager.track(lease)
     const lock = new SingleHeldLock(lease, this.services)
     // No finalizer for a section, which may still be running (on a timer, for example) although nothing references its lock.
     // None either if the store detects process exit: an application may then hold a lock for its lifetime without a reference.
-    if ((terms.isSection !== true || this.options.defaults.policies?.finalizeSections) && this.store.detectsProcessExit !== true)
+    if ((lease.terms.isSection !== true || this.options.defaults.policies?.finalizeSections) && this.store.detectsProcessExit !== true)
       untrackWhenCollected(lock, lease, this.leaseManager)
     return lock
   }

@@ -58,7 +58,8 @@ export class Subscription implements NotificationSource {
         if (this.isClosed) return void unsubscribe().catch(() => undefined)
         this.unsubscribe = unsubscribe
         this.isReady = true
-        if (mayHoldLocks) this.verifyLocks()
+        // Locks acquired before the subscription was ready may have been force-released without a notification.
+        if (mayHoldLocks) this.leaseManager.verifyAll()
       },
       (error) => {
         this.subscribing = undefined
@@ -68,12 +69,6 @@ export class Subscription implements NotificationSource {
     // No claim may be awaiting this promise. The error is not lost: renewals fail too and report it.
     if (mayHoldLocks) subscribing.catch(() => this.leaseManager.isEmpty || this.scheduleSubscribe(RETRY_DELAY_MS))
     return subscribing
-  }
-
-  /** Locks acquired before the subscription was ready may have been force-released without a notification. */
-  private verifyLocks(): void {
-    // A detached lock belongs to another process.
-    for (const { id, isDetached } of this.leaseManager.leases) if (!isDetached) this.leaseManager.verify(id)
   }
 
   private createListener(): SessionListener {
@@ -89,10 +84,9 @@ export class Subscription implements NotificationSource {
         if (!coordinator.onChanged(id)) leaseManager.verify(id)
       },
       othersWait: (id) => coordinator.onContended(id),
-      restored: (isFirst = false) => {
+      restored: () => {
+        leaseManager.verifyAll()
         coordinator.onReconnected()
-        leaseManager.renewUnknown()
-        if (isFirst) this.verifyLocks()
       },
       disconnected: (error, elsewhere) => {
         coordinator.onDisconnected(error)

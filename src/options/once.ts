@@ -23,9 +23,16 @@ export interface OnceOptions<T = unknown> extends AcquireOptions {
 /** The fraction of the interval by which a run may start early: clocks differ, timers fire early, and daylight saving shortens a day. */
 const EARLY_START_TOLERANCE = 0.1
 
+/** When `once()` was called, and when its callback ran. */
+interface RunTimes {
+  readonly calledAtMs: number
+  readonly startedAtMs: number
+  readonly finishedAtMs: number
+}
+
 export interface ResolvedOnceOptions {
-  /** Returns how long to cache the result. May call the user's function. @param elapsedMs the time since `once()` was called */
-  getKeepMs(elapsedMs: number, result: unknown): unknown
+  /** Returns how long to cache the result. May call the user's function. */
+  getKeepMs(times: RunTimes, result: unknown): unknown
   readonly acquireOptions: ResolvedAcquireOptions
 }
 
@@ -37,10 +44,19 @@ export function resolveOnceOptions(options: OnceOptions<never> | undefined, base
     const acquireOptions = resolveAcquireOptions(rest, base)
     if (keepMs !== undefined && everyMs !== undefined)
       throw new LockOptionError('keepMs', keepMs, 'cannot be combined with everyMs, which also sets how long the result is cached')
-    if (typeof keepMs === 'function') return { getKeepMs: (_: number, result: unknown) => keepMs(result as never), acquireOptions }
+    if (typeof keepMs === 'function') return { getKeepMs: (_: RunTimes, result: unknown) => keepMs(result as never), acquireOptions }
     const fixedKeepMs = checkDuration('keepMs', keepMs === undefined ? 0 : keepMs, 0, Math.floor)
     if (everyMs === undefined) return { getKeepMs: () => fixedKeepMs, acquireOptions }
-    const minIntervalMs = checkDuration('everyMs', everyMs, 1, Math.ceil) * (1 - EARLY_START_TOLERANCE)
-    return { getKeepMs: (elapsedMs: number) => Math.max(0, Math.ceil(minIntervalMs - elapsedMs)), acquireOptions }
+    const intervalMs = checkDuration('everyMs', everyMs, 1, Math.ceil)
+    return { getKeepMs: (times: RunTimes) => getIntervalKeepMs(intervalMs, times), acquireOptions }
   })
+}
+
+/**
+ * Returns the time until the next run of a scheduled job may start. The call marks a tick of the schedule. A call that has waited past
+ * later ticks, for example during an outage, runs for the latest of them, so that the other delayed calls receive its result.
+ */
+export function getIntervalKeepMs(everyMs: number, { calledAtMs, startedAtMs, finishedAtMs }: RunTimes): number {
+  const missedTicks = Math.floor((startedAtMs - calledAtMs) / everyMs + EARLY_START_TOLERANCE)
+  return Math.max(0, Math.ceil((missedTicks + 1 - EARLY_START_TOLERANCE) * everyMs - (finishedAtMs - calledAtMs)))
 }

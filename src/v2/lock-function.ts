@@ -3,8 +3,11 @@
 import { readOption } from '../checks.js'
 import { isLockError, LockLostError, LockOptionError, LockTimeoutError } from '../errors.js'
 import type { HeldLock } from '../locks/held-lock.js'
+import { HolderStarter } from '../locksmith/holder-starter.js'
 import type { CloseOptions, Locksmith } from '../locksmith/locksmith.js'
 import { checkName, isLongName, toStoredName } from '../options/names.js'
+import { yieldToEventLoop } from '../util/async/yielding.js'
+import { systemClock } from '../util/time/clock.js'
 import { setImmediate } from '../util/time/native-timers.js'
 import { resolveV2Options, type V2OptionsInput, type V2Settings } from './options.js'
 
@@ -52,15 +55,12 @@ export interface LockFunction {
 /** Accepts the same input as halocksmith 2: options, `'host:port'`, a port, an array or array-like object of nodes, or `{ host, port }`. */
 export function createLockFunction(options?: V2OptionsInput): LockFunction {
   const settings = readOption('options', options, () => resolveV2Options(options))
+  const starter = new HolderStarter(systemClock)
   const lock = ((first?: string | LockCallback, second?: LockCallback): unknown => {
     const [key, callback] = typeof first === 'function' ? ['', first] : [first, second]
-    if (callback === undefined) return acquire(settings, key)
+    if (callback === undefined) return acquireForPromise(settings, key)
     if (typeof callback !== 'function') throw new LockOptionError('callback', callback, 'must be a function')
-    acquire(settings, key).then(
-      // Called outside the promise chain, so that an error thrown by the callback is an uncaught exception, as with any callback.
-      (release) => setImmediate(callback, null, release),
-      (error) => setImmediate(callback as (err: Error) => void, error),
-    )
+    acquireForCallback(starter, settings, key, callback).catch((error) => setImmediate(callback as (err: Error) => void, error))
     return undefined
   }) as LockFunction
   lock.locksmith = settings.locksmith
@@ -68,15 +68,44 @@ export function createLockFunction(options?: V2OptionsInput): LockFunction {
   return lock
 }
 
-async function acquire({ locksmith, ttlMs, waitMs, usesSetnxProtocol }: V2Settings, input: unknown): Promise<Release> {
-  // halocksmith 2 also accepted keys that are not strings, such as numbers.
+async function acquireForPromise(settings: V2Settings, input: unknown): Promise<Release> {
+  const key = toKey(input)
+  return createRelease(await acquire(settings, key), key)
+}
+
+/** The callback runs in a later tick. Other callbacks may have blocked the event loop by then, so the lease is checked again. */
+async function acquireForCallback(starter: HolderStarter, settings: V2Settings, input: unknown, callback: LockCallback): Promise<void> {
+  const key = toKey(input)
+  const start = (lock: HeldLock) => {
+    try {
+      callback(null, createRelease(lock, key))
+    } catch (error) {
+      // Thrown outside the promise chain, so that it is an uncaught exception, as with any callback.
+      process.nextTick(() => {
+        throw error
+      })
+    }
+  }
+  const acquireAndYield = async (attempt: V2Settings) => {
+    const lock = await acquire(attempt, key)
+    await yieldToEventLoop()
+    return lock
+  }
+  await starter.run(settings, acquireAndYield, start)
+}
+
+/** halocksmith 2 also accepted keys that are not strings, such as numbers. */
+function toKey(input: unknown): string {
   const text = readOption('key', input, () => String(input ?? ''))
-  const key = checkName(text, 'key', true)
+  return checkName(text, 'key', true)
+}
+
+async function acquire({ locksmith, ttlMs, waitMs, usesSetnxProtocol }: V2Settings, key: string): Promise<HeldLock> {
   const names = getLockNames(key, usesSetnxProtocol)
   try {
     const lock = await locksmith.acquire(names, { ttlMs, waitMs, autoExtend: false })
     if (lock.name !== key) await adaptToLongKey(key, lock, ttlMs)
-    return createRelease(lock, key)
+    return lock
   } catch (error) {
     if (!(error instanceof LockTimeoutError)) throw setErrorKey(error, key)
     // The message of halocksmith 2, including its misspelling, because applications may match it.

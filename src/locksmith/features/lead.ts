@@ -27,14 +27,15 @@ export async function lead(
   const leader = manager.wrapSection(EXCLUSIVE, options, fn)
   // Later calls reject like any call on a closed locksmith. Otherwise a loop around `lead()` would never end.
   const rejectsOnClose = resolvedOnClose.has(manager)
-  // Repeats only after the lock was lost.
-  for (;;) {
-    const lock = await manager.acquireWithMode(name, EXCLUSIVE, options).catch((error) => {
+  const acquire = (attempt: ResolvedAcquireOptions) =>
+    manager.acquireWithMode(name, EXCLUSIVE, attempt).catch((error) => {
       if (rejectsOnClose || !(error instanceof LockClosedError)) throw error
       resolvedOnClose.add(manager)
     })
-    if (lock === undefined || !(await runTerm(manager, lock, options, leader))) return
-  }
+  let wasLost: boolean
+  do {
+    wasLost = await manager.starter.run(options, acquire, (lock) => lock !== undefined && runTerm(manager, lock, options, leader))
+  } while (wasLost)
 }
 
 /** Runs one term as the leader. Resolves to true if the lock was lost and must be acquired again. */

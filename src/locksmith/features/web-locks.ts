@@ -3,6 +3,7 @@
  * has no concept of a lost lock, so a request whose lock is lost rejects as if it had been stolen.
  */
 
+import type { WaitOptions } from '../../acquire/claim.js'
 import { isLockError } from '../../errors.js'
 import type { SingleHeldLock } from '../../locks/held-lock.js'
 import type { LockMode } from '../../locks/lock-definition.js'
@@ -109,8 +110,12 @@ export function createWebLockManager(
       const request = readRequest(args)
       validateRequest(request)
       const acknowledge = trackRequest(unacknowledged)
-      const lock = await acquire(manager, request, acknowledge).finally(acknowledge)
-      return (lock === null ? request.callback(null) : runCallback(lock, request)) as never
+      const { signal, ifAvailable, steal } = request
+      return (await manager.starter.run(
+        { waitMs: ifAvailable || steal ? 0 : manager.sectionDefaults.waitMs, signal, onWaiting: acknowledge },
+        (waitOptions) => acquire(manager, request, waitOptions).finally(acknowledge),
+        (lock) => (lock === null ? request.callback(null) : runCallback(lock, request)),
+      )) as never
     },
     query: async () => {
       if (unacknowledged.size > 0) await waitAtMost(ENQUEUE_TIMEOUT_MS, systemClock, Promise.all(unacknowledged))
@@ -198,13 +203,13 @@ function validateRequest({ name, mode, ifAvailable, steal, signal }: Request): v
   if (signal?.aborted) throw getAbortReason(signal)
 }
 
-async function acquire(manager: LockManager, request: Request, onWaiting: () => void): Promise<SingleHeldLock | null> {
+async function acquire(manager: LockManager, request: Request, waitOptions: WaitOptions): Promise<SingleHeldLock | null> {
   const { name, mode, ifAvailable, steal, signal } = request
   const stored = toStoredName(name)
   const isLong = stored !== name
   // Reject lone surrogates, which the digest of a long name cannot distinguish.
   if (isLong) checkName(name, 'name', true)
-  const options = { ...manager.sectionDefaults, signal, onWaiting, ...(isLong && { metadata: { name } }) }
+  const options = { ...manager.sectionDefaults, ...waitOptions, ...(isLong && { metadata: { name } }) }
   const acquiring = manager.acquireWithMode(stored, steal ? STEAL : MODES[mode], options, ifAvailable || steal)
   const lock = await (isLong ? acquiring.catch((error) => rethrowWithName(name, error)) : acquiring)
   // A custom store may not support `steal`.
@@ -238,8 +243,6 @@ function runCallback(lock: SingleHeldLock, { name, mode, callback }: Request): P
       return result
     }
     signal.addEventListener('abort', rejectIfLost)
-    // The lock may have been stolen already. The callback still runs.
-    rejectIfLost()
     runSection(lock, () => callback(Object.freeze({ name, mode, signal, fencingToken })), release).then(resolve, reject)
   })
 }

@@ -3,17 +3,22 @@
  * of it. The error is retained only while such calls exist.
  */
 
+/** The error of a callback on this locksmith, and its stored encoding, by which a waiting call recognizes it. */
+export interface LocalFailure {
+  readonly encoded: string
+  readonly error: unknown
+}
+
 interface WaitingCalls {
   count: number
-  /** The last error of a callback on this locksmith, and its stored encoding, by which a waiting call recognizes it. */
-  failure?: { readonly encoded: string; readonly error: unknown }
+  failure?: LocalFailure
 }
 
 /** The waiting calls of each lock manager, by lock name. */
 const waitingCalls = new WeakMap<object, Map<string, WaitingCalls>>()
 
 /** Counts a call as waiting until `acquiring` settles. Resolves to its result, and to the failure that was recorded meanwhile. */
-export async function watchFailures<T>(owner: object, name: string, acquiring: Promise<T>): Promise<[T, WaitingCalls['failure']]> {
+export async function watchFailures<T>(owner: object, name: string, acquiring: Promise<T>): Promise<[T, LocalFailure | undefined]> {
   const byName = waitingCalls.get(owner) ?? new Map<string, WaitingCalls>()
   const calls = byName.get(name) ?? { count: 0 }
   waitingCalls.set(owner, byName.set(name, calls))

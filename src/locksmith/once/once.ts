@@ -7,6 +7,7 @@ import { LockOnceFailedError, LockOptionError, REDACTED } from '../../errors.js'
 import type { SingleHeldLock } from '../../locks/held-lock.js'
 import type { CriticalSection, TryResult } from '../../locks/lock-definition.js'
 import { EXCLUSIVE } from '../../locks/mutex.js'
+import type { ResolvedAcquireOptions } from '../../options/acquire.js'
 import { checkCallback } from '../../options/call-styles.js'
 import { checkName } from '../../options/names.js'
 import { type OnceOptions, type ResolvedOnceOptions, resolveOnceOptions } from '../../options/once.js'
@@ -15,7 +16,7 @@ import { warn } from '../../warnings.js'
 import type { LockManager } from '../lock-manager.js'
 import { runSection, type SectionCompletion } from '../section/run-section.js'
 import { computeKeepMs } from './keep-time.js'
-import { recordFailure, watchFailures } from './local-failures.js'
+import { type LocalFailure, recordFailure, watchFailures } from './local-failures.js'
 import { decodeResult, encodeError, encodeResult } from './result-codec.js'
 
 /** The stored encoding of each object result, for `forget(name, seen)`. The caller may have mutated the object since. */
@@ -32,20 +33,31 @@ export async function once<T>(
   const options = checkArguments(manager, name, rawOptions, fn)
   const { acquireOptions } = options
   const calledAtMs = manager.clock.now()
-  const [result, failure] = await watchFailures(manager, name, manager.acquireWithMode(name, ONCE, acquireOptions))
-  if ('fencingToken' in result) return run(manager, result, options, calledAtMs, fn)
-  const decoded = decodeResult(result.cachedResult)
-  if ('value' in decoded) return rememberEncoding(decoded.value, result.cachedResult) as T
-  if ('isTooLong' in decoded) {
-    // The result was too large to store: run `fn` here too, and leave the cached result in place.
-    const waitMs = Math.max(0, Math.ceil(calledAtMs + acquireOptions.waitMs - manager.clock.now()))
-    const lock = await manager.acquireWithMode(name, EXCLUSIVE, { ...acquireOptions, waitMs })
-    return runSection(lock, manager.wrapSection(EXCLUSIVE, acquireOptions, fn), () => lock.release())
+  let failure: LocalFailure | undefined
+  const acquire = async (attempt: ResolvedAcquireOptions) => {
+    const [result, recorded] = await watchFailures(manager, name, manager.acquireWithMode(name, ONCE, attempt))
+    failure = recorded
+    return result
   }
-  const prefix = `Another caller ran once(${JSON.stringify(name)})`
-  if ('reason' in decoded) throw new LockOnceFailedError(`${prefix}, but its result is not serializable: ${decoded.reason}`, { key: name })
-  const cause = failure?.encoded === result.cachedResult ? failure.error : decoded.error
-  throw new LockOnceFailedError(`${prefix}, and its callback failed: ${decoded.error.message}`, { key: name, cause })
+  return await manager.starter.run(acquireOptions, acquire, (result) => {
+    if ('fencingToken' in result) return run(manager, result, options, calledAtMs, fn)
+    const decoded = decodeResult(result.cachedResult)
+    if ('value' in decoded) return rememberEncoding(decoded.value, result.cachedResult) as T
+    if ('isTooLong' in decoded) {
+      // The result was too large to store: run `fn` here too, and leave the cached result in place.
+      const waitMs = Math.max(0, Math.ceil(calledAtMs + acquireOptions.waitMs - manager.clock.now()))
+      return manager.starter.run(
+        { ...acquireOptions, waitMs },
+        (attempt) => manager.acquireWithMode(name, EXCLUSIVE, attempt),
+        (lock) => runSection(lock, manager.wrapSection(EXCLUSIVE, acquireOptions, fn), () => lock.release()),
+      )
+    }
+    const prefix = `Another caller ran once(${JSON.stringify(name)})`
+    if ('reason' in decoded)
+      throw new LockOnceFailedError(`${prefix}, but its result is not serializable: ${decoded.reason}`, { key: name })
+    const cause = failure?.encoded === result.cachedResult ? failure.error : decoded.error
+    throw new LockOnceFailedError(`${prefix}, and its callback failed: ${decoded.error.message}`, { key: name, cause })
+  })
 }
 
 export async function tryOnce<T>(
@@ -56,9 +68,11 @@ export async function tryOnce<T>(
 ): Promise<TryResult<T>> {
   const options = checkArguments(manager, name, rawOptions, fn)
   const calledAtMs = manager.clock.now()
-  const result = await manager.acquireWithMode(name, ONCE, options.acquireOptions, true)
-  if (result === null || !('fencingToken' in result)) return manager.getSkippedResult(name)
-  return { ran: true, value: await run(manager, result, options, calledAtMs, fn) }
+  const acquire = (attempt: ResolvedAcquireOptions) => manager.acquireWithMode(name, ONCE, attempt, true)
+  return await manager.starter.run({ ...options.acquireOptions, waitMs: 0 }, acquire, async (result): Promise<TryResult<T>> => {
+    if (result === null || !('fencingToken' in result)) return manager.getSkippedResult(name)
+    return { ran: true, value: await run(manager, result, options, calledAtMs, fn) }
+  })
 }
 
 function checkArguments(manager: LockManager, name: string, options: OnceOptions<never> | undefined, fn: unknown): ResolvedOnceOptions {
@@ -75,10 +89,12 @@ function run<T>(
   calledAtMs: number,
   fn: CriticalSection<T>,
 ): Promise<T> {
+  const startedAtMs = manager.clock.now()
   const toCachedResult = (completion: SectionCompletion): CachedResult | undefined => {
     if ('value' in completion) {
       const text = encodeAndWarn(lock.name, completion.value)
-      return { text, keepMs: computeKeepMs(lock.name, () => getKeepMs(manager.clock.now() - calledAtMs, completion.value)) }
+      const times = { calledAtMs, startedAtMs, finishedAtMs: manager.clock.now() }
+      return { text, keepMs: computeKeepMs(lock.name, () => getKeepMs(times, completion.value)) }
     }
     if (wasAborted(completion.error, [lock.signal, acquireOptions.signal])) return undefined
     const text = encodeError(completion.error)

@@ -20,6 +20,14 @@ export function deadlineMs(validUntilMs: number, leaseMs: number): number {
 }
 
 /**
+ * Returns how much time before its deadline a new holder needs: two thirds of the lease, and a little for the time until its code runs. The
+ * second term applies below 100 ms, where the safety margin alone takes much of the other third.
+ */
+export function minStartingLeaseMs(leaseMs: number): number {
+  return Math.min(0.7 * leaseMs, 0.8 * (leaseMs - safetyMarginMs(leaseMs)))
+}
+
+/**
  * Returns when to renew: after a third of the lease, which leaves room for two more attempts before the deadline. Jitter moves the time up
  * to a fifth earlier, so that locks do not renew in lockstep.
  */

@@ -248,6 +248,26 @@ test.each(['once', 'tryOnce'])('%s: runs a job once per period, regardless of it
   expect(runs).toEqual([0, 1, 2, 3, 4])
 })
 
+test.each([55_000, 61_000, 150_000])('everyMs runs a job once after an outage of %i ms, and again at the next tick', async (outageMs) => {
+  const clock = new FakeClock()
+  const store = new TestStore({ clock })
+  const job = vi.fn()
+  const tick = () => createLocksmith({ store }).once('digest', { everyMs: 60_000 }, job)
+  const nextTickMs = clock.now() + (outageMs < 120_000 ? 120_000 : 180_000)
+  await store.disconnect()
+  const delayed = tick()
+  await clock.advance(outageMs)
+  await store.reconnect()
+  await clock.advance(2_000)
+  await delayed
+  // The request of an instance that reconnects later.
+  await tick()
+  expect(job).toHaveBeenCalledTimes(1)
+  await clock.advance(nextTickMs - clock.now())
+  await tick()
+  expect(job).toHaveBeenCalledTimes(2)
+})
+
 test('rejects an invalid everyMs, and everyMs combined with keepMs', async () => {
   const locksmith = createLocksmith({ store: new TestStore() })
   for (const [options, option] of [

@@ -93,7 +93,7 @@ describe('handoff', () => {
       sharedGrant = entry.value.sharedGrant
       tokens.push(entry.value.fencingToken)
     }
-    expect(tokens).toEqual([FIRST_TOKEN, FIRST_TOKEN + 990, FIRST_TOKEN + 1_980, FIRST_TOKEN + 2_970])
+    expect(tokens).toEqual([FIRST_TOKEN, FIRST_TOKEN + 1, FIRST_TOKEN + 2, FIRST_TOKEN + 3])
     // No waiter is left to reuse the queue slot, so it is canceled.
     expect(store.pending).toEqual(['release'])
     expect(store.take('release').args).toEqual(['a', 'session.2', { withdraw: true }])

@@ -222,10 +222,11 @@ describe('a failed renewal', () => {
     const [uncertain, certain] = [addLease(), addLease({ ttlMs: 60_000 })]
     await clock.advance(FIRST_RENEWAL_MS)
     await store.take('renew').fail(unreachableFailure())
-    manager.renewUnknown()
+    manager.verifyAll()
     const renewal = store.take('renew')
-    expect(renewal.args[1]).toBe(uncertain.id)
-    expect(store.pending).toEqual([])
+    expect(renewal.args.slice(1, 3)).toEqual([uncertain.id, uncertain.terms.ttlMs])
+    // The other lease is only verified.
+    expect(store.take('renew').args.slice(1, 3)).toEqual([certain.id, 1])
     await renewal.reply(held())
     expect([uncertain.state, certain.state]).toEqual(['held', 'held'])
   })

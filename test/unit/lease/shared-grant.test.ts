@@ -18,21 +18,20 @@ test('caps the lease at the requested ttlMs, regardless of the reply', () => {
 })
 
 describe('the fencing tokens of an exclusive lock', () => {
-  test('increase by 990 per millisecond', () => {
+  test('increase by one, however much time has passed', () => {
     const sharedGrant = createGrant()
-    expect(sharedGrant.handOff(START_MS + 1, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBe(FIRST_TOKEN + 990)
-    expect(sharedGrant.handOff(START_MS + 1.5, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBe(FIRST_TOKEN + 1_485)
-    expect([sharedGrant.firstToken, sharedGrant.lastToken]).toEqual([FIRST_TOKEN, FIRST_TOKEN + 1_485])
+    expect(sharedGrant.handOff(START_MS + 1, 0, UNCONTENDED, HANDOFF_LIMITS)).toBe(FIRST_TOKEN + 1)
+    expect(sharedGrant.handOff(START_MS + 500, 0, UNCONTENDED, HANDOFF_LIMITS)).toBe(FIRST_TOKEN + 2)
+    expect([sharedGrant.firstToken, sharedGrant.lastToken]).toEqual([FIRST_TOKEN, FIRST_TOKEN + 2])
   })
 
   test('are never reused: a handoff fails if no new token is available yet', () => {
     const sharedGrant = createGrant()
-    expect(sharedGrant.handOff(START_MS, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
+    expect(sharedGrant.handOff(START_MS, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeUndefined()
     expect(sharedGrant.hasUnreportedToken).toBe(false)
-    expect(sharedGrant.handOff(START_MS + 0.01, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBe(FIRST_TOKEN + 9)
-    expect(sharedGrant.handOff(START_MS + 0.0105, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBe(FIRST_TOKEN + 10)
-    expect(sharedGrant.handOff(START_MS + 0.0106, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
-    expect(sharedGrant.lastToken).toBe(FIRST_TOKEN + 10)
+    expect(sharedGrant.handOff(START_MS + 0.002, 0, UNCONTENDED, HANDOFF_LIMITS)).toBe(FIRST_TOKEN + 1)
+    expect(sharedGrant.handOff(START_MS + 0.002, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeUndefined()
+    expect(sharedGrant.lastToken).toBe(FIRST_TOKEN + 1)
   })
 
   test('increase, and never exceed the token that the server would issue at the same time', () => {
@@ -42,7 +41,7 @@ describe('the fencing tokens of an exclusive lock', () => {
         let [nowMs, last] = [START_MS, FIRST_TOKEN]
         for (const pauseMs of pauses) {
           nowMs += pauseMs
-          const token = sharedGrant.handOff(nowMs, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)
+          const token = sharedGrant.handOff(nowMs, 0, UNCONTENDED, HANDOFF_LIMITS)
           if (token === undefined) continue
           expect(Number.isSafeInteger(token)).toBe(true)
           expect(token).toBeGreaterThan(last)
@@ -58,28 +57,23 @@ describe('the fencing tokens of an exclusive lock', () => {
   test('exceed the token of a multi-name lock that the grant was part of', () => {
     const sharedGrant = createGrant()
     sharedGrant.raiseToken(FIRST_TOKEN + 990)
-    expect(sharedGrant.handOff(START_MS + 1, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
+    expect(sharedGrant.handOff(START_MS + 1, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeUndefined()
     expect([sharedGrant.hasUnreportedToken, sharedGrant.lastToken]).toEqual([true, FIRST_TOKEN + 990])
-    expect(sharedGrant.handOff(START_MS + 1.1, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBe(FIRST_TOKEN + 1_089)
-  })
-
-  test('count from the arrival of a grant notification, which is later than the grant', () => {
-    const sharedGrant = createGrant({ pushed: true, validUntilMs: START_MS + WINDOW_MS })
-    expect(sharedGrant.handOff(START_MS + 2, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBe(FIRST_TOKEN + 1_980)
+    expect(sharedGrant.handOff(START_MS + 1.1, 0, UNCONTENDED, HANDOFF_LIMITS)).toBe(FIRST_TOKEN + 991)
   })
 })
 
 test('a counted grant has 15 additional tokens, regardless of the elapsed time', () => {
   const sharedGrant = createGrant({ mode: 'counted', permits: 2, limit: 5 })
-  const tokens = Array.from({ length: SPARE_TOKENS }, () => sharedGrant.handOff(START_MS, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS))
+  const tokens = Array.from({ length: SPARE_TOKENS }, () => sharedGrant.handOff(START_MS, 0, UNCONTENDED, HANDOFF_LIMITS))
   expect(tokens).toEqual(Array.from({ length: SPARE_TOKENS }, (_, i) => FIRST_TOKEN + 1 + i))
-  expect(sharedGrant.handOff(START_MS + 1_000, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
+  expect(sharedGrant.handOff(START_MS + 1_000, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeUndefined()
   expect(sharedGrant.lastToken).toBe(FIRST_TOKEN + SPARE_TOKENS)
 })
 
 describe('a handoff fails', () => {
   const handOffLater = (sharedGrant: ReturnType<typeof createGrant>, limits = HANDOFF_LIMITS) =>
-    sharedGrant.handOff(START_MS + 1, 0, UNCONTENDED, limits, WINDOW_MS)
+    sharedGrant.handOff(START_MS + 1, 0, UNCONTENDED, limits)
 
   test.each([undefined, false])('if the grant does not allow handoff: %s', (canHandOn) => {
     expect(handOffLater(createGrant({ allowsHandoff: canHandOn }))).toBeUndefined()
@@ -96,112 +90,113 @@ describe('a handoff fails', () => {
     expect(handOffLater(createGrant(), { maxCount: 0, maxDurationMs: 50 })).toBeUndefined()
   })
 
+  test('if a pushed grant lasts only for the claim window', () => {
+    expect(handOffLater(createGrant({ pushed: true, validUntilMs: START_MS + WINDOW_MS }))).toBeUndefined()
+  })
+
   test.each([
-    ['the claim window remains of a long, unconfirmed lease', 30_000, 2 / 3],
-    ['a lease that is shorter than the claim window remains', 600, 2 / 3],
-  ])('if less than two thirds of %s', (_, ttlMs, fraction) => {
-    const minRemainingMs = Math.min(WINDOW_MS, ttlMs) * fraction
-    const validUntilMs = START_MS + Math.min(ttlMs, WINDOW_MS)
+    [30_000, 21_310],
+    [600, 436],
+  ])('if a lease of %i ms has less than %i ms left, including the safety margin', (ttlMs, minRemainingMs) => {
+    const validUntilMs = START_MS + ttlMs
     const sharedGrant = createGrant({ ttlMs, validUntilMs })
-    expect(sharedGrant.handOff(validUntilMs - minRemainingMs + 0.1, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
-    expect(sharedGrant.handOff(validUntilMs - minRemainingMs - 0.1, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBeGreaterThan(FIRST_TOKEN)
+    expect(sharedGrant.handOff(validUntilMs - minRemainingMs + 0.1, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeUndefined()
+    expect(sharedGrant.handOff(validUntilMs - minRemainingMs - 0.1, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeGreaterThan(FIRST_TOKEN)
     sharedGrant.confirm(validUntilMs + 100, ttlMs)
-    expect(sharedGrant.handOff(validUntilMs - minRemainingMs + 0.1, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBeGreaterThan(FIRST_TOKEN)
+    expect(sharedGrant.handOff(validUntilMs - minRemainingMs + 0.1, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeGreaterThan(FIRST_TOKEN)
   })
 
   test('if the lease was extended beyond the ttlMs of the next waiter', () => {
     const sharedGrant = createGrant({ ttlMs: 1_000 })
-    sharedGrant.confirm(START_MS + 60_000, 60_000)
+    sharedGrant.confirm(START_MS + 6_000, 6_000)
     expect(handOffLater(sharedGrant)).toBeUndefined()
-    expect(sharedGrant.handOff(START_MS + 59_100, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBeGreaterThan(FIRST_TOKEN)
+    expect(sharedGrant.handOff(START_MS + 5_100, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeGreaterThan(FIRST_TOKEN)
   })
 })
 
 describe('without contention', () => {
-  test('handoffs are limited neither in number nor in time', () => {
+  test('handoffs are limited only by the 1,000 reserved tokens', () => {
     const sharedGrant = createGrant({ validUntilMs: START_MS + 30_000 })
-    for (let i = 1; i <= 1_000; i++)
-      expect(sharedGrant.handOff(START_MS + i, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBe(FIRST_TOKEN + 990 * i)
+    for (let i = 1; i <= 1_000; i++) expect(sharedGrant.handOff(START_MS + i, 0, UNCONTENDED, HANDOFF_LIMITS)).toBe(FIRST_TOKEN + i)
+    expect(sharedGrant.handOff(START_MS + 1_001, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeUndefined()
   })
 })
 
 describe('while other processes wait', () => {
   test('allows 16 handoffs', () => {
     const sharedGrant = createGrant()
-    for (let i = 1; i <= 16; i++)
-      expect(sharedGrant.handOff(START_MS + i, 0, START_MS, HANDOFF_LIMITS, WINDOW_MS)).toBe(FIRST_TOKEN + 990 * i)
-    expect(sharedGrant.handOff(START_MS + 17, 0, START_MS, HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
-    expect(sharedGrant.lastToken).toBe(FIRST_TOKEN + 990 * 16)
+    for (let i = 1; i <= 16; i++) expect(sharedGrant.handOff(START_MS + i, 0, START_MS, HANDOFF_LIMITS)).toBe(FIRST_TOKEN + i)
+    expect(sharedGrant.handOff(START_MS + 17, 0, START_MS, HANDOFF_LIMITS)).toBeUndefined()
+    expect(sharedGrant.lastToken).toBe(FIRST_TOKEN + 16)
   })
 
   test('allows handoffs for 50 ms', () => {
     const sharedGrant = createGrant()
-    expect(sharedGrant.handOff(START_MS + 49.9, 0, START_MS, HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
-    expect(sharedGrant.handOff(START_MS + 50, 0, START_MS, HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
+    expect(sharedGrant.handOff(START_MS + 49.9, 0, START_MS, HANDOFF_LIMITS)).toBeDefined()
+    expect(sharedGrant.handOff(START_MS + 50, 0, START_MS, HANDOFF_LIMITS)).toBeUndefined()
   })
 
   test('counts only the handoffs since contention began', () => {
     const sharedGrant = createGrant()
-    for (let i = 1; i <= 100; i++) sharedGrant.handOff(START_MS + i, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)
+    for (let i = 1; i <= 100; i++) sharedGrant.handOff(START_MS + i, 0, UNCONTENDED, HANDOFF_LIMITS)
     const contendedSinceMs = START_MS + 100
-    for (let i = 1; i <= 16; i++)
-      expect(sharedGrant.handOff(contendedSinceMs + i, 0, contendedSinceMs, HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
-    expect(sharedGrant.handOff(contendedSinceMs + 17, 0, contendedSinceMs, HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
+    for (let i = 1; i <= 16; i++) expect(sharedGrant.handOff(contendedSinceMs + i, 0, contendedSinceMs, HANDOFF_LIMITS)).toBeDefined()
+    expect(sharedGrant.handOff(contendedSinceMs + 17, 0, contendedSinceMs, HANDOFF_LIMITS)).toBeUndefined()
   })
 
   test('counts from the grant if contention began earlier, so each grant gets a full budget', () => {
     const sharedGrant = createGrant()
-    expect(sharedGrant.handOff(START_MS + 49, 0, START_MS - 10_000, HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
-    expect(sharedGrant.handOff(START_MS + 50, 0, START_MS - 10_000, HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
+    expect(sharedGrant.handOff(START_MS + 49, 0, START_MS - 10_000, HANDOFF_LIMITS)).toBeDefined()
+    expect(sharedGrant.handOff(START_MS + 50, 0, START_MS - 10_000, HANDOFF_LIMITS)).toBeUndefined()
   })
 
   test('does not reset the budget on a later contention notification', () => {
     const sharedGrant = createGrant()
-    expect(sharedGrant.handOff(START_MS + 10, 0, START_MS + 5, HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
-    expect(sharedGrant.handOff(START_MS + 54, 0, START_MS + 40, HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
-    expect(sharedGrant.handOff(START_MS + 55, 0, START_MS + 54, HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
+    expect(sharedGrant.handOff(START_MS + 10, 0, START_MS + 5, HANDOFF_LIMITS)).toBeDefined()
+    expect(sharedGrant.handOff(START_MS + 54, 0, START_MS + 40, HANDOFF_LIMITS)).toBeDefined()
+    expect(sharedGrant.handOff(START_MS + 55, 0, START_MS + 54, HANDOFF_LIMITS)).toBeUndefined()
   })
 
   test('does not hand off to a lower priority, because a remote waiter may have a higher one', () => {
     const sharedGrant = createGrant({ priority: 1 })
-    expect(sharedGrant.handOff(START_MS + 1, 0, START_MS, HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
-    expect(sharedGrant.handOff(START_MS + 2, 1, START_MS, HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
-    expect(sharedGrant.handOff(START_MS + 3, 2, START_MS, HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
-    expect(sharedGrant.handOff(START_MS + 4, 1, START_MS, HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
+    expect(sharedGrant.handOff(START_MS + 1, 0, START_MS, HANDOFF_LIMITS)).toBeUndefined()
+    expect(sharedGrant.handOff(START_MS + 2, 1, START_MS, HANDOFF_LIMITS)).toBeDefined()
+    expect(sharedGrant.handOff(START_MS + 3, 2, START_MS, HANDOFF_LIMITS)).toBeDefined()
+    expect(sharedGrant.handOff(START_MS + 4, 1, START_MS, HANDOFF_LIMITS)).toBeUndefined()
     // Without contention, only the priorities of local waiters matter.
-    expect(sharedGrant.handOff(START_MS + 5, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
-    expect(sharedGrant.handOff(START_MS + 6, 0, START_MS, HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
+    expect(sharedGrant.handOff(START_MS + 5, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeDefined()
+    expect(sharedGrant.handOff(START_MS + 6, 0, START_MS, HANDOFF_LIMITS)).toBeDefined()
   })
 
   test('resets the budget when contention ends', () => {
     const sharedGrant = createGrant()
-    for (let i = 1; i <= 16; i++) sharedGrant.handOff(START_MS + i, 0, START_MS, HANDOFF_LIMITS, WINDOW_MS)
-    expect(sharedGrant.handOff(START_MS + 20, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
-    for (let i = 1; i <= 16; i++) expect(sharedGrant.handOff(START_MS + 20 + i, 0, START_MS + 20, HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
-    expect(sharedGrant.handOff(START_MS + 37, 0, START_MS + 20, HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
+    for (let i = 1; i <= 16; i++) sharedGrant.handOff(START_MS + i, 0, START_MS, HANDOFF_LIMITS)
+    expect(sharedGrant.handOff(START_MS + 20, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeDefined()
+    for (let i = 1; i <= 16; i++) expect(sharedGrant.handOff(START_MS + 20 + i, 0, START_MS + 20, HANDOFF_LIMITS)).toBeDefined()
+    expect(sharedGrant.handOff(START_MS + 37, 0, START_MS + 20, HANDOFF_LIMITS)).toBeUndefined()
   })
 })
 
 describe('while contention is unknown', () => {
   test.each([true, undefined])('assumes contention since the grant, unless the grant ruled it out: othersWait %s', (othersWait) => {
     const sharedGrant = createGrant({ othersWait })
-    expect(sharedGrant.handOff(START_MS + 49, 0, 'unknown', HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
-    expect(sharedGrant.handOff(START_MS + 50, 0, 'unknown', HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
+    expect(sharedGrant.handOff(START_MS + 49, 0, 'unknown', HANDOFF_LIMITS)).toBeDefined()
+    expect(sharedGrant.handOff(START_MS + 50, 0, 'unknown', HANDOFF_LIMITS)).toBeUndefined()
   })
 
   test('assumes that contention began after an uncontended grant', () => {
     const sharedGrant = createGrant({ othersWait: false })
-    for (let i = 1; i <= 16; i++) expect(sharedGrant.handOff(START_MS + 100 + i, 0, 'unknown', HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
-    expect(sharedGrant.handOff(START_MS + 117, 0, 'unknown', HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
+    for (let i = 1; i <= 16; i++) expect(sharedGrant.handOff(START_MS + 100 + i, 0, 'unknown', HANDOFF_LIMITS)).toBeDefined()
+    expect(sharedGrant.handOff(START_MS + 117, 0, 'unknown', HANDOFF_LIMITS)).toBeUndefined()
     // The store reports that no other process waits.
-    expect(sharedGrant.handOff(START_MS + 118, 0, UNCONTENDED, HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
-    expect(sharedGrant.handOff(START_MS + 119, 0, 'unknown', HANDOFF_LIMITS, WINDOW_MS)).toBeDefined()
+    expect(sharedGrant.handOff(START_MS + 118, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeDefined()
+    expect(sharedGrant.handOff(START_MS + 119, 0, 'unknown', HANDOFF_LIMITS)).toBeDefined()
   })
 
   test('keeps counting from the contention that was reported earlier', () => {
     const sharedGrant = createGrant({ othersWait: false })
-    for (let i = 1; i <= 16; i++) sharedGrant.handOff(START_MS + i, 0, i % 2 === 0 ? START_MS : 'unknown', HANDOFF_LIMITS, WINDOW_MS)
-    expect(sharedGrant.handOff(START_MS + 17, 0, 'unknown', HANDOFF_LIMITS, WINDOW_MS)).toBeUndefined()
+    for (let i = 1; i <= 16; i++) sharedGrant.handOff(START_MS + i, 0, i % 2 === 0 ? START_MS : 'unknown', HANDOFF_LIMITS)
+    expect(sharedGrant.handOff(START_MS + 17, 0, 'unknown', HANDOFF_LIMITS)).toBeUndefined()
   })
 })
 

@@ -231,14 +231,14 @@ describe('release() with handoff', () => {
   test('finds the shared grant sealed after serialize()', () => {
     hold()
     const sharedGrant = createSharedGrant(clock.now(), { allowsHandoff: true })
-    expect(sharedGrant.handOff(clock.now() + 1, 0, Number.POSITIVE_INFINITY, { maxCount: 1, maxDurationMs: 1 }, 5_000)).toBeDefined()
+    expect(sharedGrant.handOff(clock.now() + 1, 0, Number.POSITIVE_INFINITY, { maxCount: 1, maxDurationMs: 1 })).toBeDefined()
     lease = new Lease(lease.terms, { sharedGrant, fencingToken: sharedGrant.lastToken }, clock)
     new SingleHeldLock(lease, {
       ...createContext(store, clock),
       leaseManager,
       handOff,
     }).serialize()
-    expect(sharedGrant.handOff(clock.now() + 2, 0, Number.POSITIVE_INFINITY, { maxCount: 1, maxDurationMs: 1 }, 5_000)).toBeUndefined()
+    expect(sharedGrant.handOff(clock.now() + 2, 0, Number.POSITIVE_INFINITY, { maxCount: 1, maxDurationMs: 1 })).toBeUndefined()
   })
 })
 

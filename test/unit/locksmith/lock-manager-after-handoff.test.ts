@@ -49,7 +49,7 @@ describe('a lock received by handoff', () => {
     await store.take('release').reply({ status: 'released' })
     await clock.advance(TTL_MS / 3)
     const renewal = store.take('renew')
-    const holder = { fencingToken: FIRST_TOKEN + 990, info: '["h",1,null,{"job":"x"}]' }
+    const holder = { fencingToken: FIRST_TOKEN + 1, info: '["h",1,null,{"job":"x"}]' }
     expect(renewal.args).toEqual(['a', sharedGrantId(), TTL_MS, holder, 0])
     // The holder update is resent until the store acknowledges it.
     await renewal.fail(unreachableFailure())
@@ -106,8 +106,8 @@ describe('a lock received by handoff', () => {
 
   test('is lost if a renewal sent for the previous holder reports the loss', async () => {
     const { first, entry } = await acquireWithWaiter()
-    await clock.advance(TTL_MS / 3)
-    while (store.pending[0] === 'acquire') await store.take('acquire').reply(waitingReply())
+    await clock.advance(1)
+    store.listener?.restored()
     const renewal = store.take('renew')
     while (store.pending.includes('acquire')) await store.take('acquire').reply(waitingReply())
     void first.release()
@@ -166,14 +166,14 @@ describe('a lock received by handoff', () => {
     expect(messages).toEqual([
       ['halocksmith:granted', { name: 'a', id: firstId, fencingToken: FIRST_TOKEN, waitedMs: 0 }],
       ['halocksmith:released', { name: 'a', id: firstId, fencingToken: FIRST_TOKEN, released: true }],
-      ['halocksmith:granted', { name: 'a', id: secondId, fencingToken: FIRST_TOKEN + 990, waitedMs: 1 }],
-      ['halocksmith:released', { name: 'a', id: secondId, fencingToken: FIRST_TOKEN + 990, released: true }],
+      ['halocksmith:granted', { name: 'a', id: secondId, fencingToken: FIRST_TOKEN + 1, waitedMs: 1 }],
+      ['halocksmith:released', { name: 'a', id: secondId, fencingToken: FIRST_TOKEN + 1, released: true }],
     ])
   })
 
   test('is serialized with the grant id that the store knows', async () => {
     const { second } = await acquireAndHandOff()
-    expect(JSON.parse(second.serialize()).locks).toMatchObject([{ id: sharedGrantId(), fencingToken: FIRST_TOKEN + 990 }])
+    expect(JSON.parse(second.serialize()).locks).toMatchObject([{ id: sharedGrantId(), fencingToken: FIRST_TOKEN + 1 }])
   })
 })
 

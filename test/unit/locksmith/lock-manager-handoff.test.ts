@@ -27,7 +27,7 @@ describe('release()', () => {
   test('hands the lock off to a local waiter with a larger token and without a request', async () => {
     const { first, second } = await acquireAndHandOff()
     expect([first.state, second.state]).toEqual(['released', 'held'])
-    expect([first.fencingToken, second.fencingToken]).toEqual([FIRST_TOKEN, FIRST_TOKEN + 990])
+    expect([first.fencingToken, second.fencingToken]).toEqual([FIRST_TOKEN, FIRST_TOKEN + 1])
     expect(first.signal.aborted).toBe(false)
     expect(store.pending).toEqual([])
   })
@@ -60,7 +60,7 @@ describe('release()', () => {
     const { second } = await acquireAndHandOff()
     const releasing = second.release()
     const request = store.take('release')
-    expect(request.args).toEqual(['a', sharedGrantId(), { fencingToken: FIRST_TOKEN + 990 }])
+    expect(request.args).toEqual(['a', sharedGrantId(), { fencingToken: FIRST_TOKEN + 1 }])
     await request.reply({ status: 'released' })
     await expect(releasing).resolves.toEqual({ released: true })
     await expectNoTimer(clock)
@@ -70,7 +70,7 @@ describe('release()', () => {
   test('sends the last token even if minHoldMs keeps the name locked', async () => {
     const { second } = await acquireAndHandOff({ minHoldMs: 1 })
     void second.release()
-    expect(store.take('release').args[2]).toEqual({ keepMs: 1, fencingToken: FIRST_TOKEN + 990 })
+    expect(store.take('release').args[2]).toEqual({ keepMs: 1, fencingToken: FIRST_TOKEN + 1 })
   })
 
   test('hands the lock off only after minHoldMs has elapsed', async () => {
@@ -219,7 +219,7 @@ describe('close()', () => {
     for (let i = 0; i < microtasks; i++) await Promise.resolve()
     await lockManager.close()
     await flushPromises()
-    expect(releases.mock.calls).toContainEqual(['a', sharedGrantId(), { fencingToken: FIRST_TOKEN + 990 }])
+    expect(releases.mock.calls).toContainEqual(['a', sharedGrantId(), { fencingToken: FIRST_TOKEN + 1 }])
     expect([entry.lock?.state ?? entry.error?.code, clock.pending]).toEqual([expect.stringMatching(/released|LOCK_CLOSED/), 0])
   })
 

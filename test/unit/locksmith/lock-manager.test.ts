@@ -255,6 +255,8 @@ describe('notifications', () => {
     await store.take('acquire').reply({ status: 'waiting', ticket: 1, nextEndMs: clock.now() + TTL_MS })
     const grant = { fencingToken: 8, validUntilMs: clock.now() + 5_000 }
     store.listener?.granted(`${store.session}.1`, grant)
+    await flushPromises()
+    await store.take('renew').reply({ status: 'held', validUntilMs: clock.now() + TTL_MS })
     const lock = await acquiring
     store.listener?.granted(`${store.session}.1`, grant)
     expect([lock.state, store.pending]).toEqual(['held', []])

@@ -46,15 +46,15 @@ test('subscribes after 100 ms and then verifies the held lock', async () => {
   expect(lock.state).toBe('lost')
 })
 
-test('verifies the lock again if the server confirms the subscription late', async () => {
+test.each([
+  ['after a reconnect', false],
+  ['if the server confirms the subscription late', true],
+])('verifies the lock again %s', async (_, isFirst) => {
   const lock = await acquire()
   await clock.advance(100)
   const held = { status: 'held' as const, validUntilMs: clock.now() + 30_000 }
   await store.take('renew').reply(held)
-  // After a plain reconnect, only leases in the unknown state are renewed immediately.
-  store.listener?.restored()
-  expect(store.pending).toEqual([])
-  store.listener?.restored(true)
+  store.listener?.restored(isFirst)
   await store.take('renew').reply({ status: 'lost' })
   expect(lock.state).toBe('lost')
 })

@@ -1,0 +1,133 @@
+/**
+ * Ensures that every holder starts with at least two thirds of its lease. A lock can have less by then: a pushed grant may last only for the
+ * claim window, a reply may be late, the first of several names waits for the others, and any callback may block the event loop. So the
+ * lease is checked at one point, synchronously before the caller's code runs, however the lock was obtained.
+ */
+
+import type { WaitOptions } from '../acquire/claim.js'
+import { LockUnavailableError } from '../errors.js'
+import { SingleHeldLock } from '../locks/held-lock.js'
+import { MultiHeldLock } from '../locks/multi-held-lock.js'
+import { raceWithSignal } from '../util/async/abort.js'
+import { withProcessAlive } from '../util/process/keep-alive.js'
+import type { Clock, Timer } from '../util/time/clock.js'
+import type { LockPart } from './acquire-all.js'
+import { getLockParts } from './section/lock-context.js'
+
+/** A lock that was granted within `waitMs` has at least this long for its renewal. */
+const MIN_RENEWAL_WAIT_MS = 1_000
+/** A renewal is repeated only if it was slow, or another callback blocked the event loop. The limit guards against a faulty store. */
+const MAX_RENEWALS = 100
+
+type Lock = SingleHeldLock | MultiHeldLock
+
+export class HolderStarter {
+  /** For each name, resolves when the last delayed holder has started. Semaphore holders and readers start in the order of their tokens. */
+  private readonly delayedStarts = new Map<string, Promise<void>>()
+
+  constructor(
+    private readonly clock: Clock,
+    private readonly isClosed: () => boolean = () => false,
+  ) {}
+
+  /**
+   * Calls `start` with the result of `acquire`. If that is a lock with a short lease, renews it first. If the renewal fails, releases the
+   * lock and calls `acquire` again with the rest of `waitMs`.
+   */
+  run<Options extends WaitOptions, Result, T>(
+    options: Options,
+    acquire: (options: Options) => Promise<Result>,
+    start: (result: Result) => T | Promise<T>,
+    isLastAttempt = false,
+  ): Promise<T> {
+    const { waitMs, signal } = options
+    const deadlineMs = waitMs === Number.POSITIVE_INFINITY ? waitMs : this.clock.now() + waitMs
+    return acquire(options).then((result) => {
+      if (!isLock(result) || (canStart(result) && !this.delayedStarts.has(result.name))) return start(result)
+      const retry = () => {
+        if (isLastAttempt) throw createRenewalError(result)
+        const remainingMs = Math.ceil(deadlineMs - this.clock.now())
+        return this.run({ ...options, waitMs: waitMs === 0 ? 0 : Math.max(1, remainingMs) }, acquire, start, remainingMs <= 0)
+      }
+      // A single attempt is bounded only by the store's timeout.
+      return this.startAfterRenewal(result, waitMs === 0 ? Number.POSITIVE_INFINITY : deadlineMs, signal, () => start(result), retry)
+    })
+  }
+
+  private async startAfterRenewal<T>(
+    lock: Lock,
+    deadlineMs: number,
+    signal: AbortSignal | undefined,
+    start: () => T | Promise<T>,
+    retry: () => Promise<T>,
+  ): Promise<T> {
+    const { clock, delayedStarts } = this
+    const predecessor = delayedStarts.get(lock.name)
+    let markStarted = () => {}
+    const started = new Promise<void>((resolve) => {
+      markStarted = resolve
+    })
+    delayedStarts.set(lock.name, started)
+    let isHeld: boolean
+    try {
+      // Each renewal adds the duration of the previous one to the lease, so that a slow process succeeds too.
+      let extraMs = 0
+      let renewalCount = 0
+      do {
+        if (++renewalCount > MAX_RENEWALS) throw createRenewalError(lock)
+        const sentAtMs = clock.now()
+        const renewals = Promise.all(canStart(lock) ? [] : getNewParts(lock).map((part) => part.renewBeforeStart(extraMs)))
+        isHeld = (await this.waitForRenewals(renewals, predecessor, deadlineMs, signal)) && !this.isClosed()
+        extraMs = Math.ceil(clock.now() - sentAtMs)
+      } while (isHeld && !canStart(lock))
+    } catch (error) {
+      releaseUnused(lock)
+      throw error
+    } finally {
+      if (delayedStarts.get(lock.name) === started) delayedStarts.delete(lock.name)
+      markStarted()
+    }
+    if (isHeld) return start()
+    releaseUnused(lock)
+    return retry()
+  }
+
+  /** Resolves to whether all renewals succeeded in time. */
+  private waitForRenewals(
+    renewals: Promise<boolean[]>,
+    predecessor: Promise<void> | undefined,
+    deadlineMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<boolean> {
+    const timeoutMs = Math.max(MIN_RENEWAL_WAIT_MS, deadlineMs - this.clock.now())
+    const succeeded = Promise.all([renewals, predecessor]).then(([results]) => results.every(Boolean))
+    let timer: Timer | undefined
+    const timedOut = new Promise<boolean>((resolve) => {
+      if (timeoutMs < Number.POSITIVE_INFINITY) timer = this.clock.after(timeoutMs, () => resolve(false))
+    })
+    return withProcessAlive(() => raceWithSignal(Promise.race([succeeded, timedOut]), signal)).finally(() => timer?.cancel())
+  }
+}
+
+function isLock(result: unknown): result is Lock {
+  return result instanceof SingleHeldLock || result instanceof MultiHeldLock
+}
+
+/** Returns one lock per name, except for the names that a reentrant call shares with an enclosing holder. */
+function getNewParts(lock: Lock): SingleHeldLock[] {
+  return getLockParts(lock).filter((part) => part instanceof SingleHeldLock)
+}
+
+function canStart(lock: Lock): boolean {
+  return lock instanceof SingleHeldLock ? lock.canStart : getNewParts(lock).every(canStart)
+}
+
+/** Releases a lock in the background. If that fails, the lock expires. */
+function releaseUnused(lock: Lock): void {
+  for (const part of getLockParts(lock) as readonly LockPart[]) part.releaseUnused().catch(() => undefined)
+}
+
+function createRenewalError({ name }: Lock): LockUnavailableError {
+  const reason = 'its lease could not be renewed before use, because the store is slow or the event loop was blocked. Increase ttlMs'
+  return new LockUnavailableError(`Failed to acquire lock ${JSON.stringify(name)}: ${reason}`, { key: name })
+}
