@@ -279,6 +279,8 @@ export class LockManager implements ClaimRunner {
       throwIfLost: options.throwIfLost,
       sequenceNumber: nextSequenceNumber(),
     }
+    // Claims that are made together are siblings, so all of them must have their sequence numbers before one is granted.
+    await undefined
     // Awaited, so that the stack trace of an immediate error includes the caller.
     return await acquireAll(names, options, this.clock, {
       acquireOne: (name, waitMs) => shareEnclosingLock(name, claim, waitMs),

@@ -110,12 +110,7 @@ export function createWebLockManager(
       const request = readRequest(args)
       validateRequest(request)
       const acknowledge = trackRequest(unacknowledged)
-      const { signal, ifAvailable, steal } = request
-      return (await manager.starter.run(
-        { waitMs: ifAvailable || steal ? 0 : manager.sectionDefaults.waitMs, signal, onWaiting: acknowledge },
-        (waitOptions) => acquire(manager, request, waitOptions).finally(acknowledge),
-        (lock) => (lock === null ? request.callback(null) : runCallback(lock, request)),
-      )) as never
+      return (await runRequest(manager, request, acknowledge)) as never
     },
     query: async () => {
       if (unacknowledged.size > 0) await waitAtMost(ENQUEUE_TIMEOUT_MS, systemClock, Promise.all(unacknowledged))
@@ -203,6 +198,20 @@ function validateRequest({ name, mode, ifAvailable, steal, signal }: Request): v
   if (signal?.aborted) throw getAbortReason(signal)
 }
 
+function runRequest(manager: LockManager, request: Request, acknowledge: () => void): Promise<unknown> {
+  const { signal, ifAvailable, steal } = request
+  let lock: SingleHeldLock | null = null
+  const attempt = async (waitOptions: WaitOptions) => {
+    // A steal that has been stolen in turn must not take the lock back. As the specification requires, its callback still runs.
+    if (steal && lock?.state === 'lost') return undefined
+    lock = await acquire(manager, request, waitOptions).finally(acknowledge)
+    return lock
+  }
+  const waitMs = ifAvailable || steal ? 0 : manager.sectionDefaults.waitMs
+  const start = () => (lock === null ? request.callback(null) : runCallback(lock, request))
+  return manager.starter.run({ waitMs, signal, onWaiting: acknowledge }, attempt, start)
+}
+
 async function acquire(manager: LockManager, request: Request, waitOptions: WaitOptions): Promise<SingleHeldLock | null> {
   const { name, mode, ifAvailable, steal, signal } = request
   const stored = toStoredName(name)
@@ -243,6 +252,8 @@ function runCallback(lock: SingleHeldLock, { name, mode, callback }: Request): P
       return result
     }
     signal.addEventListener('abort', rejectIfLost)
+    // The lock may have been stolen already. The callback still runs.
+    rejectIfLost()
     runSection(lock, () => callback(Object.freeze({ name, mode, signal, fencingToken })), release).then(resolve, reject)
   })
 }

@@ -162,7 +162,7 @@ test('a client that can read the keys can forge an early grant, which the server
   await redis.command(
     'PUBLISH',
     new Keyspace('__halocksmith:').inboxChannel(session),
-    signMessage(session, `g ${number} 1 ${nowMs} 5000 0`),
+    signMessage(session, `g ${number} 1 ${nowMs} 30000 0`),
   )
   const forged = await waiting
   // A fenced resource would reject this token; that is what fencing tokens are for.
