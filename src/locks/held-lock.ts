@@ -109,6 +109,8 @@ export interface ManagedLock extends HeldLock, LossState {
 /** The collaborators shared by all held locks of a locksmith. */
 export interface LockServices extends SessionContext {
   readonly leaseManager: LeaseManager
+  /** Only in Cloudflare Workers: throws unless the current request is the one that created the locksmith. */
+  readonly assertSameRequest?: (() => void) | undefined
   /** Hands the lock off to the next local waiter. Returns false if none is eligible, and the lock must be released in the store. */
   handOff(name: string, sharedGrant: SharedGrant, nowMs: number): boolean
 }
@@ -168,6 +170,7 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
   }
 
   async extend(ttlMs: number = this.#lease.terms.ttlMs): Promise<void> {
+    this.#services.assertSameRequest?.()
     const checkedMs = checkTtlMs(ttlMs)
     this.assertNotLost()
     const { name, minReplicas } = this.#lease.terms
@@ -184,6 +187,7 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
   }
 
   async downgrade(): Promise<void> {
+    this.#services.assertSameRequest?.()
     this.assertNotLost()
     const { sharedGrant, terms } = this.#lease
     const { name } = terms
@@ -209,6 +213,11 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
   }
 
   release(): Promise<ReleaseOutcome> {
+    try {
+      this.#services.assertSameRequest?.()
+    } catch (error) {
+      return Promise.reject(error)
+    }
     const { clock, handOff, releaser } = this.#services
     // Concurrent calls share the release in flight.
     if (this.releasing !== undefined && releaser.releases.has(this.#lease)) return this.releasing
@@ -232,6 +241,7 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
   }
 
   async releaseUnlessDetached(): Promise<ReleaseOutcome> {
+    this.#services.assertSameRequest?.()
     const lease = this.#lease
     if (!lease.isDetached || lease.state === 'released') return this.release()
     await lease.pendingRenewal
@@ -310,6 +320,7 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
   }
 
   serialize(): string {
+    this.#services.assertSameRequest?.()
     this.assertHeld()
     const { terms, sharedGrant, id, effectiveToken, grantedAtMs } = this.#lease
     // Another process may use this id from now on, so no other local claim may hold the lock under it.

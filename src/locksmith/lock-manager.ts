@@ -29,6 +29,7 @@ import type { HandoffLimits } from '../options/locksmith.js'
 import { checkName, checkNames } from '../options/names.js'
 import type { LockStore, StoreFilter, StoreSnapshot } from '../store/store.js'
 import { withProcessAlive } from '../util/process/keep-alive.js'
+import { IS_WORKERD } from '../util/runtime.js'
 import { nextSequenceNumber } from '../util/sequence.js'
 import type { Clock } from '../util/time/clock.js'
 import { acquireAll } from './acquire-all.js'
@@ -58,7 +59,7 @@ const returnNull = () => null
 const returnLock = <Lock>(lock: Lock) => lock
 const SIBLING_REASON = ': a concurrent reentrant call inside the same callback is using it'
 
-interface LockManagerOptions {
+interface LockManagerOptions extends Pick<LockServices, 'assertSameRequest'> {
   readonly store: LockStore
   readonly clock: Clock
   readonly defaults: ResolvedAcquireOptions
@@ -87,7 +88,7 @@ export class LockManager implements ClaimRunner {
   isClosed = false
 
   constructor(private readonly options: LockManagerOptions) {
-    const { store, clock, defaults, identity, handoffLimits, createWorker, stallHint } = options
+    const { store, clock, defaults, identity, handoffLimits, createWorker, stallHint, assertSameRequest } = options
     // 128 random bits. The session must stay secret, because it allows releasing this locksmith's locks.
     const session = randomBytes(16).toString('base64url')
     const context = { store, clock, session, releaser: new Releaser(store, clock) }
@@ -105,7 +106,7 @@ export class LockManager implements ClaimRunner {
     const waitObserver = new WaitMonitor(clock, [slowWaitReporter, this.deadlockDetector])
     this.coordinator = new AcquireCoordinator(context, { handoffLimits, notifications: this.subscription, waitObserver, appendClaimCount })
     const handOff = (name: string, sharedGrant: SharedGrant, nowMs: number) => this.coordinator.handOff(name, sharedGrant, nowMs)
-    this.services = { ...context, leaseManager: this.leaseManager, handOff }
+    this.services = { ...context, leaseManager: this.leaseManager, handOff, assertSameRequest }
   }
 
   acquire(names: string | readonly string[], lockMode: LockMode, options: AcquireOptions | undefined, isTry?: false): Promise<HeldLock>
@@ -176,6 +177,7 @@ export class LockManager implements ClaimRunner {
   }
 
   private async restoreLock(serialized: string): Promise<HeldLock> {
+    this.services.assertSameRequest?.()
     const { services, defaultInfo: info, subscription } = this
     const grants = await restoreGrants(serialized, { ...services, info, subscription, isClosed: () => this.isClosed })
     if (this.isClosed) throw new LockClosedError('Failed to restore the lock: the locksmith was closed')
@@ -210,6 +212,7 @@ export class LockManager implements ClaimRunner {
     isTry: boolean,
   ): Promise<Acquired<Mode> | null>
   async acquireWithMode(name: string, lockMode: LockMode, options: ClaimOptions, isTry = false): Promise<SingleHeldLock | CacheHit | null> {
+    this.services.assertSameRequest?.()
     if (options.reentrant) assertNotNested(this, name)
     checkName(name, 'name', options.policies?.allowLongNames)
     // A process may wait years to become the leader, which deserves no warning.
@@ -228,6 +231,7 @@ export class LockManager implements ClaimRunner {
     start: (lock: ManagedLock | null) => T | Promise<T>,
     onSkip: BusyHandler = returnNull,
   ): Promise<T> {
+    this.services.assertSameRequest?.()
     const allowLong = options.policies?.allowLongNames
     // Copies an array, because the caller may modify it.
     const checked = typeof names === 'string' ? checkName(names, 'name', allowLong) : checkNames(names, allowLong)
@@ -350,6 +354,8 @@ export class LockManager implements ClaimRunner {
   private createLock(lease: Lease): SingleHeldLock {
     this.leaseManager.track(lease)
     const lock = new SingleHeldLock(lease, this.services)
+    // In workerd, a finalizer does not belong to the holder's request, and only that request may abort the signal.
+    if (IS_WORKERD) return lock
     // No finalizer for a section, which may still be running (on a timer, for example) although nothing references its lock.
     // None either if the store detects process exit: an application may then hold a lock for its lifetime without a reference.
     if ((lease.terms.isSection !== true || this.options.defaults.policies?.finalizeSections) && this.store.detectsProcessExit !== true)

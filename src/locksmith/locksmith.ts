@@ -21,11 +21,13 @@ import { type OpenedStore, openStore } from '../store/factory.js'
 import { mapYielding } from '../util/async/yielding.js'
 import { formatAs, INSPECT } from '../util/inspect.js'
 import { lazy } from '../util/lazy.js'
+import { IS_WORKERD } from '../util/runtime.js'
 import { storeClock } from '../util/time/clock.js'
 import { isError } from '../util/time/native-timers.js'
 import type { WebLockManager } from './features/web-locks.js'
 import { closeWhenCollected, type FinalizerState } from './finalizers.js'
 import { LockManager } from './lock-manager.js'
+import { createRequestCheck } from './request-scope.js'
 import { describeStore } from './store-description.js'
 
 const renewalWorker = lazy((): typeof import('../lease/renewal-worker-client.js') => require('../lease/renewal-worker-client.js'))
@@ -187,11 +189,14 @@ export function createLocksmith(options?: LocksmithOptions, second?: unknown): L
   return new StoreLocksmith(setUp(options))
 }
 
-interface Setup extends LocksmithSettings, OpenedStore {}
+interface Setup extends LocksmithSettings, OpenedStore {
+  readonly assertSameRequest: (() => void) | undefined
+}
 
 function setUp(options: LocksmithOptions | undefined): Setup {
+  const assertSameRequest = createRequestCheck()
   const settings = resolveLocksmithOptions(options)
-  return { ...settings, ...openStore(settings.storeConfig) }
+  return { ...settings, ...openStore(settings.storeConfig), assertSameRequest }
 }
 
 /** Creates a locksmith with internal defaults that no public option can set. */
@@ -251,19 +256,30 @@ class StoreLocksmith implements Locksmith {
 
   constructor(setup: Setup) {
     this.#setup = setup
-    const { store, defaults, handoffLimits, detectDeadlocks } = setup
+    const { store, defaults, handoffLimits, detectDeadlocks, assertSameRequest } = setup
     const identity = { label: setup.label, host: hostname(), pid: process.pid }
     const clock = store.clock ?? storeClock
     const { storeConfig, stallHint } = setup.renewInThread
     const createWorker = storeConfig && ((session: string) => new (renewalWorker().RenewalWorkerClient)(storeConfig, session, clock))
-    const manager = new LockManager({ store, clock, defaults, identity, handoffLimits, detectDeadlocks, createWorker, stallHint })
+    const manager = new LockManager({
+      store,
+      clock,
+      defaults,
+      identity,
+      handoffLimits,
+      detectDeadlocks,
+      createWorker,
+      stallHint,
+      assertSameRequest,
+    })
     this.#manager = manager
     // These closures reference the locksmith, so that it is not collected while one of its mutexes is reachable.
     this.#runner = {
       acquire: ((...args: Parameters<ClaimRunner['acquire']>) => this.#manager.acquire(...args)) as ClaimRunner['acquire'],
       run: (...args) => this.#manager.run(...args),
     }
-    if (setup.ownsStore) closeWhenCollected(this, createFinalizerState(manager, setup))
+    // workerd closes the connections when their request ends. A finalizer does not belong to that request.
+    if (setup.ownsStore && !IS_WORKERD) closeWhenCollected(this, createFinalizerState(manager, setup))
   }
 
   acquire(names: string | readonly string[], options?: AcquireOptions, extra?: unknown): Promise<HeldLock> {
@@ -358,6 +374,7 @@ class StoreLocksmith implements Locksmith {
 
   async close(options: CloseOptions = {}): Promise<void> {
     const drainMs = readOption('options', options, () => checkDrainMs(options))
+    this.#setup.assertSameRequest?.()
     this.closing ??= closeAll(this.#manager, this.#setup, drainMs)
     return this.closing
   }
@@ -377,6 +394,7 @@ class StoreLocksmith implements Locksmith {
 
   /** Sends a request to the store and converts its failures to lock errors. */
   private async callStore<T>(request: () => Promise<T>, key?: string): Promise<T> {
+    this.#setup.assertSameRequest?.()
     if (this.closing !== undefined) throw new LockClosedError('The locksmith was closed. Create a new one', { key })
     try {
       return await request()

@@ -4,6 +4,7 @@ import { checkBoolean, checkDuration, checkInteger, checkObject, readOption, rej
 import { LockOptionError, REDACTED } from '../errors.js'
 import { detectClient, resolveStoreOptions, STORE_OPTIONS, type StoreConfig, type StoreOptions } from '../store/factory.js'
 import { relocateMisplacedOptions, toOptionsObject } from '../store/misplaced-options.js'
+import { IS_WORKERD } from '../util/runtime.js'
 import { warnOnce } from '../warnings.js'
 import { ACQUIRE_DEFAULTS, checkMinReplicas, checkTtlMs, checkWaitMs, type ResolvedAcquireOptions } from './acquire.js'
 import { DURATION_REPLACEMENTS } from './call-styles.js'
@@ -102,6 +103,16 @@ function normalize(options: LocksmithOptions): LocksmithOptions {
   return relocateMisplacedOptions(toOptionsObject(options, NAMES, detectClient), NAMES, detectClient)
 }
 
+function rejectUnsupportedInWorkerd({ url, renewInThread }: LocksmithOptions, storeConfig: StoreConfig): void {
+  if (url !== undefined && 'dir' in storeConfig) {
+    const reason = 'selects the SQLite store, but Cloudflare Workers have no shared file system. Use Redis or PostgreSQL'
+    throw new LockOptionError('url', url, reason)
+  }
+  if (renewInThread === true) {
+    throw new LockOptionError('renewInThread', true, 'needs a thread, which Cloudflare Workers cannot start. Remove it, and increase ttlMs')
+  }
+}
+
 function toSettings(options: LocksmithOptions): LocksmithSettings {
   rejectUnknownOptions(options, LOCKSMITH_OPTION_NAMES, 'createLocksmith()', REPLACEMENTS)
   const { ttlMs, waitMs, minReplicas, name, handOverLimit, handOverMs, detectDeadlocks = true } = options
@@ -123,6 +134,7 @@ function toSettings(options: LocksmithOptions): LocksmithSettings {
     warnOnce('NO_EFFECT', 'The handOverMs option has no effect with handOverLimit: 0, which disables local handoff. Remove it')
   }
   const storeConfig = resolveStoreOptions(options)
+  if (IS_WORKERD) rejectUnsupportedInWorkerd(options, storeConfig)
   const renewInThread = resolveRenewInThread(options.renewInThread, options, storeConfig)
   warnIfDefaultServerUnintended(options, storeConfig)
   return {

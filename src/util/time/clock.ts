@@ -3,6 +3,7 @@
 import { runOutsideContext } from '../async/context.js'
 import { CompactingSet } from '../collections/compacting-map.js'
 import { stopsClockInSuspend } from '../platform.js'
+import { IS_WORKERD } from '../runtime.js'
 import * as node from './native-timers.js'
 import { SuspendAwareTime } from './suspend-aware-time.js'
 
@@ -105,7 +106,8 @@ abstract class NodeClock implements Clock {
 
   after(delayMs: number, fire: () => void, early = false): Timer {
     const timer = new NodeTimer(this, this.now() + delayMs, delayMs, fire, early)
-    this.pending.add(timer)
+    // In workerd, rearming would move the timers of all requests to the current one, and they would end with it.
+    if (!IS_WORKERD) this.pending.add(timer)
     return timer
   }
 
@@ -147,7 +149,8 @@ class SystemClock extends NodeClock {
   }
 
   override after(delayMs: number, fire: () => void, early?: boolean): Timer {
-    if (this.sampleTimer === undefined) {
+    // workerd has no timer that outlives a request, and reports neither suspends nor CPU time.
+    if (this.sampleTimer === undefined && !IS_WORKERD) {
       this.sampleTimer = runOutsideContext(() => node.setInterval(() => this.onSampleTimer(), SAMPLE_INTERVAL_MS).unref())
       this.recordSample()
     }

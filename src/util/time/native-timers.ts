@@ -6,6 +6,7 @@
 import { uptime } from 'node:os'
 import { performance } from 'node:perf_hooks'
 import { transferableAbortController, types } from 'node:util'
+import { IS_WORKERD } from '../runtime.js'
 
 const timers = process.getBuiltinModule('node:timers')
 
@@ -29,7 +30,9 @@ export const clearInterval = unwrapFake('clearInterval', timers.clearInterval)
 export const setImmediate = unwrapFake('setImmediate', timers.setImmediate)
 export const clearImmediate = unwrapFake('clearImmediate', timers.clearImmediate)
 export const nextTick = unwrapFake('nextTick', process.nextTick)
-export const queueMicrotask = unwrapFake('queueMicrotask', globalThis.queueMicrotask)
+const nativeQueueMicrotask = unwrapFake('queueMicrotask', globalThis.queueMicrotask)
+// Compiled code calls an import as a method of its module, which workerd rejects as an illegal invocation.
+export const queueMicrotask = IS_WORKERD ? nativeQueueMicrotask.bind(undefined) : nativeQueueMicrotask
 
 /** Monotonic milliseconds since the process started. On Linux, this clock stops while the system is suspended. */
 export const monotonicMs: () => number = performance.now.bind(performance)

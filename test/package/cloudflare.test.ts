@@ -1,0 +1,57 @@
+import { describe, expect, test } from 'vitest'
+import { read } from '../tidy/project-files.js'
+import { requirePostgres, requireRedis } from './required-servers.js'
+import { useActionWorker, useWorker } from './workerd.js'
+
+// The examples and errors of Cloudflare Workers in docs/serverless.md. Tests that outlast a lease are in cloudflare.matrix.test.ts.
+
+const redis = requireRedis()
+const postgres = requirePostgres()
+
+const FORWARD = "\nexport default { fetch: (request, env) => env.OBJECTS.getByName('invoices').fetch(request) }"
+
+describe.each([
+  ['One instance per request', '', {}],
+  ['PostgreSQL in a Worker', '', {}],
+  ['Durable Objects', FORWARD, { objectClass: 'Invoices' }],
+])('the example "%s"', (heading, suffix, options) => {
+  const section = read('docs/serverless.md').split(`\n### ${heading}\n`)[1]!
+  const source = /^```js\n([\s\S]*?)^```/m.exec(section)![1] + suffix
+  const worker = useWorker(() => ({ source, env: { REDIS_URL: redis.url, DATABASE_URL: postgres.url }, ...options }))
+
+  test('serves the first request and concurrent ones, and prints nothing', async () => {
+    expect(await worker.get('/')).toBe('Paid')
+    expect(await Promise.all([worker.get('/'), worker.get('/'), worker.get('/')])).toEqual(['Paid', 'Paid', 'Paid'])
+    expect(worker.output).toBe('')
+  })
+})
+
+describe('a Worker', () => {
+  const { call } = useActionWorker('redis', redis)
+
+  test('cannot create a locksmith at module level, with either API', async () => {
+    const error = expect.stringMatching(/^LOCK_OPTION: .*module level.*Create a locksmith for each request/)
+    expect(await call('/moduleLevel')).toEqual([error, error])
+  })
+
+  test('cannot use the SQLite store or a renewal thread', async () => {
+    expect(await call('/sqlite')).toMatch(/^LOCK_OPTION: .*Cloudflare Workers.*Use Redis or PostgreSQL/)
+    expect(await call('/thread')).toMatch(/^LOCK_OPTION: renewInThread .*Cloudflare Workers.*Remove it/)
+  })
+
+  test.each([
+    ['request', '', ''],
+    ['object', '?object=a', '?object=b'],
+  ])('cannot use the locksmith or the locks of another %s, which keeps them', async (name, owner, other) => {
+    const lending = call(`/lend/${name}${owner}`)
+    await call(`/whenHeld/${name}`)
+    const results = Object.entries(await call(`/borrow/${name}${other}`))
+    expect(results).not.toEqual([])
+    for (const [method, result] of results) {
+      expect.soft(result, method).toMatch(/^LOCK_OPTION: .*shared between requests.*Create a locksmith for each request/)
+    }
+    expect(await call(`/isFree/${name}`)).toBe(false)
+    await call(`/finish/${name}`)
+    expect(await lending).toEqual([{ released: true }, { released: true }])
+  })
+})
