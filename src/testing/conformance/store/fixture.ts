@@ -9,6 +9,8 @@ import { type GrantedReply, type SentClaim, TestSession, TooSlowError, WAIT_TIME
 
 /** The fraction by which the server's clock may run fast. Holders keep a safety margin for this drift. */
 const MAX_CLOCK_DRIFT = 0.01
+/** Allows for a store that rounds or estimates the server's time. */
+const CLOCK_ERROR_MS = 20
 /** With a fake clock, the number of event loop ticks after which an expected event counts as missing. */
 const MAX_WAIT_TICKS = 50
 
@@ -91,6 +93,14 @@ export class StoreFixture {
     if (this.underTest.advance) await this.underTest.advance(ms)
     // A timer may fire slightly early.
     while (this.now() < untilMs) await delay(Math.max(1, untilMs - this.now()))
+  }
+
+  /**
+   * Waits until a pushed grant must be limited to the claim window. For a twentieth of that window after a waiter's request, a store may
+   * assume that the waiter is alive, and push the full lease.
+   */
+  async ageWaiters(): Promise<void> {
+    await this.advance(Math.ceil(this.store.claimWindowMs / 20) + CLOCK_ERROR_MS)
   }
 
   /**

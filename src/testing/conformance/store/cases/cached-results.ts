@@ -134,6 +134,7 @@ export const cachedResultCases = skipUnless('cachesResults', [
       const [local, remote] = await fixture.openSessionPair()
       const first = await local.claimGranted('work', ACCEPT_CACHED_RESULT)
       const slow = await remote.claimQueued('work', ACCEPT_CACHED_RESULT)
+      await fixture.ageWaiters()
       await fixture.store.release('work', first.id, { outcome: { text: 'first', keepMs: 0 } })
       await fixture.advance(fixture.store.claimWindowMs + 20)
       const second = await local.claimGranted('work', ACCEPT_CACHED_RESULT)

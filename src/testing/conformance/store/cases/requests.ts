@@ -115,6 +115,7 @@ export const requestCases: StoreCase[] = [
       const slow = await session.claimQueued('ticket')
       const second = await session.claimQueued('ticket')
       const third = await session.claimQueued('ticket')
+      await fixture.ageWaiters()
       await fixture.store.release('ticket', id)
       await session.waitForPushedGrant(slow.id)
       // `slow` does not confirm its grant. After the claim window, the next request advances the queue.
