@@ -1,5 +1,6 @@
 /** The storage interface of `DocumentStore`, implemented for SQLite and PostgreSQL. A backend handles documents and sessions, not locks. */
 
+import type { Connections } from '../rules/lock-state.js'
 import type { LockStore, StoreFailure, StoreFilter } from '../store.js'
 
 export interface SessionMessage {
@@ -30,11 +31,15 @@ export interface DocumentSnapshot {
   readonly document: string | undefined
   /** Milliseconds since the epoch on the backend's clock, which all processes share. */
   readonly nowMs: number
+  /** The maximum lag of {@link nowMs} behind the actual time. Absent: 0. */
+  readonly clockLagMs?: number
   /** A lower bound for new fencing tokens, because {@link nowMs} may be behind the tokens of deleted documents. Absent: 0. */
   readonly minTokenMs?: number
   isListening(session: string): boolean
   /** A transaction depends on the current holder, so the lock must not be granted to another claim. */
   readonly isGuarded?: boolean
+  /** Absent: the backend cannot tell whether waiters are connected. */
+  readonly connections?: Connections | undefined
 }
 
 /** The documents of several locks, all read at the same time. */
@@ -83,8 +88,6 @@ export interface DocumentBackend {
   listen(session: string, listener: BackendListener): Promise<() => Promise<void>>
   /** Converts a backend time to this process's clock. The result may be slightly early, but never late. */
   toLocalTime(timeMs: number): number
-  /** The maximum lag of {@link DocumentSnapshot.nowMs} behind the actual time. */
-  readonly maxClockLagMs: number
   /** Starts monitoring the processes of these sessions. An exit is reported to the {@link SessionExitHandler}. */
   watchSessions(sessions: readonly string[]): void
   /** Checks immediately whether the process of any of these sessions has exited. */

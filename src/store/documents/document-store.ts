@@ -6,7 +6,7 @@
 import { forEachYielding, TickBudget, yieldToEventLoop } from '../../util/async/yielding.js'
 import { getSessionId } from '../../util/claim-id.js'
 import type { Clock } from '../../util/time/clock.js'
-import type { HolderEntry, LockState } from '../rules/lock-state.js'
+import { getMaxHandoffToken, type HolderEntry, type LockState } from '../rules/lock-state.js'
 import { GUARD_POLL_MS, LockStateMachine, type RulesContext } from '../rules/lock-state-machine.js'
 import {
   ALL_CAPABILITIES,
@@ -142,12 +142,9 @@ export class DocumentStore implements LockStore {
   }
 
   release(name: string, id: string, options: ReleaseOptions = {}): Promise<ReleaseReply> {
-    const { keepMs = 0 } = options
-    // The backend's time may lag. Retaining the lock too long is safer than too briefly.
-    const adjusted = keepMs > 0 ? { ...options, keepMs: keepMs + this.backend.maxClockLagMs } : options
     return this.update(name, (lock, nowMs) => {
       this.blockingSessions.delete(id)
-      return lock.release(id, adjusted, nowMs)
+      return lock.release(id, options, nowMs)
     })
   }
 
@@ -241,7 +238,7 @@ export class DocumentStore implements LockStore {
     if (minTokenMs > nowMs) state.lastToken = Math.max(state.lastToken, toTokenTimeUs(minTokenMs))
     let writeDeadlineMs = Number.POSITIVE_INFINITY
     for (const { expiresAtMs } of state.holders) if (expiresAtMs > nowMs) writeDeadlineMs = Math.min(writeDeadlineMs, expiresAtMs)
-    const lock = new LockStateMachine(name, state, this.createContext(messages, isListening, isGuarded))
+    const lock = new LockStateMachine(name, state, this.createContext(messages, snapshot))
     const exited = getHolderSessions(state.holders).filter((session) => !isListening(session))
     let newToken: number | undefined
     const result = operations.map((operate, index) => {
@@ -256,7 +253,7 @@ export class DocumentStore implements LockStore {
     if (isGuarded && state.queue.length > 0) this.clock.after(GUARD_POLL_MS, () => this.advanceQueue(name))
     // Tokens are derived from the time in microseconds. With a monotonic clock, the last token is not needed once the time has passed it.
     // The extra 2 µs allow for rounding.
-    const expiresAtMs = Math.max(lock.getStateExpiryMs(nowMs), (state.lastToken + 2) / 1_000)
+    const expiresAtMs = Math.max(lock.getStateExpiryMs(nowMs), (getMaxToken(state) + 2) / 1_000)
     const encoded = this.backend.hasMonotonicClock && expiresAtMs <= nowMs ? null : encodeState(state, nowMs, document, codecs)
     const newDocument = encoded === (document ?? null) ? undefined : encoded
     return { result, messages, expiresAtMs, writeDeadlineMs, newToken, operationCount: operations.length, document: newDocument }
@@ -267,9 +264,12 @@ export class DocumentStore implements LockStore {
     if (!this.isClosed) this.update(name, (lock, nowMs) => lock.reapSessions(NO_SESSIONS, nowMs)).catch(() => undefined)
   }
 
-  private createContext(messages: SessionMessage[], isListening = (_session: string) => true, isGuarded = false): RulesContext {
+  private createContext(messages: SessionMessage[], snapshot: Partial<DocumentSnapshot> = {}): RulesContext {
+    const { isListening = () => true, isGuarded = false, connections, clockLagMs } = snapshot
     return {
       isGuarded,
+      connections,
+      clockLagMs,
       maxClaims: MAX_CLAIMS,
       maxPollMultiplier: this.maxPollMultiplier,
       claimWindowMs: this.timings.claimWindowMs,
@@ -333,6 +333,11 @@ function tryOperation(operate: Operation<unknown>, lock: LockStateMachine, state
     if (error instanceof StoreFailure) return error
     throw error
   }
+}
+
+/** Returns the greatest token that may be in use. A document can be pruned or replaced without an update that expires its holders. */
+function getMaxToken({ holders, lastToken }: LockState): number {
+  return holders.reduce((token, holder) => Math.max(token, getMaxHandoffToken(holder)), lastToken)
 }
 
 /** See {@link DocumentUpdate.newToken}. Holders are in grant order, so a previous holder that remains is the first. */

@@ -21,9 +21,10 @@ const ROLLBACK_TOLERANCE_MS = 1_000
 
 /** The numbers are keepForMs, priority, permits (0: exclusive), limit and acceptCachedResult. Trailing zeros are omitted. */
 type ClaimFields = [id: string, info: string, ttlMs: number, ...number[]]
+const CLAIM_FIELD_COUNT = 8
 /** `owner` is the session, 1 for the session of the claim's id, or 0 for none. */
 type HolderFields = [fencingToken: number, sinceMs: number, expiresAtMs: number, isRetained: 0 | 1, owner: string | 0 | 1, ...ClaimFields]
-/** `lastSeenMs` is 0 for `isMonitored`. */
+/** `lastSeenMs` is 0 for `isMonitored`. A `connectionKey` comes last, after all fields of the claim. Older versions ignore it. */
 type WaiterFields = [ticket: number, sinceMs: number, lastSeenMs: number, ...ClaimFields]
 
 /**
@@ -153,16 +154,19 @@ function decodeHolder([fencingToken, sinceMs, expiresAtMs, isRetained, owner, ..
   return { claim, fencingToken, sinceMs, expiresAtMs, session, isRetained: isRetained === 1 }
 }
 
-function encodeWaiter({ claim, ticket, sinceMs, lastSeenMs, isMonitored }: WaiterEntry): WaiterFields {
-  return [ticket, sinceMs, isMonitored ? 0 : lastSeenMs, ...encodeClaim(claim)]
+function encodeWaiter({ claim, ticket, sinceMs, lastSeenMs, isMonitored, connectionKey }: WaiterEntry): WaiterFields {
+  return [ticket, sinceMs, isMonitored ? 0 : lastSeenMs, ...encodeClaim(claim, connectionKey)]
 }
 
 function decodeWaiter([ticket, sinceMs, lastSeenMs, ...fields]: WaiterFields): WaiterEntry {
-  return { claim: decodeClaim(fields), ticket, sinceMs, lastSeenMs: lastSeenMs || sinceMs, isMonitored: lastSeenMs === 0 }
+  const connectionKey = fields[CLAIM_FIELD_COUNT] as number | undefined
+  return { claim: decodeClaim(fields), ticket, sinceMs, lastSeenMs: lastSeenMs || sinceMs, isMonitored: lastSeenMs === 0, connectionKey }
 }
 
-function encodeClaim({ id, info, ttlMs, keepForMs = 0, priority, mode, permits, limit, acceptCachedResult }: ClaimParams): ClaimFields {
+function encodeClaim(claim: ClaimParams, connectionKey = 0): ClaimFields {
+  const { id, info, ttlMs, keepForMs = 0, priority, mode, permits, limit, acceptCachedResult } = claim
   const fields: ClaimFields = [id, info, ttlMs, keepForMs, priority, mode === 'exclusive' ? 0 : permits, limit, acceptCachedResult ? 1 : 0]
+  if (connectionKey !== 0) fields.push(connectionKey)
   while (fields.at(-1) === 0) fields.pop()
   return fields
 }

@@ -2,6 +2,7 @@
 
 import { MARKER_SEARCH_LENGTH } from '../documents/backend.js'
 import type { GuardRow } from '../store.js'
+import { CHECK_KEYS_SQL } from './connection-keys.js'
 import type { PostgresRow } from './driver-connection.js'
 import { quoteLiteral } from './quote.js'
 import { buildWriteStatements, type WriteStatements } from './row-writes.js'
@@ -32,6 +33,8 @@ export class LockTable {
   readonly createAndGrantSql: string
   /** Returns the server's time, and the state row of each name. `OFFSET 0` makes the planner look up each row by its key. */
   readonly readSql: string
+  /** Also checks the waiters' connections. It is a separate statement because the server checks privileges even for calls that it skips. */
+  readonly readAndCheckSql: string
   readonly writeSql: WriteStatements
   /** Returns a row if a transaction guards the lock. Does not wait for that transaction. */
   readonly isGuardedSql: string
@@ -50,9 +53,8 @@ export class LockTable {
     const isUnchanged = `(CASE WHEN ${hasChangedSql} THEN '"halocksmith: the lock table must be checked again"' END)::regclass IS NULL`
     this.qualifiedName = qualifiedName
     this.createAndGrantSql = buildCreateAndGrantSql(location)
-    this.readSql = `SELECT NULL AS name, ${NOW}::text AS number, NULL AS state, NULL AS queue WHERE ${isUnchanged} UNION ALL
-      SELECT name, number::text, state, CASE WHEN g->>1 = 'all' THEN queue END FROM json_array_elements($1::text::json) AS g,
-      LATERAL (SELECT * FROM ${qualifiedName} WHERE name = g->>0 AND part = 0 OFFSET 0) AS s`
+    this.readSql = buildReadSql(qualifiedName, isUnchanged, 'NULL')
+    this.readAndCheckSql = buildReadSql(qualifiedName, isUnchanged, CHECK_KEYS_SQL)
     this.writeSql = buildWriteStatements(qualifiedName, isUnchanged)
     const guardRow = `SELECT name FROM ${qualifiedName} WHERE part = 1 AND name = $1::text`
     this.isGuardedSql = `${guardRow} AND ${isUnchanged} AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED)`
@@ -79,6 +81,12 @@ export class LockTable {
       guards AS (DELETE FROM ${qualifiedName} WHERE part = 1 AND name = ANY (ARRAY(SELECT name FROM gone)))
       SELECT count(*)::text AS count FROM gone`
   }
+}
+
+function buildReadSql(table: string, isUnchanged: string, checkKeys: string): string {
+  return `SELECT NULL AS name, ${NOW}::text AS number, NULL AS state, NULL AS queue, NULL AS checked WHERE ${isUnchanged} UNION ALL
+    SELECT name, number::text, state, CASE WHEN g->>1 = 'all' THEN queue END, CASE WHEN g->>1 = 'all' AND queue IS NOT NULL THEN ${checkKeys} END
+    FROM json_array_elements($1::text::json) AS g, LATERAL (SELECT * FROM ${table} WHERE name = g->>0 AND part = 0 OFFSET 0) AS s`
 }
 
 function buildListSql(table: string, isUnchanged: string, condition: string): string {

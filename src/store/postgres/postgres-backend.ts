@@ -21,7 +21,9 @@ import type {
   SessionMessage,
 } from '../documents/backend.js'
 import { fromKey, toKey } from '../documents/keys.js'
+import { CLOCK_LAG_TOLERANCE_MS } from '../rules/lock-state-machine.js'
 import { closedFailure, StoreFailure, type StoreFilter } from '../store.js'
+import { ConnectionKeys } from './connection-keys.js'
 import type { DriverConnection, PostgresDriver, PostgresRow, SqlParameters } from './driver-connection.js'
 import { isTransactionConflict, isValueError, translatePostgresError } from './failures.js'
 import { KeyedBatcher } from './keyed-batcher.js'
@@ -31,7 +33,7 @@ import { Pruner } from './pruner.js'
 import { ReconnectingConnection } from './reconnecting-connection.js'
 import { decodeWriteResult, encodeWrites, type RowWrite } from './row-writes.js'
 import { ServerClock } from './server-clock.js'
-import { tuneSession } from './session-settings.js'
+import { setUpSession } from './session-settings.js'
 import type { TableSetup } from './table-setup.js'
 
 /** How many times an update is attempted while it conflicts with other processes. */
@@ -91,6 +93,8 @@ interface BatchEntry {
    * was not a concurrent update: a user's transaction is guarding the lock.
    */
   guardedAtVersion?: number | undefined
+  /** What the last read found out about the waiters' connections. It is not cached, because no write verifies it. */
+  checkedKeys?: string | null | undefined
 }
 
 interface PlannedWrite extends RowWrite {
@@ -112,6 +116,7 @@ export class PostgresBackend implements DocumentBackend {
   private readonly notifications: NotificationListener
   private cache = new BoundedMap<string, CachedRow>(CACHE_SIZE)
   private readonly serverClock = new ServerClock()
+  private readonly connectionKeys = new ConnectionKeys()
   private readonly batcher = new KeyedBatcher<UpdateJob>((batch, keepOnly) => {
     const entries = batch.map(([key, jobs]) => createEntry(key, jobs))
     return this.runBatch(entries, keepOnly)
@@ -153,10 +158,6 @@ export class PostgresBackend implements DocumentBackend {
         (error) => isTransactionConflict(error) || Promise.reject(error),
       )
     return { table: table.current.qualifiedName, key, isLocked }
-  }
-
-  get maxClockLagMs(): number {
-    return this.serverClock.isSynchronized ? this.serverClock.maxLagMs : 0
   }
 
   toLocalTime(timeMs: number): number {
@@ -268,6 +269,7 @@ export class PostgresBackend implements DocumentBackend {
     const nowMs = this.serverClock.estimate()
     const seemsFree = cached === undefined || (cached.expiresAtMs !== undefined && cached.expiresAtMs < nowMs)
     if (seemsFree && !entry.firstLineOnly) {
+      if (!this.serverClock.isPrecise) return undefined
       const plan = this.plan(entry, MISSING_ROW, nowMs)
       // A single operation that grants a free lock is an acquisition. Unlike others, it may be applied again if its write is in doubt.
       if (!isWrite(plan) || plan.newToken === undefined || plan.operationCount > 1) return undefined
@@ -276,27 +278,45 @@ export class PostgresBackend implements DocumentBackend {
       // After the server's clock was set forward, the lease may have expired already.
       return { ...plan, isNew: cached === undefined, freeAtMs, writeDeadlineMs: plan.expiresAtMs }
     }
-    if (cached?.isContended !== false || (cached.queue === undefined && !entry.firstLineOnly)) return undefined
+    if (cached?.isContended !== false) return undefined
+    if (!entry.firstLineOnly && (cached.queue === undefined || this.connectionKeys.needsCheck(cached.queue))) return undefined
     const plan = this.plan(entry, cached)
     return isWrite(plan) ? plan : undefined
   }
 
   private async read(entries: readonly BatchEntry[]): Promise<[BatchEntry, CachedRow][]> {
-    const sentMs = systemClock.now()
+    let sentMs = 0
+    const sql = () => {
+      // Taken here, so that the time to connect does not count as part of the round trip.
+      sentMs = systemClock.now()
+      return this.settings.table.current[this.connectionKeys.isEnabled ? 'readAndCheckSql' : 'readSql']
+    }
     const parameter = JSON.stringify(entries.map(({ key, firstLineOnly }) => [key, firstLineOnly ? '' : 'all']))
-    const [timeRow, ...rows] = await this.query(() => this.settings.table.current.readSql, parameter)
+    const [timeRow, ...rows] = await this.query(sql, parameter).catch((error) =>
+      this.connectionKeys.disableIfRefused(error) ? this.query(sql, parameter) : Promise.reject(error),
+    )
     this.serverClock.recordSample(Number(getColumn(timeRow, 'number')), sentMs)
     const rowsByKey = new Map(rows.map((row) => [getColumn(row, 'name'), row]))
     return entries.map((entry) => {
       const { key, firstLineOnly } = entry
       const previous = this.cache.get(key)
       const version = Number(getColumn(rowsByKey.get(key), 'number'))
-      const { state, queue = null } = rowsByKey.get(key) ?? {}
+      const { state, queue = null, checked } = rowsByKey.get(key) ?? {}
+      entry.checkedKeys = checked
       const isContended = previous !== undefined && previous.version !== version
       const row = { version, state: state ?? undefined, queue: firstLineOnly ? undefined : queue, isContended, expiresAtMs: undefined }
       this.cache.set(key, row)
       return [entry, row]
     })
+  }
+
+  private createSnapshot({ isGuarded, checkedKeys }: BatchEntry, document: string | undefined, nowMs: number): DocumentSnapshot {
+    const clockLagMs = this.serverClock.getMaxLagMs(nowMs)
+    const estimateMs = document === undefined ? this.serverClock.estimate() : 0
+    // While the reply to the read was waiting to be processed, the name may have been granted and its rows deleted.
+    const minTokenMs = estimateMs - nowMs < CLOCK_LAG_TOLERANCE_MS ? 0 : estimateMs
+    const connections = this.connectionKeys.toConnections(checkedKeys)
+    return { document, nowMs, clockLagMs, minTokenMs, isListening: () => true, isGuarded, connections }
   }
 
   /** Applies the entry's jobs to the row's document. If one throws, rejects all of them and returns undefined. */
@@ -312,7 +332,7 @@ export class PostgresBackend implements DocumentBackend {
     try {
       for (const { apply } of entry.jobs) {
         const current = document === undefined ? original : (document ?? undefined)
-        const update = apply({ document: current, nowMs, isListening: () => true, isGuarded: entry.isGuarded })
+        const update = apply(this.createSnapshot(entry, current, nowMs))
         results.push(update.result)
         sessionMessages.push(...update.messages)
         if (update.document !== undefined) document = update.document
@@ -352,14 +372,18 @@ export class PostgresBackend implements DocumentBackend {
 
   /** Returns the entries that must be retried. The statement is safe to repeat, because it depends on the version or expiry of each row. */
   private async write(planned: readonly PlannedWrite[]): Promise<BatchEntry[]> {
-    const sentMs = systemClock.now()
     const versionStep = Math.ceil(Math.random() * 1_000)
     let lostAttempt: StoreFailure | undefined
     const onRetry = (failure: StoreFailure) => {
       lostAttempt = failure
     }
     const [statement, parameters] = encodeWrites(planned, versionStep)
-    const [row] = await this.query(() => this.settings.table.current.writeSql[statement], parameters, onRetry).catch((error) => {
+    let sentMs = 0
+    const sql = () => {
+      sentMs = systemClock.now()
+      return this.settings.table.current.writeSql[statement]
+    }
+    const [row] = await this.query(sql, parameters, onRetry).catch((error) => {
       for (const { key } of planned) this.invalidate(key)
       if (isTransactionConflict(error) && lostAttempt === undefined) return []
       throw error
@@ -408,7 +432,7 @@ export class PostgresBackend implements DocumentBackend {
 
   private async onConnected(connection: DriverConnection): Promise<void> {
     await this.settings.table.prepare(connection, this.settings.create)
-    await tuneSession(connection)
+    this.connectionKeys.onConnected(await setUpSession(connection))
     await this.notifications.onConnected(connection, this.connection)
   }
 

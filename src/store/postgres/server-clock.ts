@@ -1,6 +1,7 @@
 /** Estimates the PostgreSQL server's clock. Each reply carries a server time from some point during the round trip. */
 
 import { systemClock } from '../../util/time/clock.js'
+import { CLOCK_LAG_TOLERANCE_MS } from '../rules/lock-state-machine.js'
 
 /** The server's time, in milliseconds since the Unix epoch. Unlike `extract()`, `date_part()` avoids the slow type `numeric`. */
 export const SERVER_TIME_SQL = "(date_part('epoch', clock_timestamp()) * 1000)"
@@ -14,11 +15,22 @@ export class ServerClock {
   /** The lower and upper bound of the server's time minus the local time. */
   private minOffsetMs = 0
   private maxOffsetMs = 0
+  /**
+   * The same bounds, narrowed by earlier samples, because a reply that was processed late says little about the current time. They are
+   * wrong if the server's clock was set in between, so they never decide whether a lease has expired.
+   */
+  private narrowMinOffsetMs = 0
+  private narrowMaxOffsetMs = 0
   private sampledAtMs = Number.NEGATIVE_INFINITY
   private isValid = false
 
   get isSynchronized(): boolean {
     return this.isValid && systemClock.now() - this.sampledAtMs < MAX_SAMPLE_AGE_MS
+  }
+
+  /** Whether {@link estimate} lags by less than {@link CLOCK_LAG_TOLERANCE_MS}. */
+  get isPrecise(): boolean {
+    return this.narrowMaxOffsetMs - this.narrowMinOffsetMs < CLOCK_LAG_TOLERANCE_MS
   }
 
   /** Requires a new sample. The last one still applies to the rows that were read with it. */
@@ -27,10 +39,17 @@ export class ServerClock {
   }
 
   recordSample(timeMs: number, sentMs: number): void {
-    this.isValid = true
-    this.sampledAtMs = systemClock.now()
-    this.minOffsetMs = timeMs - this.sampledAtMs
+    const nowMs = systemClock.now()
+    this.minOffsetMs = timeMs - nowMs
     this.maxOffsetMs = timeMs - sentMs
+    const driftMs = DRIFT * (nowMs - this.sampledAtMs)
+    const minMs = Math.max(this.minOffsetMs, this.narrowMinOffsetMs - driftMs)
+    const maxMs = Math.min(this.maxOffsetMs, this.narrowMaxOffsetMs + driftMs)
+    const isConsistent = this.isValid && minMs <= maxMs
+    this.narrowMinOffsetMs = isConsistent ? minMs : this.minOffsetMs
+    this.narrowMaxOffsetMs = isConsistent ? maxMs : this.maxOffsetMs
+    this.sampledAtMs = nowMs
+    this.isValid = true
   }
 
   /** Returns a lower bound of the server's current time. */
@@ -39,14 +58,14 @@ export class ServerClock {
     return nowMs + this.minOffsetMs - DRIFT * (nowMs - this.sampledAtMs)
   }
 
-  /** Like {@link now}, without the margin for drift. It lags by about one round trip at most, but may be ahead, so the server must check it. */
+  /** Lags less than {@link now}, but may be ahead of the server's time. */
   estimate(): number {
-    return systemClock.now() + this.minOffsetMs
+    return systemClock.now() + this.narrowMinOffsetMs
   }
 
-  /** The maximum by which {@link now} may lag behind the server. */
-  get maxLagMs(): number {
-    return this.maxOffsetMs - this.minOffsetMs + DRIFT * (systemClock.now() - this.sampledAtMs)
+  /** Returns the maximum by which a result of {@link now} or {@link estimate} lags behind the server. */
+  getMaxLagMs(timeMs: number): number {
+    return systemClock.now() + this.narrowMaxOffsetMs - timeMs
   }
 
   /** Converts a server time from the latest reply to the local clock. The result may be slightly early, but never late. */

@@ -26,7 +26,16 @@ import {
   StoreFailure,
   type StoreSnapshot,
 } from '../store.js'
-import { type ClaimParams, type HolderEntry, type LockState, NEVER_MS, toClaimParams, type WaiterEntry } from './lock-state.js'
+import {
+  type ClaimParams,
+  type Connections,
+  getMaxHandoffToken,
+  type HolderEntry,
+  type LockState,
+  NEVER_MS,
+  toClaimParams,
+  type WaiterEntry,
+} from './lock-state.js'
 
 /** How long the last token is retained after a lock's last use, so that the next token is greater. */
 const TOKEN_RETENTION_MS = 3_600_000
@@ -36,6 +45,12 @@ const TOMBSTONE_TTL_MS = 30_000
 
 /** The poll interval while a transaction guards the lock. A commit rarely takes longer. */
 export const GUARD_POLL_MS = 20
+
+/** A waiter's request counts as recent for this fraction of the claim window. */
+const RECENT_REQUEST_FRACTION = 1 / 20
+
+/** A smaller lag of the store's time is not added to leases, so that they normally do not exceed `ttlMs`. */
+export const CLOCK_LAG_TOLERANCE_MS = 100
 
 /** The services that a store provides to the state machine. Times are milliseconds on the store's clock. */
 export interface RulesContext {
@@ -61,6 +76,10 @@ export interface RulesContext {
   readonly isGuarded?: boolean
   /** Whether the store will detect the exit of this session's process. Absent: it never does, and only leases apply. */
   detectsExit?(session: string): boolean
+  /** Absent: nothing is known about connections. */
+  readonly connections?: Connections | undefined
+  /** How far the time of an operation may be behind the actual time. It is added to durations, so that they do not end early. Absent: 0. */
+  readonly clockLagMs?: number | undefined
 }
 
 export class LockStateMachine {
@@ -81,7 +100,8 @@ export class LockStateMachine {
     // A repeated request: its reply or its grant notification was lost.
     if (holder) {
       const grant = this.toGrant(holder, nowMs)
-      return { status: 'granted', ...grant, validUntilMs: this.extendLease(holder, nowMs + getLeaseDurationMs(request, holder.session)) }
+      const expiresAtMs = this.getLeaseEndMs(nowMs, getLeaseDurationMs(request, holder.session))
+      return { status: 'granted', ...grant, validUntilMs: this.extendLease(holder, expiresAtMs) }
     }
     const claim = toClaimParams(request)
     if (request.steal === true && this.context.isGuarded)
@@ -125,9 +145,9 @@ export class LockStateMachine {
       holder = this.updateHolder(holder, { fencingToken: update.fencingToken, claim: { ...holder.claim, info: update.info } })
       this.recordToken(update.fencingToken)
     }
-    if (binding !== undefined) holder = this.rebind(holder, binding, nowMs + ttlMs)
+    if (binding !== undefined) holder = this.rebind(holder, binding, this.getLeaseEndMs(nowMs, ttlMs))
     const leaseMs = getLeaseDurationMs({ ttlMs, keepForMs: holder.claim.keepForMs }, holder.session)
-    return { status: 'held', validUntilMs: this.extendLease(holder, nowMs + leaseMs) }
+    return { status: 'held', validUntilMs: this.extendLease(holder, this.getLeaseEndMs(nowMs, leaseMs)) }
   }
 
   /** Binds the grant to another session. Without a session whose exit the store detects, only the lease applies from now on. */
@@ -136,6 +156,16 @@ export class LockStateMachine {
     const boundedKeepForMs = monitoredSession === undefined || keepForMs === undefined ? undefined : Math.min(keepForMs, NEVER_MS)
     const expiresAtMs = boundedKeepForMs === undefined && holder.claim.keepForMs !== undefined ? leaseExpiresAtMs : holder.expiresAtMs
     return this.updateHolder(holder, { expiresAtMs, session: monitoredSession, claim: { ...holder.claim, keepForMs: boundedKeepForMs } })
+  }
+
+  private getLeaseEndMs(nowMs: number, leaseMs: number): number {
+    const { clockLagMs = 0 } = this.context
+    return nowMs + leaseMs + (clockLagMs < CLOCK_LAG_TOLERANCE_MS ? 0 : clockLagMs)
+  }
+
+  /** Unlike the end of a lease, this time is not reported to the caller, so it must never be early. */
+  private getKeepEndMs(nowMs: number, keepMs: number): number {
+    return keepMs > 0 ? nowMs + keepMs + (this.context.clockLagMs ?? 0) : nowMs
   }
 
   /** Extends a lease to `expiresAtMs`, but never shortens it. Returns the expiry for the reply. */
@@ -156,7 +186,7 @@ export class LockStateMachine {
   reapSessions(sessions: ReadonlySet<string>, nowMs: number): void {
     const { state } = this
     const orphaned = state.holders.filter(({ session, isRetained }) => session !== undefined && sessions.has(session) && !isRetained)
-    for (const holder of orphaned) this.removeHolder(holder, nowMs)
+    for (const holder of orphaned) this.evictHolder(holder, nowMs)
     state.queue = state.queue.filter(({ claim }) => !sessions.has(this.context.getSession(claim.id)))
     this.expire(nowMs)
     this.grantWaiters(nowMs)
@@ -183,7 +213,7 @@ export class LockStateMachine {
     if (holder && outcome !== undefined) this.cacheResult(outcome, nowMs)
     if (holder) this.recordToken(fencingToken)
     if (holder && keepMs > 0) {
-      this.updateHolder(holder, { isRetained: true, expiresAtMs: nowMs + keepMs })
+      this.updateHolder(holder, { isRetained: true, expiresAtMs: this.getKeepEndMs(nowMs, keepMs) })
       return { status: 'released' }
     }
     if (holder) this.removeHolder(holder, nowMs)
@@ -213,7 +243,7 @@ export class LockStateMachine {
   private revoke(nowMs: number, id?: string): number {
     const revoked = this.state.holders.filter(({ claim }) => id === undefined || claim.id === id)
     for (const holder of revoked) {
-      this.removeHolder(holder, nowMs)
+      this.evictHolder(holder, nowMs)
       this.context.notifyChanged(holder.claim.id)
     }
     return revoked.length
@@ -262,7 +292,10 @@ export class LockStateMachine {
     const expired = state.holders.filter(({ expiresAtMs }) => expiresAtMs <= nowMs)
     if (expired.length > 0) {
       state.holders = state.holders.filter(({ expiresAtMs }) => expiresAtMs > nowMs)
-      for (const { expiresAtMs } of expired) state.lastHeldMs = Math.max(state.lastHeldMs, expiresAtMs)
+      for (const holder of expired) {
+        state.lastHeldMs = Math.max(state.lastHeldMs, holder.expiresAtMs)
+        this.recordToken(getMaxHandoffToken(holder))
+      }
     }
     if (state.tombstones.length > 0) state.tombstones = state.tombstones.filter(({ expiresAtMs }) => expiresAtMs > nowMs)
     if (state.cachedResult !== undefined && nowMs >= state.cachedResult.retainUntilMs) state.cachedResult = undefined
@@ -281,24 +314,36 @@ export class LockStateMachine {
     if (this.context.isGuarded) return undefined
     for (let head = queue[0]; head && this.fits(head.claim); head = queue[0]) {
       queue.shift()
-      const { id, ttlMs } = head.claim
+      const { id } = head.claim
       if (id === requesterId) {
         requesterGrant = this.grant(head.claim, getLeaseDurationMs(head.claim, this.getMonitoredSession(head.claim)), nowMs)
+      } else if (this.isConnected(head) === false) {
+        // If the process is alive, it may receive notifications on another connection.
+        this.context.notifyChanged(id)
       } else if (this.context.isListening(id)) {
-        // The waiter's process may be dead. In that case only the short claim window is wasted, not a whole lease.
-        const grant = this.grant(head.claim, Math.min(this.context.claimWindowMs, ttlMs), nowMs)
-        this.context.notifyGranted(id, grant)
+        this.context.notifyGranted(id, this.grant(head.claim, this.getPushedLeaseMs(head, nowMs), nowMs))
       }
-      // An unsubscribed waiter is skipped. If it polls again, its ticket restores its position.
+      // A disconnected or unsubscribed waiter is skipped. If it polls again, its ticket restores its position.
     }
     return requesterGrant
+  }
+
+  private isConnected({ connectionKey }: WaiterEntry): boolean | undefined {
+    return connectionKey === undefined ? undefined : this.context.connections?.isOpen(connectionKey)
+  }
+
+  /** A waiter that may be dead gets only the claim window, and has to request the rest. One that is evidently alive is spared that request. */
+  private getPushedLeaseMs(waiter: WaiterEntry, nowMs: number): number {
+    const { claimWindowMs } = this.context
+    const isAlive = this.isConnected(waiter) === true && nowMs - waiter.lastSeenMs < claimWindowMs * RECENT_REQUEST_FRACTION
+    return isAlive ? waiter.claim.ttlMs : Math.min(claimWindowMs, waiter.claim.ttlMs)
   }
 
   /** Caches the result for claims that arrive within `keepMs`, and at least until every waiter has polled once more. */
   private cacheResult({ text, keepMs }: CachedResult, nowMs: number): void {
     const { state } = this
-    const retainUntilMs = nowMs + Math.max(keepMs, this.context.waiterTtlMs)
-    state.cachedResult = { text, maxTicket: state.lastTicket, freshUntilMs: nowMs + keepMs, retainUntilMs }
+    const retainUntilMs = this.getKeepEndMs(nowMs, Math.max(keepMs, this.context.waiterTtlMs))
+    state.cachedResult = { text, maxTicket: state.lastTicket, freshUntilMs: this.getKeepEndMs(nowMs, keepMs), retainUntilMs }
     for (const { claim } of state.queue) if (claim.acceptCachedResult === true) this.context.notifyChanged(claim.id)
   }
 
@@ -319,7 +364,14 @@ export class LockStateMachine {
   private grant(claim: ClaimParams, leaseMs: number, nowMs: number): Grant {
     const fencingToken = Math.max(this.state.lastToken + 1, this.context.toEpochUs(nowMs))
     const session = this.getMonitoredSession(claim)
-    const holder: HolderEntry = { claim, fencingToken, sinceMs: nowMs, expiresAtMs: nowMs + leaseMs, session, isRetained: false }
+    const holder: HolderEntry = {
+      claim,
+      fencingToken,
+      sinceMs: nowMs,
+      expiresAtMs: this.getLeaseEndMs(nowMs, leaseMs),
+      session,
+      isRetained: false,
+    }
     this.recordToken(claim.mode === 'counted' ? fencingToken + SPARE_TOKENS : fencingToken)
     this.state.holders.push(holder)
     return this.toGrant(holder, nowMs)
@@ -345,6 +397,12 @@ export class LockStateMachine {
     const { state } = this
     state.holders.splice(state.holders.indexOf(holder), 1)
     state.lastHeldMs = Math.max(state.lastHeldMs, atMs)
+  }
+
+  /** Removes a holder that has not released the lock, and may go on handing it off locally. */
+  private evictHolder(holder: HolderEntry, atMs: number): void {
+    this.removeHolder(holder, atMs)
+    this.recordToken(getMaxHandoffToken(holder))
   }
 
   private addTombstone(id: string, nowMs: number): void {
@@ -403,7 +461,8 @@ export class LockStateMachine {
     // A monitored waiter needs no timestamp, so the state stays unchanged and need not be written.
     const isRecent = waiter.isMonitored === true || Math.abs(nowMs - waiter.lastSeenMs) < (this.context.heartbeatMs ?? 0)
     const claim = { ...toClaimParams(request), priority: waiter.claim.priority }
-    queue[queue.indexOf(waiter)] = { ...waiter, claim, lastSeenMs: isRecent ? waiter.lastSeenMs : nowMs }
+    const connectionKey = this.context.connections?.ownKey
+    queue[queue.indexOf(waiter)] = { ...waiter, claim, connectionKey, lastSeenMs: isRecent ? waiter.lastSeenMs : nowMs }
     return true
   }
 
@@ -414,7 +473,8 @@ export class LockStateMachine {
     const ticket = previousTicket > 0 ? previousTicket : Math.max(state.lastTicket + 1, this.context.toEpochUs(nowMs))
     state.lastTicket = Math.max(state.lastTicket, ticket)
     const isMonitored = this.getMonitoredSession(claim) !== undefined
-    const waiter: WaiterEntry = { claim, ticket, sinceMs: nowMs, lastSeenMs: nowMs, isMonitored }
+    const connectionKey = this.context.connections?.ownKey
+    const waiter: WaiterEntry = { claim, ticket, sinceMs: nowMs, lastSeenMs: nowMs, isMonitored, connectionKey }
     const [first, second] = state.queue
     state.queue.splice(state.queue.findLastIndex((other) => !goesBefore(waiter, other)) + 1, 0, waiter)
     if (first && !second && this.context.getSession(first.claim.id) !== this.context.getSession(claim.id)) {

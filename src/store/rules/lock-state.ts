@@ -5,7 +5,7 @@
  * Holder and waiter entries are immutable, so that a store can reuse their serialized form.
  */
 
-import type { ClaimRequest } from '../store.js'
+import { type ClaimRequest, HANDOFF_TOKENS } from '../store.js'
 
 /** Represents "never" in a stored state, because JSON has no Infinity. */
 export const NEVER_MS = 2 ** 52
@@ -49,6 +49,16 @@ export interface WaiterEntry {
   readonly lastSeenMs: number
   /** The store detects the exit of the waiter's process, so the waiter does not expire if it stops polling. */
   readonly isMonitored?: boolean
+  /** The {@link Connections.ownKey} of the waiter's last request. Holders have none: a disconnected holder may still be working. */
+  readonly connectionKey?: number | undefined
+}
+
+/** What a store knows about the connections of waiters. */
+export interface Connections {
+  /** Identifies the connection of the current request. */
+  readonly ownKey: number
+  /** Returns undefined if the state of the connection is unknown. */
+  isOpen(key: number): boolean | undefined
 }
 
 export interface Tombstone {
@@ -69,6 +79,11 @@ export interface CachedResultEntry {
 
 export function createLockState(): LockState {
   return { holders: [], queue: [], tombstones: [], cachedResult: undefined, lastToken: 0, lastTicket: 0, lastHeldMs: 0 }
+}
+
+/** Returns the greatest token that the holder's process may have used in exclusive local handoffs. Only a release reports the actual one. */
+export function getMaxHandoffToken({ claim, fencingToken, isRetained }: HolderEntry): number {
+  return claim.mode === 'exclusive' && !isRetained ? fencingToken + HANDOFF_TOKENS : fencingToken
 }
 
 export function toClaimParams(request: ClaimRequest): ClaimParams {

@@ -18,7 +18,6 @@ export class MemoryBackend implements DocumentBackend {
   /** The skew of the backend's clock. */
   aheadMs = 0
   readonly canNotify = true
-  readonly maxClockLagMs = 0
   readonly lastError = undefined
   readonly documents = new Map<string, string>()
   private readonly listeners = new Map<string, BackendListener>()

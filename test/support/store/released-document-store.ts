@@ -56,7 +56,7 @@ function toReleasedEngine(backend: DocumentBackend): object {
     knowsDeath: backend.detectsProcessExit,
     isSteady: backend.hasMonotonicClock,
     canWake: backend.canNotify,
-    behindMs: backend.maxClockLagMs,
+    behindMs: 0,
     momentOf: (timeMs: number) => backend.toLocalTime(timeMs),
     watch: (sessions: readonly string[]) => backend.watchSessions(sessions),
     haveEnded: (sessions: readonly string[]) => backend.checkForExits(sessions),

@@ -27,8 +27,10 @@ async function cycle(locksmith: Locksmith, names: string[]): Promise<void> {
 async function connect(database: TestDatabase, port = postgres.port): Promise<Locksmith> {
   const locksmith = createLocksmith({ url: database.url({ port }), postgres: { table: 'public.locks' }, ttlMs: 600_000 })
   await cycle(locksmith, ['first'])
-  const spy = vi.spyOn(ServerClock.prototype, 'isSynchronized', 'get').mockReturnValue(true)
-  onTestFinished(() => spy.mockRestore())
+  for (const getter of ['isSynchronized', 'isPrecise'] as const) {
+    const spy = vi.spyOn(ServerClock.prototype, getter, 'get').mockReturnValue(true)
+    onTestFinished(() => spy.mockRestore())
+  }
   return locksmith
 }
 
