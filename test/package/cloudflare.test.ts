@@ -26,6 +26,26 @@ describe.each([
   })
 })
 
+describe('a Worker that uses AsyncLocalStorage', () => {
+  // The first request loads halocksmith's modules, inside its own context.
+  const source = `
+    import { AsyncLocalStorage } from 'node:async_hooks'
+    import { createLocksmith } from 'halocksmith'
+    const storage = new AsyncLocalStorage()
+    export default {
+      fetch: (request, env) => storage.run(new URL(request.url).pathname, async () => {
+        await using locksmith = createLocksmith({ url: env.REDIS_URL })
+        return await locksmith.using('context', () => new Response(storage.getStore()))
+      }),
+    }`
+  const worker = useWorker(() => ({ source, env: { REDIS_URL: redis.url } }))
+
+  test('runs each callback in the context of its own request', async () => {
+    expect(await worker.get('/a')).toBe('/a')
+    expect(await Promise.all([worker.get('/b'), worker.get('/c')])).toEqual(['/b', '/c'])
+  })
+})
+
 describe('a Worker', () => {
   const { call } = useActionWorker('redis', redis)
 

@@ -5,6 +5,7 @@
  */
 
 import { AsyncResource } from 'node:async_hooks'
+import { IS_WORKERD } from '../runtime.js'
 
 /** A captured context. As a WeakRef, it lives only as long as its owner: see {@link tieContextTo}. */
 export type AsyncContext = AsyncResource | WeakRef<AsyncResource> | undefined
@@ -20,7 +21,8 @@ class ContextResource extends AsyncResource {
   }
 }
 
-const emptyContext = clearContext(new ContextResource())
+/** workerd cannot clear a context. This one would belong to the request that loaded the module, and throw in all others. */
+const emptyContext = IS_WORKERD ? undefined : clearContext(new ContextResource())
 const contextsByOwner = new WeakMap<object, AsyncResource>()
 
 export function captureContext(): AsyncResource {
@@ -40,8 +42,9 @@ export function runInContext<T>(context: AsyncContext, fn: () => T): T {
   return resource === undefined ? runOutsideContext(fn) : resource.runInAsyncScope(fn)
 }
 
-/** Runs `fn` in an empty context, where no AsyncLocalStorage has a value. */
+/** Runs `fn` in an empty context, where no AsyncLocalStorage has a value. In workerd, runs it in the current context. */
 export function runOutsideContext<T>(fn: () => T): T {
+  if (emptyContext === undefined) return fn()
   // Use a new resource each time, because `enterWith()` mutates the context in which it is called.
   return emptyContext.runInAsyncScope(() => new ContextResource().runInAsyncScope(fn))
 }

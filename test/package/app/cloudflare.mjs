@@ -1,6 +1,7 @@
 // A Cloudflare Worker. `/ACTION/NAME` runs an action with a locksmith of the request, or with that of a Durable Object if `?object` is set.
 
 import './cloudflare-clock.mjs'
+import { AsyncLocalStorage } from 'node:async_hooks'
 import halocksmith, { createLocksmith } from 'halocksmith'
 import pg from 'pg'
 import postgres from 'postgres'
@@ -30,6 +31,8 @@ function getThrown(fn) {
 const moduleLevelErrors = [createLocksmith, halocksmith].map((create) => getThrown(() => create({ nodes: ['127.0.0.1:1'] })))
 /** The running `hold` actions, by lock name. */
 const holders = new Map()
+/** Frameworks give each request a context, which workerd binds to that request. */
+const requestStorage = new AsyncLocalStorage()
 let counter = 0
 
 async function until(condition) {
@@ -76,7 +79,7 @@ async function holdUntilFinished(lock, calls) {
 
 const ACTIONS = {
   moduleLevel: () => moduleLevelErrors,
-  sqlite: () => getThrown(() => createLocksmith({ url: 'file:/tmp/locks' })),
+  sqlite: () => getThrown(() => createLocksmith({ url: 'file:.locks' })),
   thread: (_locksmith, _name, env) => getThrown(() => createLocksmith({ url: env.URL, renewInThread: true })),
   increment: (locksmith, name) =>
     locksmith.using(name, async () => {
@@ -117,7 +120,7 @@ const ACTIONS = {
 
 async function respond(request, locksmith, env) {
   const [, action, name] = new URL(request.url).pathname.split('/').map(decodeURIComponent)
-  return Response.json((await ACTIONS[action](locksmith, name, env)) ?? null)
+  return Response.json((await requestStorage.run(request, () => ACTIONS[action](locksmith, name, env))) ?? null)
 }
 
 export class Locks {
