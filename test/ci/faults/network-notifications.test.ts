@@ -314,11 +314,11 @@ test('subtracts the delivery delay from the lease of a pushed grant', async (con
   // A poll could find the grant before its message arrives.
   await stopPolling()
   const fixture = await openFixture(context)
-  const { locksmith, held } = await open(fixture, { ttlMs: 30_000 })
+  const { locksmith, held } = await open(fixture, { ttlMs: 5_000 })
   const remaining = locksmith.acquire(fixture.name).then(({ remainingMs }) => remainingMs)
   await fixture.events.waitFor('waiting')
-  fixture.proxy.delayPushes(700)
+  fixture.proxy.delayPushes(200)
   await held.release()
-  // A pushed grant starts with a five-second lease.
-  expect(await settles(remaining)).toBeLessThanOrEqual(5_000 - 700)
+  // Enough of the lease remains for the grant to be used without another request.
+  expect(await settles(remaining)).toBeLessThanOrEqual(5_000 - 200)
 })

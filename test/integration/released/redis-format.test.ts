@@ -150,7 +150,8 @@ function withoutSaves(voters: ReleasedVersion['voters']): ReleasedVersion['voter
 /** Shifts all timestamps in a recording to the present. That includes fencing tokens, which are timestamps. */
 async function shiftToNow(recorded: Programs): Promise<Programs> {
   const [seconds] = (await redis.command('TIME')) as string[]
-  const offsetMs = Number(seconds) * 1_000 - recorded.atMs
+  // A second earlier, so that no waiter's request is recent enough for a pushed grant to have the full lease.
+  const offsetMs = (Number(seconds) - 1) * 1_000 - recorded.atMs
   const shift = (time: string) => `${Number(time) + (time.length === 16 ? offsetMs * 1_000 : offsetMs)}`
   return JSON.parse(JSON.stringify(recorded).replace(/\b1\d{15}\b|\b1\d{12}\b/g, shift))
 }

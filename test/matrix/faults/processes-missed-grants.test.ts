@@ -25,6 +25,13 @@ interface MissedGrant {
   readonly behind: Promise<RemoteLock>[]
 }
 
+/** Returns the time since the server last received a request from a waiter. */
+async function getIdleMs(name: string, { process: { pid } }: LockWorker): Promise<number> {
+  const records: string[] = await redis.command('HVALS', `__halocksmith:{${name}}:waiters`)
+  const record = records.find((text) => JSON.parse(text.slice(text.indexOf('[')))[1] === pid)
+  return Date.now() - Number(record?.split(' ')[6])
+}
+
 /** Queues `waiter` and then `others`, stops `waiter`, and makes `holder` release to it. The waiter's handle is the lock name. */
 async function grantToStopped(
   name: string,
@@ -38,6 +45,8 @@ async function grantToStopped(
   // This reply follows the reply to the claim on the same connection, so the waiter knows its queue position before it is stopped.
   await waiter.query({ name })
   await waiter.process.pause()
+  // A waiter whose last request is more recent would be granted its full lease.
+  await until(async () => (await getIdleMs(name, waiter)) >= CLAIM_WINDOW_MS / 20, { description: "the waiter's request is not recent" })
   await holder.release('first')
   const { fencingToken } = await observer.waitUntilHeldBy(name, waiter.process.pid)
   return { acquired: acquired!, missedToken: fencingToken ?? Number.NaN, behind }

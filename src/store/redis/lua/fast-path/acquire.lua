@@ -23,7 +23,10 @@
     if values[1] or redis.pcall('EXISTS', key, v2_key or key) ~= 0 then
       local value = v2_key and redis.pcall('GETRANGE', v2_key, 0, 63)
       -- A value that ends with the last token was written by the `setnx` protocol, so the state hash identifies the holder.
-      if type(value) == 'string' and value ~= '' and string.match(value, '%.(%d+)$') ~= values[1] then
+      -- `revoke` may have skipped tokens since.
+      local has_value = type(value) == 'string' and value ~= ''
+      local v2_token = has_value and values[1] and tonumber(string.match(value, '%.(%d+)$') or '')
+      if has_value and v2_token ~= last_token and v2_token ~= last_token - HANDOFF_TOKENS then
         reply = { 5, v2_key }
       elseif values[1] and not (math.abs(now_us - last_token) < 1e14) or not values[1] and redis.pcall('EXISTS', key) ~= 0 then
         -- The hash may be foreign data. Leave the check to `load_state`.

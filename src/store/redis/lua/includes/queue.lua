@@ -33,6 +33,7 @@ end
 
 -- Publishes a notification to the session that owns `id`. The message consists of a one-letter kind, the id without its session, any
 -- further fields, and a signature that requires knowledge of the session. Returns 0 only if it is certain that no subscriber received it.
+-- The second result is true if the first is the server's count of receivers.
 local function notify(key, id, wake, kind, fields)
   if wake == '-' then return 1 end
   local sharded = wake ~= 'p' and wake ~= 'c'
@@ -44,7 +45,7 @@ local function notify(key, id, wake, kind, fields)
   -- If the user lacks permission to publish, the waiter finds its grant on its next poll. On a Cluster (c), PUBLISH counts only the
   -- subscribers on one node.
   if type(receivers) ~= 'number' or wake == 'c' then return 1 end
-  return receivers
+  return receivers, true
 end
 
 -- Whether a holder or waiter still uses the stored limit. The claim that set the limit may have left while exclusive claims hold the lock.
@@ -157,11 +158,29 @@ local function notify_short_lease(state, lease)
   end
 end
 
--- Grants the lock to as many waiters at the head of the queue as fit. Each gets a notification and a lease of one claim window. Waiters
--- whose process has exited are skipped. `own_id` is the claim of the current operation: it gets `lease` ms and no notification. If that
--- claim was granted, returns its token and whether other waiters are queued behind it.
+-- Grants the lock to a waiter and notifies it. Returns the lease in ms, or nil if the waiter's process has exited. The lease is limited to
+-- the claim window, unless the waiter `is_recent` (see RECENT_REQUEST_MS) and is known to be connected. On a Cluster the full lease
+-- would save nothing, because a waiter there requests every pushed grant again.
+local function push_grant(state, id, waiter, is_recent, has_waiters)
+  local window, wake = math.min(CLAIM_WINDOW, waiter.ttl), waiter.wake
+  local lease = is_recent and wake == 'p' and waiter.ttl or window
+  local fields = table.concat({ '', format_int(next_token(state)), format_int(now), format_int(lease), has_waiters }, ' ')
+  local receivers, is_counted = notify(state.key, id, wake, 'g', fields)
+  if receivers == 0 then
+    notify_dropped(state.key, id, wake)
+    return nil
+  end
+  -- Either the message stated the claim window, or publishing it was denied.
+  if not is_counted then lease = window end
+  grant(state, id, waiter, lease)
+  return lease
+end
+
+-- Grants the lock to as many waiters at the head of the queue as fit. Waiters whose process has exited are skipped. `own_id` is the claim
+-- of the current operation: it gets `lease` ms and no notification. If that claim was granted, returns its token and whether other waiters
+-- are queued behind it.
 local function grant_waiters(state, own_id, lease)
-  local own_token, own_has_waiters, min_window
+  local own_token, own_has_waiters, min_lease
   for _ = 1, MAX_WAITERS_PER_CALL do
     if not state.ticket or not has_capacity(state) then break end
     local members = redis.call('ZRANGE', state.queue, 0, 1)
@@ -175,6 +194,7 @@ local function grant_waiters(state, own_id, lease)
     local record = redis.call('HGET', state.waiters, id)
     local waiter = record and parse_waiter(record)
     if not waiter then validate_queue(state) end
+    local is_recent = waiter and waiter.seen <= now and now - waiter.seen < RECENT_REQUEST_MS
     if waiter and waiter.seen > now then
       -- The server clock was set back. Measure the waiter's idle time from now.
       waiter.seen = now
@@ -193,17 +213,11 @@ local function grant_waiters(state, own_id, lease)
       if id == own_id then
         own_token, own_has_waiters = grant(state, id, waiter, lease), has_waiters
       else
-        local window = math.min(CLAIM_WINDOW, waiter.ttl)
-        local fields = table.concat({ '', format_int(next_token(state)), format_int(now), format_int(window), has_waiters }, ' ')
-        if notify(state.key, id, waiter.wake, 'g', fields) > 0 then
-          grant(state, id, waiter, window)
-          min_window = math.min(min_window or window, window)
-        else
-          notify_dropped(state.key, id, waiter.wake)
-        end
+        local pushed_lease = push_grant(state, id, waiter, is_recent, has_waiters)
+        if pushed_lease then min_lease = math.min(min_lease or pushed_lease, pushed_lease) end
       end
     end
   end
-  if min_window and state.ticket then notify_short_lease(state, min_window) end
+  if min_lease and state.ticket then notify_short_lease(state, min_lease) end
   return own_token, own_has_waiters
 end

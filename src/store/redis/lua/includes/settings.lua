@@ -11,11 +11,14 @@ local CLOCK_MARGIN_MS = 60000
 -- TTL of a queue whose waiters have stopped polling. A string, because it is only used as a command argument.
 local QUEUE_TTL_MS = '3600000'
 
--- Number of tokens reserved with a counted grant for local handoffs. An exclusive holder needs none and derives tokens from elapsed time:
--- no other claim gets a token meanwhile, and the server's next token is at least the current time.
-local SPARE_TOKENS = 15
+-- A connected waiter that sent a request this recently is as likely to be alive as a new claim, and is granted its full lease. That saves
+-- the request with which it would extend a claim window. Never on a quorum, where the grant of one node may be in the minority.
+local RECENT_REQUEST_MS = VOTER and 0 or CLAIM_WINDOW / 20
 
--- On a quorum, exclusive holders also need reserved tokens, because the clocks of the nodes differ.
+-- Number of tokens reserved for local handoffs with a counted grant, and with an exclusive grant. Same values as in store.ts.
+local SPARE_TOKENS, HANDOFF_TOKENS = 15, 1000
+
+-- On a quorum, every grant reserves SPARE_TOKENS in advance, because the clocks of the nodes differ.
 local TOKEN_STEP = VOTER and SPARE_TOKENS + 1 or 1
 
 -- The server's OOM error, once one has occurred. The rest of the batch must then reject new claims, although the server would allow their

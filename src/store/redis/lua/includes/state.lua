@@ -121,6 +121,13 @@ local function record_token(state, token)
   refresh_ttl(state, state.span)
 end
 
+-- Removes a record that its process has not released. An exclusive holder may still be using its reserved tokens, so they are skipped: the
+-- clock may not have passed them yet, or may be set back. Counted grants and quorum nodes skip theirs in any case.
+local function revoke(state, id, holder)
+  redis.call('HDEL', state.key, id)
+  if holder.mode == 'x' and not VOTER then record_token(state, holder.token + HANDOFF_TOKENS) end
+end
+
 -- Extends the holder's lease to `lease` ms from now. Never shortens a lease.
 local function extend(state, id, holder, lease)
   if now + lease > holder.expires then
@@ -152,7 +159,7 @@ local function remove_expired(state)
     if string.find(id, '.', 1, true) then
       local holder = parse_holder(state, fields[i + 1])
       if holder.expires <= now then
-        redis.call('HDEL', state.key, id)
+        revoke(state, id, holder)
       else
         -- The record changes only if the clock was set back.
         local record = format_holder(holder)

@@ -10,7 +10,7 @@ local function remove_holders(state, only_id)
     if string.find(id, '.', 1, true) then
       local holder = parse_holder(state, fields[i + 1])
       if holder.mode ~= 'w' and (not only_id or id == only_id) then
-        redis.call('HDEL', state.key, id)
+        revoke(state, id, holder)
         permits = permits + holder.permits
         if holder.expires > now then
           removed = removed + 1

@@ -18,7 +18,9 @@ local function get_v2_ttl(key, state)
     error(value)
   end
   -- A value that ends with the last token was written by this script, so the state hash decides whether the lock is still held.
-  if value == '' or (state.token > 0 and string.match(value, '%.(%d+)$') == format_int(state.token)) then return 0 end
+  -- `revoke` may have skipped tokens since.
+  local token = state.token > 0 and tonumber(string.match(value, '%.(%d+)$') or '')
+  if value == '' or token == state.token or token == state.token - HANDOFF_TOKENS then return 0 end
   if not string.match(value, '^%s*%d+%.?%d*%s*$') then return nil, 'text' end
   return math.max(0, math.floor(tonumber(value)) * 1000 + V2_GRACE_MS - now)
 end
