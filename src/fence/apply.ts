@@ -20,7 +20,11 @@ export interface FencedCall {
   readonly token: number
   /** Whether the script allocates no memory, and may therefore run when the server is out of memory. Default: false. */
   readonly allowsOom?: boolean
+  /** Whether the client library may resend the script after a lost reply. Default: false. */
+  readonly isIdempotent?: boolean
 }
+
+type SendCommand = (command: readonly string[]) => Promise<unknown>
 
 /** The timeout for connecting, for each reply, and for retries after `TRYAGAIN`. */
 const TIMEOUT_MS = 10_000
@@ -30,7 +34,7 @@ const RETRY_DELAY_MS = 50
 const addsPrefixCache = new WeakMap<object, boolean>()
 
 /** Rejects with a `LockUnavailableError` if the server is unreachable or does not reply, and with a `ClientError` on an error reply. */
-export function applyFenced(client: object, { script, keys, args, token, allowsOom }: FencedCall): Promise<FencedReply> {
+export function applyFenced(client: object, { script, keys, args, token, allowsOom, isIdempotent }: FencedCall): Promise<FencedReply> {
   return withAdapter(client, async (adapter) => {
     await waitForConnection(adapter)
     const { keyPrefix: prefix = '' } = adapter
@@ -38,8 +42,9 @@ export function applyFenced(client: object, { script, keys, args, token, allowsO
     const [firstKey] = fullKeys as [string]
     const isPrefixAdded = prefix !== '' && (await addsPrefix(client, adapter, firstKey))
     const scriptKeys = [...fullKeys, ...fullKeys.map(getFenceKey)].map((key) => (isPrefixAdded ? key.slice(prefix.length) : key))
+    const send: SendCommand = (command) => sendCommand(adapter, command, firstKey, !isIdempotent)
     const reply = await retryOnTryAgain(() =>
-      evalScript(adapter, wrapWithFence(script, allowsOom), [String(scriptKeys.length), ...scriptKeys, String(token), ...args], firstKey),
+      evalScript(send, wrapWithFence(script, allowsOom), [String(scriptKeys.length), ...scriptKeys, String(token), ...args]),
     )
     if (!Array.isArray(reply)) throw new TypeError('The Redis client did not return the raw array reply of the fenced script')
     return Number(reply[0]) === 1 ? { applied: true, reply: reply[1] ?? null } : { applied: false }
@@ -66,13 +71,13 @@ async function retryOnTryAgain<T>(send: () => Promise<T>): Promise<T> {
 const NO_EVALSHA = /^ERR (?!.*\buser_script:).*\bevalsha\b/i
 
 /** Runs a script with `EVALSHA`, and falls back to `EVAL` if the server has not cached it. */
-async function evalScript(adapter: RedisClient, source: string, args: readonly string[], key: string): Promise<unknown> {
+async function evalScript(send: SendCommand, source: string, args: readonly string[]): Promise<unknown> {
   const hash = createHash('sha1').update(source).digest('hex')
   try {
-    return await sendCommand(adapter, ['EVALSHA', hash, ...args], key)
+    return await send(['EVALSHA', hash, ...args])
   } catch (error) {
     if ((error as ClientError).replyCode !== 'NOSCRIPT' && !NO_EVALSHA.test((error as Error).message)) throw error
-    return sendCommand(adapter, ['EVAL', source, ...args], key)
+    return send(['EVAL', source, ...args])
   }
 }
 
@@ -112,8 +117,8 @@ function waitForConnection(adapter: RedisClient): Promise<void> | undefined {
 }
 
 /** Sends a command with a timeout. Error replies are rethrown unchanged. */
-function sendCommand(adapter: RedisClient, args: readonly string[], key: string): Promise<unknown> {
-  return withTimeout(adapter.command(args, key), () => `no reply within ${TIMEOUT_MS} ms`).catch((error) => {
+function sendCommand(adapter: RedisClient, args: readonly string[], key: string, atMostOnce = false): Promise<unknown> {
+  return withTimeout(adapter.command(args, key, atMostOnce), () => `no reply within ${TIMEOUT_MS} ms`).catch((error) => {
     if ((error as ClientError).code === 'REPLY') throw error
     const message = `Failed to confirm the fenced write: ${(error as Error).message}. It may have been applied. Check the Redis connection`
     throw new LockUnavailableError(message, { cause: error })

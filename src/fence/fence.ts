@@ -58,7 +58,7 @@ export function fence(lock: HeldLock | number, client: unknown): Fence {
   checkClient(client)
   const write = async (script: string, params: Readonly<Record<string, unknown>>, allowsOom = false): Promise<boolean> => {
     const [key, ...args] = Object.entries(params).map(([option, value]) => checkString(option, value)) as [string, ...string[]]
-    return (await applyFenced(client, { script, keys: [key], args, token, allowsOom })).applied
+    return (await applyFenced(client, { script, keys: [key], args, token, allowsOom, isIdempotent: true })).applied
   }
   return {
     raise: (key) => write(RAISE, { key }, true),

@@ -289,3 +289,12 @@ export function getLibrary<Address>(libraries: readonly Library<Address>[], name
 
 /** Formats an error with everything that a console or a log could show. */
 export const inspectDeep = (error: unknown): string => inspect(error, { depth: 9, showHidden: true })
+
+const RESENDING = { resending: { retry_unfulfilled_commands: true } }
+const isResending = ({ name }: { name: string }): boolean => name.endsWith(', resending')
+
+/** Clients with an option that makes them resend unanswered commands after a reconnect. */
+export const RESENDING_LIBRARIES = librariesOn('server', { 'redis 3': RESENDING, 'redis 2': RESENDING }).filter(isResending)
+export const RESENDING_CLUSTER_LIBRARIES = librariesOn('cluster', {
+  'ioredis 6': { resending: { clusterNodeRetryStrategy: () => 20 } },
+}).filter(isResending)

@@ -72,9 +72,10 @@ export interface RedisClient {
    *
    * @param args the command name and its arguments
    * @param key on Redis Cluster, send the command to the node that serves this key. If omitted, any node will do
+   * @param atMostOnce the command is an EVAL or EVALSHA that is not idempotent, so the library should not resend it after a reconnect
    * @throws {ClientError} on every failure. The error never contains the arguments, which may be secret
    */
-  command(args: readonly string[], key?: string): Promise<unknown>
+  command(args: readonly string[], key?: string, atMostOnce?: boolean): Promise<unknown>
   /**
    * Subscribes to a channel. Resolves to an unsubscribe function once the server has confirmed. The adapter resubscribes after a reconnect.
    * Must use a dedicated connection, not the application's: Redis closes a subscribed connection whose output buffer reaches 32 MB.

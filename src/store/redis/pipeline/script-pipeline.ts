@@ -14,6 +14,7 @@ import { closedFailure, StoreFailure } from '../../store.js'
 import { ClientError, type RedisClient } from '../clients/client.js'
 import { isAuthError, isConnectionError, isNotPrimaryCode } from '../clients/shared/library-errors.js'
 import type { Operation } from '../protocol/operations.js'
+import { mustNotRepeat } from '../protocol/operations.js'
 import {
   fastSplit,
   getReplyFailure,
@@ -219,9 +220,10 @@ export class ScriptPipeline {
   private execute(batch: ScriptBatch, args: readonly string[], replicaAck = batch.replicaAck): void {
     // On a Cluster, the key selects the node. Each node has its own connection and script cache.
     const key = (batch.operations[0] as ScriptOperation).key
+    const call = () => this.client.command(args, key, batch.operations.some(mustNotRepeat))
     if (replicaAck === undefined) {
       // Both handlers in one `then`: an extra promise would cost as much as parsing the reply.
-      withNativeTimers(() => this.client.command(args, key)).then(
+      withNativeTimers(call).then(
         (reply) => this.deliver(batch, reply),
         (error) => this.onCommandError(batch, args, error),
       )
@@ -229,7 +231,7 @@ export class ScriptPipeline {
     }
     // WAIT must use the same connection, because it waits for that connection's writes.
     const wait = ['WAIT', String(replicaAck.replicas), String(replicaAck.timeoutMs)]
-    const [called, waited] = withNativeTimers(() => [this.client.command(args, key), this.client.command(wait, key)] as const)
+    const [called, waited] = withNativeTimers(() => [call(), this.client.command(wait, key)] as const)
     const acked = waited.then((reply) => Number(replyToString(reply)))
     Promise.all([called, acked]).then(
       ([reply, ackedReplicas]) => this.deliver(batch, reply, ackedReplicas),

@@ -30,6 +30,11 @@ export interface Operation<T> {
   parse(reply: replies.OperationReply): T
 }
 
+/** Whether a second execution could remove a holder or a result that is newer than the first execution. */
+export function mustNotRepeat({ kind, retryable }: Operation<unknown>): boolean {
+  return !retryable && (kind === 'forceRelease' || kind === 'forget' || kind === 'steal')
+}
+
 /** `0`: do not queue; `1`: queue; `2:<token>`: yield a grant up to that token, then queue; `3:<token>`: only release such a grant. */
 export type QueueMode = '0' | '1' | `${2 | 3}:${number}`
 
@@ -79,7 +84,12 @@ export function encodeDowngrade(id: string, fencingToken: number): Operation<Dow
 }
 
 export function encodeForget(expected?: string): Operation<number> {
-  return { kind: 'forget', retryable: true, text: expected === undefined ? 'G' : `G =${expected}`, parse: replies.parseCountReply }
+  return {
+    kind: 'forget',
+    retryable: expected !== undefined,
+    text: expected === undefined ? 'G' : `G =${expected}`,
+    parse: replies.parseCountReply,
+  }
 }
 
 export function encodeInspect(name: string, holdersOnly: boolean): Operation<StoreSnapshot> {

@@ -1,12 +1,13 @@
 /**
  * The adapter for an external client of ioredis 5 or 6, or of iovalkey, a fork of ioredis 5.
  *
- * After a reconnect, these libraries resend commands that got no reply. That is harmless, because each request has an id. With resending
- * disabled, some promises never settle.
+ * After a reconnect, these libraries resend commands that got no reply. `at-most-once.ts` prevents that where it would do harm. With
+ * resending disabled, some promises never settle.
  */
 
 import { systemClock } from '../../../../util/time/clock.js'
 import type { ClientWarning } from '../client.js'
+import { isAtMostOnce, sendAtMostOnce } from '../shared/at-most-once.js'
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { keyPrefixWarning } from '../shared/external/external-client.js'
 import { ExternalServerClient } from '../shared/external/external-server-client.js'
@@ -42,10 +43,10 @@ export class IoredisAdapter extends ExternalServerClient {
     else super.connect()
   }
 
-  override command(args: readonly string[]): Promise<unknown> {
+  override command(args: readonly string[], key?: string, atMostOnce?: boolean): Promise<unknown> {
     // Bypass the library's offline queue, which would send the command after the store has abandoned it.
     if (!this.isUp) this.connect()
-    return super.command(args)
+    return super.command(args, key, atMostOnce)
   }
 
   /**
@@ -68,6 +69,7 @@ export class IoredisAdapter extends ExternalServerClient {
   }
 
   protected send(args: readonly string[]): Promise<unknown> {
+    if (isAtMostOnce(args)) return callAtMostOnce(this.client, args)
     const [name] = args as [string]
     // The library lowercases the name several times per command, which is faster if it already is lower case. Not with a key prefix:
     // some versions would then add the prefix, and the same lock would have a different key.
@@ -89,6 +91,10 @@ export class IoredisAdapter extends ExternalServerClient {
   protected createTransport(events: TransportEvents, connectTimeoutMs: number): Transport {
     return new IoredisTransport(this.client, events, connectTimeoutMs)
   }
+}
+
+export function callAtMostOnce(client: IoredisClient, args: readonly string[]): Promise<unknown> {
+  return sendAtMostOnce(client, 'close', args, (name, rest) => client.call(name, ...rest))
 }
 
 export function getIoredisWarnings({ keyPrefix, sentinels, failoverDetector }: IoredisClient['options']): ClientWarning[] {

@@ -5,11 +5,12 @@
  */
 
 import { ClientError, type ClientWarning } from '../client.js'
+import { isAtMostOnce } from '../shared/at-most-once.js'
 import type { ClusterMap, ClusterNode } from '../shared/cluster/cluster-map.js'
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { ExternalClusterClient } from '../shared/external/external-cluster-client.js'
-import type { EventEmitterLike } from '../shared/external/shared-listeners.js'
-import { getIoredisWarnings } from './client.js'
+import { addSharedListener, type EventEmitterLike } from '../shared/external/shared-listeners.js'
+import { callAtMostOnce, getIoredisWarnings } from './client.js'
 import { type IoredisClient, IoredisTransport } from './transport.js'
 
 /** The subset of an ioredis Cluster that the adapter uses. */
@@ -31,6 +32,8 @@ export class IoredisClusterAdapter extends ExternalClusterClient {
   readonly map: ClusterMap
   /** The result of {@link getMapFingerprint} at the last change of the slot map. */
   private lastFingerprint = ''
+  /** Removes the listener from the client of each node, by address. */
+  private readonly nodeCleanups = new Map<string, () => void>()
 
   constructor(private readonly cluster: IoredisCluster) {
     super(cluster, cluster.options.keyPrefix)
@@ -64,6 +67,12 @@ export class IoredisClusterAdapter extends ExternalClusterClient {
     else super.connect()
   }
 
+  override close(): Promise<void> {
+    for (const cleanup of this.nodeCleanups.values()) cleanup()
+    this.nodeCleanups.clear()
+    return super.close()
+  }
+
   protected get isOpen(): boolean {
     return this.cluster.status !== 'end'
   }
@@ -84,7 +93,19 @@ export class IoredisClusterAdapter extends ExternalClusterClient {
   }
 
   private toNode(client: NodeClient): ClusterNode {
-    return this.getFallbackNode(client, getAddress(client), (nodeClient) => new IoredisClusterNode(nodeClient))
+    return this.getFallbackNode(client, getAddress(client), (nodeClient) => this.createNode(nodeClient))
+  }
+
+  private createNode(client: NodeClient): ClusterNode {
+    const node = new IoredisClusterNode(client)
+    const onClose = (): void => {
+      // The node may have restarted without its locks, so notify the listeners even if the slot map stays the same.
+      this.lastFingerprint = ''
+      this.scheduleRefresh()
+    }
+    this.nodeCleanups.get(node.address)?.()
+    if (!this.closed) this.nodeCleanups.set(node.address, addSharedListener(client, 'close', onClose))
+    return node
   }
 
   /** Resolves when the library has reloaded the slot map. Its `refresh` event calls {@link onSlotsReloaded}. */
@@ -137,6 +158,8 @@ class IoredisClusterNode implements ClusterNode {
   }
 
   send(args: readonly string[]): Promise<unknown> {
+    // With `clusterNodeRetryStrategy`, the client of a node reconnects and resends.
+    if (isAtMostOnce(args)) return callAtMostOnce(this.client, args)
     return this.client.call(...(args as [string, ...string[]]))
   }
 }

@@ -24,7 +24,7 @@ export interface IoredisClient extends EventEmitterLike {
   }
   connect(): Promise<unknown>
   disconnect(): void
-  call(command: string, ...args: string[]): Promise<unknown>
+  call(command: string, ...args: (string | Buffer)[]): Promise<unknown>
   subscribe(...channels: string[]): Promise<unknown>
   unsubscribe(...channels: string[]): Promise<unknown>
   ssubscribe(channel: string): Promise<unknown>

@@ -6,6 +6,7 @@
  */
 
 import { ClientError, type ClientWarning, type WakeKind } from '../client.js'
+import { isAtMostOnce, sendAtMostOnce } from '../shared/at-most-once.js'
 import { TCP_KEEP_ALIVE_MS } from '../shared/connection/response-watchdog.js'
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { keyPrefixWarning } from '../shared/external/external-client.js'
@@ -18,7 +19,12 @@ type Callback = (error: unknown, reply?: unknown) => void
 export interface LegacyClient extends EventEmitterLike {
   readonly ready: boolean
   readonly closing?: boolean
-  readonly options?: { readonly prefix?: string; readonly return_buffers?: boolean; readonly detect_buffers?: boolean }
+  readonly options?: {
+    readonly prefix?: string
+    readonly return_buffers?: boolean
+    readonly detect_buffers?: boolean
+    readonly retry_unfulfilled_commands?: boolean
+  }
   /** The database chosen by the options or by `select()`. A duplicate starts in it too. */
   readonly selected_db?: number | string | null
   /** The credentials from the options or from `auth()`. A duplicate does not inherit those from `auth()`. */
@@ -26,7 +32,7 @@ export interface LegacyClient extends EventEmitterLike {
   readonly auth_user?: string | null
   readonly stream?: { unref?(): unknown; setKeepAlive?(enable: boolean, initialDelayMs?: number): unknown }
   /** haredis defines this method only once it is connected. */
-  send_command?(command: string, args: readonly string[], callback: Callback): unknown
+  send_command?(command: string, args: readonly (string | Buffer)[], callback: Callback): unknown
   subscribe(channels: string[], callback: Callback): unknown
   unsubscribe(channels: string[], callback: Callback): unknown
   duplicate?(overrides: object): LegacyClient
@@ -76,7 +82,11 @@ export class LegacyAdapter extends ExternalServerClient {
   }
 
   protected send(args: readonly string[]): Promise<unknown> {
-    const reply = send(this.client, args)
+    const { client } = this
+    const reply =
+      client.options?.retry_unfulfilled_commands && isAtMostOnce(args)
+        ? sendAtMostOnce(client, 'end', args, (name, rest) => send(client, [name, ...rest]))
+        : send(client, args)
     return this.returnsBuffers ? reply.then(decodeBuffers) : reply
   }
 
@@ -98,9 +108,9 @@ export class LegacyAdapter extends ExternalServerClient {
   }
 }
 
-function send(client: LegacyClient, [name = '', ...rest]: readonly string[]): Promise<unknown> {
+function send(client: LegacyClient, [name = '', ...rest]: readonly (string | Buffer)[]): Promise<unknown> {
   return new Promise((resolve, reject) => {
-    client.send_command?.(name, rest, (error, reply) => (error ? reject(error) : resolve(reply)))
+    client.send_command?.(String(name), rest, (error, reply) => (error ? reject(error) : resolve(reply)))
   })
 }
 

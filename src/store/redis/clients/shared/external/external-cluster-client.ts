@@ -5,6 +5,7 @@
 
 import { systemClock, type Timer } from '../../../../../util/time/clock.js'
 import { type ChannelListener, ClientError, type NodeCommand, type WakeKind } from '../../client.js'
+import { markAtMostOnce } from '../at-most-once.js'
 import { type ClusterMap, type ClusterNode, getPrimarySenders, sendRouted } from '../cluster/cluster-map.js'
 import { ClusterSubscriptions, type SubscriptionNodes } from '../cluster/cluster-subscriptions.js'
 import { RedisConnection } from '../connection/redis-connection.js'
@@ -49,7 +50,8 @@ export abstract class ExternalClusterClient extends ExternalClient implements Su
   /** Called after a reload that {@link scheduleRefresh} started. */
   protected abstract onSlotsReloaded(): void
 
-  command(args: readonly string[], key?: string): Promise<unknown> {
+  command(args: readonly string[], key?: string, atMostOnce = false): Promise<unknown> {
+    if (atMostOnce) markAtMostOnce(args)
     if (!this.isUp) return Promise.reject(this.downReason)
     this.checkLiveness()
     return sendRouted(this.map, args, key).catch(this.rethrow)

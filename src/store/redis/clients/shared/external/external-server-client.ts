@@ -2,6 +2,7 @@
 
 import { systemClock } from '../../../../../util/time/clock.js'
 import { type ChannelListener, ClientError } from '../../client.js'
+import { markAtMostOnce } from '../at-most-once.js'
 import { RedisConnection } from '../connection/redis-connection.js'
 import type { Transport, TransportEvents } from '../connection/transport.js'
 import { isAuthError, isLoginError, toClientError, toSubscriberLoginError } from '../library-errors.js'
@@ -72,7 +73,8 @@ export abstract class ExternalServerClient extends ExternalClient {
     return this.subscriber?.wantsHeartbeat === true
   }
 
-  command(args: readonly string[]): Promise<unknown> {
+  command(args: readonly string[], _key?: string, atMostOnce = false): Promise<unknown> {
+    if (atMostOnce) markAtMostOnce(args)
     if (!this.isUp) return Promise.reject(this.downReason)
     this.subscriber?.checkLiveness()
     return this.isDatabasePinned ? this.database.send(args) : this.fallback.send(args)

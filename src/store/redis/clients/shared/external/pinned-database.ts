@@ -6,6 +6,7 @@
 
 import { hash } from 'node:crypto'
 import type { ClientError, NodeCommand } from '../../client.js'
+import { isAtMostOnce, markAtMostOnce } from '../at-most-once.js'
 import { isCommandDenied, toClientError } from '../library-errors.js'
 
 /** The adapter whose commands are pinned. */
@@ -129,6 +130,7 @@ export class PinnedDatabase {
       // `args.with()` takes several times as long.
       const rewritten = args.slice()
       rewritten[1] = name === 'EVAL' ? this.rewriteScript(script) : (this.hashes.get(script) ?? script)
+      if (isAtMostOnce(args)) markAtMostOnce(rewritten)
       return rewritten
     }
     const source = COMMAND_SCRIPTS[name]

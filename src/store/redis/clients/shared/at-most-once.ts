@@ -1,0 +1,40 @@
+/**
+ * Keeps a client library from executing a script twice. After a reconnect, some libraries resend the commands that got no reply, and have
+ * no way to exempt or withdraw one. A second force-release would remove the next holder.
+ */
+
+import { ClientError } from '../client.js'
+import { addSharedListener, type EventEmitterLike } from './external/shared-listeners.js'
+
+const marked = new WeakSet<readonly string[]>()
+
+/** Marks an EVAL or EVALSHA command as not idempotent. Code that copies the arguments must mark the copy. */
+export function markAtMostOnce(args: readonly string[]): void {
+  marked.add(args)
+}
+
+export function isAtMostOnce(args: readonly string[]): boolean {
+  return marked.has(args)
+}
+
+/**
+ * Sends a script call that fails if `client` emits `disconnectEvent` before the reply. The script or its hash is passed in a Buffer, which
+ * the library keeps by reference, and is erased at that event. If the library then resends the command, the server has nothing to run.
+ */
+export function sendAtMostOnce(
+  client: EventEmitterLike,
+  disconnectEvent: string,
+  [name = '', script = '', ...rest]: readonly string[],
+  send: (name: string, args: (string | Buffer)[]) => Promise<unknown>,
+): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    const erasable = Buffer.from(script)
+    const reply = send(name, [erasable, ...rest])
+    const removeListener = addSharedListener(client, disconnectEvent, () => {
+      erasable.fill(' ')
+      removeListener()
+      reject(new ClientError('CONNECTION', 'the connection was lost before the reply arrived'))
+    })
+    reply.finally(removeListener).then(resolve, reject)
+  })
+}
