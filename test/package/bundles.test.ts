@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest'
-import { ON_ALL_STORES, unpackRelease } from '../support/released.js'
+import { THIRD_RELEASE, unpackRelease } from '../support/released.js'
 import { requirePostgres, requireRedis } from './required-servers.js'
 import { runNode } from './run.js'
 
@@ -55,7 +55,7 @@ describe.each([
     expect(await runNode(dir, file)).toBe('held\n')
   })
 
-  test.each(ON_ALL_STORES)('warns if the renewal worker was bundled from $commit', async (release) => {
+  test.each([THIRD_RELEASE])('warns if the renewal worker was bundled from $commit', async (release) => {
     await bundle(inject('app'), join(unpackRelease(release), '../lease/halocksmith-thread.js'), 'halocksmith-thread')
     const { file } = await bundle(inject('app'), 'stale-worker.mjs', 'stale')
     expect(await runNode(dir, file)).toMatch(/HALOCKSMITH_NO_THREAD.*bundle it again/)

@@ -8,10 +8,10 @@
 
 import { execFileSync } from 'node:child_process'
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
-import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { build } from 'rolldown'
 import { BareRedis } from '../../scripts/bare-redis.mjs'
 import { startRedis } from '../../scripts/redis-server.mjs'
 import { startReplicaSet } from '../support/servers/redis-replicas.mjs'
@@ -30,10 +30,14 @@ async function startServer() {
 
 /**
  * @param {string} entry the entry point of an unpacked version
+ * @param {string} checkoutDir its built checkout
  */
-async function record(entry) {
+async function record(entry, checkoutDir) {
   const version = await import(entry)
-  const { scriptFor } = createRequire(entry)('./store/redis/script.js')
+  // The package is bundled and does not export its scripts.
+  const file = join(checkoutDir, 'script.mjs')
+  await build({ input: join(checkoutDir, 'src/store/redis/script.ts'), platform: 'node', output: { file } })
+  const { scriptFor } = await import(file)
   const servers = await Promise.all([1, 2, 3].map(startServer))
   const [server] = /** @type {[Awaited<ReturnType<typeof startServer>>]} */ (/** @type {unknown} */ (servers))
   /** @type {Record<string, import('./operations.mjs').Step[]>} */
@@ -57,7 +61,7 @@ try {
   symlinkSync(join(root, 'node_modules'), join(dir, 'node_modules'))
   execFileSync(process.execPath, ['scripts/build.mjs'], { cwd: dir, stdio: 'inherit' })
   const packed = pack(dir)
-  const recorded = await record(unpack(packed, dir))
+  const recorded = await record(unpack(packed, dir), dir)
   writeFileSync(new URL(`${commit}.package.br`, import.meta.url), packed)
   const path = fileURLToPath(new URL(`${commit}.json`, import.meta.url))
   writeFileSync(path, JSON.stringify(recorded))

@@ -23,16 +23,18 @@ export const FIRST_RELEASE = load('da99270')
 /** Added `once` results and fences. */
 const SECOND = load('b351d6e')
 /** Added the SQLite and PostgreSQL stores, and typed `once` results. */
-const THIRD = load('28a67e6')
+export const THIRD_RELEASE = load('28a67e6')
+/** Added SQLite's mutex file, clock tables and linked sockets, and PostgreSQL's schema `halocksmith`. */
+const FOURTH = load('4ea823e')
 
 /** The versions whose processes may share locks with the current version. */
-export const RELEASES: readonly ReleasedVersion[] = [FIRST_RELEASE, SECOND, THIRD]
+export const RELEASES: readonly ReleasedVersion[] = [FIRST_RELEASE, SECOND, THIRD_RELEASE, FOURTH]
 /** The versions that reject a semaphore request while other processes use a different limit. */
 export const WITH_FIXED_LIMITS = [FIRST_RELEASE, SECOND]
 /** The versions whose `once` reads results as plain JSON. */
 export const WITH_PLAIN_RESULTS = [SECOND]
 /** The versions that have the SQLite and PostgreSQL stores. */
-export const ON_ALL_STORES = [THIRD]
+export const ON_ALL_STORES = [THIRD_RELEASE, FOURTH]
 
 const unpacked = new Map<string, string>()
 

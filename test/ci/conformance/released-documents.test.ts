@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path'
 import { describe } from 'vitest'
 import { DocumentStore } from '../../../src/store/documents/document-store.js'
 import type { LockStore } from '../../../src/store/store.js'
-import { ON_ALL_STORES, unpackRelease } from '../../support/released.js'
+import { ON_ALL_STORES, THIRD_RELEASE, unpackRelease } from '../../support/released.js'
 import { documentSuite } from '../../support/store/document-suite.js'
 import { openReleasedStore, type ReleasedDocumentStoreClass } from '../../support/store/released-document-store.js'
 import { testCases } from '../../support/store/store-cases.js'
@@ -37,11 +37,19 @@ function alternate(older: LockStore, newer: LockStore): LockStore {
 }
 
 describe.each(ON_ALL_STORES)('$commit alternating with the current version', (release) => {
-  const module = join(dirname(unpackRelease(release)), 'store/documents/document-store.js')
+  const module = join(
+    dirname(unpackRelease(release)),
+    release === THIRD_RELEASE ? 'store/documents/document-store.js' : 'chunks/documents.js',
+  )
   const { DocumentStore: Older } = createRequire(import.meta.url)(module) as { DocumentStore: ReleasedDocumentStoreClass }
 
   const cases = documentSuite((open, clock, times) =>
-    alternate(openReleasedStore(Older, open, clock, times), new DocumentStore(open, clock, times)),
+    alternate(
+      release === THIRD_RELEASE
+        ? openReleasedStore(Older, open, clock, times)
+        : new (Older as unknown as typeof DocumentStore)(open, clock, times),
+      new DocumentStore(open, clock, times),
+    ),
   )
   // This case checks an error's class, and each version has its own error classes.
   const isExcluded = (name: string) => name.startsWith('claims: rejects a claim and a renewal whose minReplicas cannot be met')

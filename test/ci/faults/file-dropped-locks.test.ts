@@ -8,7 +8,7 @@ import { createTempDir } from '../../support/file/temp-dir.js'
 import { getRejection } from '../../support/locksmiths.js'
 import { type LockWorker, spawnLockWorker } from '../../support/processes/lock-worker.js'
 import { useWorkers } from '../../support/processes/processes.js'
-import { ON_ALL_STORES, unpackRelease } from '../../support/released.js'
+import { THIRD_RELEASE, unpackRelease } from '../../support/released.js'
 import { settles } from '../../support/util/settles.js'
 
 /** A process reads the files in its own lock directory, which releases all of its POSIX locks on them. */
@@ -61,7 +61,7 @@ test('survives a process that was killed after truncating the WAL index', async 
   expect(await lock.release()).toEqual({ released: true })
 })
 
-test.each(ON_ALL_STORES)('reopens the database after a process of $commit has deleted the WAL', async (release) => {
+test.each([THIRD_RELEASE])('reopens the database after a process of $commit has deleted the WAL', async (release) => {
   const locksmiths = [createLocksmith(dir), createLocksmith(dir)]
   for (const [index, locksmith] of locksmiths.entries()) await locksmith.acquire(`before ${index}`)
   readAllFiles()

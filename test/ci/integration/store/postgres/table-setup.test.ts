@@ -4,7 +4,7 @@ import { checkPostgres } from '../../../../../src/cli/commands/doctor/postgres.j
 import { onLockEvent } from '../../../../../src/events.js'
 import type { Locksmith, LocksmithOptions } from '../../../../../src/index.js'
 import { resolvePostgresOptions } from '../../../../../src/store/postgres/options.js'
-import { ON_ALL_STORES, unpackRelease } from '../../../../support/released.js'
+import { THIRD_RELEASE, unpackRelease } from '../../../../support/released.js'
 import { startPgBouncer } from '../../../../support/servers/pgbouncer.js'
 import { type TestDatabase, usePostgres } from '../../../../support/servers/postgres.js'
 import { expectPermanentError, usePostgresLocksmiths } from '../../../../support/servers/postgres-locks.js'
@@ -120,7 +120,7 @@ describe('the default table', () => {
   })
 })
 
-describe.each(ON_ALL_STORES)('when $commit joins', (release) => {
+describe.each([THIRD_RELEASE])('when $commit joins', (release) => {
   function createOlder(options: LocksmithOptions): Locksmith {
     const locksmith: Locksmith = createRequire(import.meta.url)(unpackRelease(release)).createLocksmith(options)
     onTestFinished(async () => void (await locksmith.close()))
