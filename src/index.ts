@@ -50,7 +50,8 @@ preloadInJest()
 
 /**
  * Creates a {@link Locksmith}, which acquires distributed locks in Redis, PostgreSQL or SQLite. It connects on first use, by default to
- * Redis on `127.0.0.1:6379`. Create one and share it within the process. A pending lock request keeps the process alive; a held lock does not.
+ * Redis on `127.0.0.1:6379`. Create one and share it within the process; in Cloudflare Workers, create one for each request
+ * or Durable Object. A pending lock request keeps the process alive; a held lock does not.
  *
  * @throws LockOptionError if an option is invalid, unknown, or conflicts with another option
  * @example

@@ -5,7 +5,8 @@ import { onLockEvent } from '../../events.js'
 import type { HeldLock } from '../../locks/held-lock.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
-import { monotonicMs } from '../../util/time/native-timers.js'
+import { getIntervalKeepMs } from '../../options/once.js'
+import { systemClock } from '../../util/time/clock.js'
 import { formatDuration } from '../args/duration.js'
 import type { ParsedArgs } from '../args/options.js'
 import { parseRunArgs, type RunArgs } from '../args/run-args.js'
@@ -80,21 +81,24 @@ async function runOnce(locksmith: Locksmith, context: RunContext): Promise<CliRe
   const { name, keepMs, everyMs, acquireOptions } = context
   // `--every` waits by default, because the host that is running the command may fail midway.
   const { waitMs = everyMs === undefined ? 0 : Number.POSITIVE_INFINITY } = context
-  const startedMs = monotonicMs()
+  const calledAtMs = systemClock.now()
+  let startedAtMs = calledAtMs
+  // The everyMs option would count from a retry, but the schedule counts from the first attempt.
+  const getKeepMs = () =>
+    everyMs === undefined ? keepMs : getIntervalKeepMs(everyMs, { calledAtMs, startedAtMs, finishedAtMs: systemClock.now() })
   let ownResult: CliResult | undefined
   const callback = async (lock: HeldLock) => {
+    startedAtMs = systemClock.now()
     ownResult = await runWithLock(lock, context)
     // Throwing reports the failure to the waiters, one of which then runs the command.
     if (ownResult.code !== EXIT.success) throw new Error(`the command exited with code ${ownResult.code}`)
   }
   // The loop terminates, because each failure elsewhere removes one contender.
   for (;;) {
-    const elapsedMs = monotonicMs() - startedMs
-    const remainingMs = Math.max(0, Math.round(waitMs - elapsedMs))
-    const cacheOptions = everyMs === undefined ? { keepMs } : { everyMs: Math.max(1, Math.round(everyMs - elapsedMs)) }
+    const remainingMs = Math.max(0, Math.round(calledAtMs + waitMs - systemClock.now()))
     try {
-      if (waitMs > 0) await locksmith.once(name, { ...acquireOptions, waitMs: remainingMs, ...cacheOptions }, callback)
-      else await locksmith.tryOnce(name, { ...acquireOptions, ...cacheOptions }, callback)
+      if (waitMs > 0) await locksmith.once(name, { ...acquireOptions, waitMs: remainingMs, keepMs: getKeepMs }, callback)
+      else await locksmith.tryOnce(name, { ...acquireOptions, keepMs: getKeepMs }, callback)
       break
     } catch (error) {
       if (ownResult !== undefined) break
