@@ -6,6 +6,7 @@ import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { guard } from '../../../../src/fence/index.js'
 import type { Locksmith, LocksmithOptions } from '../../../../src/index.js'
 import { getRejection, waitForWaiters } from '../../../support/locksmiths.js'
+import { useWaitsAfterReply } from '../../../support/real-clocks.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
 import { usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
 
@@ -13,6 +14,7 @@ import { usePostgresLocksmiths } from '../../../support/servers/postgres-locks.j
 
 const postgres = usePostgres()
 const makeLocksmith = usePostgresLocksmiths()
+useWaitsAfterReply()
 const SNAPSHOT_LEVELS = ['REPEATABLE READ', 'SERIALIZABLE']
 const table = 'public.locks'
 const open = (options: LocksmithOptions = {}) => makeLocksmith({ url: postgres.url, postgres: { table }, ...options })
