@@ -38,7 +38,7 @@ const OPERATIONS = Object.entries({
 
 test('only operations that are safe to run twice are retryable', () => {
   const retryable = OPERATIONS.filter(({ retryable }) => retryable).map(({ key }) => key)
-  expect(retryable).toEqual(['tryAcquire', 'tryOnce', 'renew', 'inspect', 'downgrade', 'forget'])
+  expect(retryable).toEqual(['tryAcquire', 'tryOnce', 'renew', 'inspect', 'downgrade'])
 })
 
 test('declares the result key only for operations that access it', () => {
