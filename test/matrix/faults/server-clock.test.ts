@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import type { HeldLock } from '../../../src/locks/held-lock.js'
+import { HANDOFF_TOKENS } from '../../../src/store/store.js'
 import { type FaultFixture, useFaultFixtures } from '../../support/faults/fixture.js'
 import { stepClockBack } from '../../support/faults/stepped-clock.js'
 import { NO_HANDOFF } from '../../support/mode.mjs'
@@ -39,11 +40,12 @@ for (const [label, acquireLocks] of Object.entries(HOLDERS)) {
     const lastToken = Number((await fixture.state()).token)
     expect(lastToken).toBeGreaterThan((Date.now() + HOUR_MS / 2) * 1_000)
     const lock = await settles(next.acquire(fixture.name))
-    expect(lock.fencingToken).toBe(lastToken + 1)
+    // The stored token of counted holders already includes their reserved tokens.
+    expect(lock.fencingToken).toBe(lastToken + (label === 'a mutex' ? HANDOFF_TOKENS : 0) + 1)
     for (const lost of locks) expect(lost.state).toBe('lost')
     expect(await lock.release()).toEqual({ released: true })
     const semaphore = await next.semaphore(fixture.name, 3).acquire()
-    expect(semaphore.fencingToken).toBe(lastToken + 2)
+    expect(semaphore.fencingToken).toBe(lock.fencingToken + 1)
   })
 
   test.concurrent(`back an hour while a claim waits for ${label}: the claim is granted after the lease`, async (context) => {
