@@ -6,7 +6,9 @@ import { ExclusionRule } from './rules/exclusion.js'
 import { ExitRule } from './rules/exit.js'
 import { FairnessRule } from './rules/fairness.js'
 import { FencingRule } from './rules/fence.js'
+import { InitialLeaseRule } from './rules/initial-lease.js'
 import { RecoveryRule } from './rules/recovery.js'
+import { TokenOrderRule } from './rules/token-order.js'
 
 /** Further violations would add no information. */
 const MAX_VIOLATIONS = 1_000
@@ -16,7 +18,9 @@ export class HistoryChecker {
   readonly violations: string[] = []
   readonly #run: RunRecord
   readonly #exclusion: ExclusionRule
-  readonly #calls = new CallRule()
+  readonly #initialLease = new InitialLeaseRule()
+  readonly #tokenOrder: TokenOrderRule
+  readonly #calls: CallRule
   readonly #fairness: FairnessRule
   readonly #fence: FencingRule
   readonly #recovery = new RecoveryRule()
@@ -26,9 +30,11 @@ export class HistoryChecker {
 
   constructor(run: RunRecord) {
     this.#run = run
-    this.#exclusion = new ExclusionRule(run.exclusive)
+    this.#exclusion = new ExclusionRule(run.exclusive, run.revokedNames)
+    this.#tokenOrder = new TokenOrderRule(run.tokenGapMs)
+    this.#calls = new CallRule(run.timeoutFactor)
     this.#fairness = new FairnessRule(run)
-    this.#fence = new FencingRule(this.#exclusion, run.exclusive)
+    this.#fence = new FencingRule(this.#exclusion)
     this.#exits = new ExitRule(run.warnings)
   }
 
@@ -58,7 +64,9 @@ export class HistoryChecker {
     const results = Object.entries(this.#calls.resultCounts).map(([result, count]) => `${result} ${count}`)
     const order =
       this.#run.overtaken === undefined ? '' : `; ${checkedWaits} waits checked for fairness, overtaken at most ${maxOvertaken} times`
-    return `${entries} holds, at most ${maxPermitsInUse} permits in use; ${results.join(', ')}; writes ${writes}, rejected as stale ${rejected}${order}`
+    const { handoffs, handoffsAfterLoss } = this.#tokenOrder
+    const holds = `${entries} holds, ${handoffs} by local handoff (${handoffsAfterLoss} after a loss), ${this.#initialLease.checkedLeases} initial leases`
+    return `${holds}, at most ${maxPermitsInUse} permits in use; ${results.join(', ')}; writes ${writes}, rejected as stale ${rejected}${order}`
   }
 
   /** Number of entries into a critical section. */
@@ -67,7 +75,16 @@ export class HistoryChecker {
   }
 
   #check(events: readonly HistoryEvent[]): void {
-    const rules = [this.#fence, this.#exclusion, this.#calls, this.#fairness, this.#recovery, this.#exits]
+    const rules = [
+      this.#fence,
+      this.#exclusion,
+      this.#initialLease,
+      this.#tokenOrder,
+      this.#calls,
+      this.#fairness,
+      this.#recovery,
+      this.#exits,
+    ]
     for (const event of sortByTime(events)) for (const rule of rules) this.#report(rule.check(event))
   }
 

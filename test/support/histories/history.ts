@@ -26,6 +26,24 @@ export interface HoldRecord extends HolderEvent {
   readonly limit?: number
   /** The time until which the lock was guaranteed to be held, as the lock reported on entry. Undefined: until the holder left. */
   readonly untilNs?: bigint
+  /** Identifies the store's grant, which all holders of a series of local handoffs share. Undefined: unknown. */
+  readonly grantId?: string
+  /** When the process last had no claim on the name. The store's grant is newer than that. */
+  readonly idleAtNs?: bigint
+}
+
+/** The method with which a claim obtains its lock. `request` is that of the Web Locks API. */
+export type LockMethod = 'acquire' | 'using' | 'once' | 'lead' | 'request'
+
+/** The lease that a new holder found in its first statement. */
+export interface StartRecord extends HolderEvent {
+  readonly kind: 'start'
+  readonly names: readonly string[]
+  readonly method: LockMethod
+  readonly ttlMs: number
+  readonly remainingMs: number
+  /** The most time that can have passed between the delivery of the lock and the reading of `remainingMs`. */
+  readonly uncertaintyMs: number
 }
 
 /** A holder checked its lease: the lock is guaranteed to be held until `untilNs`. */
@@ -77,6 +95,12 @@ export interface RunRecord extends Timestamped {
   readonly seed: number
   /** Whether mutual exclusion is guaranteed. */
   readonly exclusive: boolean
+  /** The names that are force-released or deleted, and are therefore exempt from mutual exclusion. */
+  readonly revokedNames?: readonly string[] | undefined
+  /** Tokens are ordered between grants that are at least this far apart. Undefined: no guarantee of token order. */
+  readonly tokenGapMs?: number | undefined
+  /** Multiplies the time after which a call counts as hung. Default: 1. */
+  readonly timeoutFactor?: number | undefined
   /** The maximum number of later claims from other processes that may overtake a waiter. Undefined: no fairness guarantee. */
   readonly overtaken?: number
   /** The warning codes that processes may emit. */
@@ -102,7 +126,7 @@ export interface HealedRecord extends Timestamped {
   readonly recoverMs: number
 }
 
-/** A process is about to be killed, stopped (SIGSTOP) or continued (SIGCONT). */
+/** A process is about to be killed, stopped (by SIGSTOP or a blocked event loop) or continued. */
 export interface SignalRecord extends Timestamped {
   readonly kind: 'killed' | 'stopped' | 'continued'
   readonly process: string
@@ -120,6 +144,7 @@ export interface ExitRecord extends Timestamped {
 
 export type HistoryEvent =
   | HoldRecord
+  | StartRecord
   | LeaseCheckRecord
   | InvocationRecord
   | CompletionRecord

@@ -2,6 +2,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { FencedResource } from '../histories/fenced-resource.js'
+import type { LockMethod } from '../histories/history.js'
 import type { HistoryFile } from '../histories/history-file.js'
 import { spawnWorker, type Worker } from './processes.js'
 import type { LockSpec } from './workers/lock-specs.mjs'
@@ -25,15 +26,24 @@ export interface ExternalClientSpec {
 export interface ContendedLock {
   /** Multiple names are acquired as one lock. */
   readonly names: readonly string[]
-  /** Default: `locksmith.acquire()`. */
+  /** Default: the locksmith's own methods. */
   readonly recipe?: LockSpec
+  /** Each claim uses one of these at random. Default: `acquire` and `using`. */
+  readonly methods?: readonly LockMethod[]
   /** The range of hold times. */
   readonly holdMs: readonly [min: number, max: number]
   /** How often this lock is chosen, relative to the others. */
   readonly weight: number
 }
 
+/** Where a process blocks its event loop: in an unrelated timer, or in the first or last statement under a lock. */
+export type BlockPoint = 'timer' | 'start' | 'end'
+
 export interface ContenderArgs {
+  /** The entry point of the halocksmith build to test. Default: the current build. */
+  readonly module: string | undefined
+  /** Whether the process blocks its event loop briefly at random. */
+  readonly blocks: boolean
   readonly source: ConnectionSpec
   /** Identifies the process in the history. */
   readonly label: string
@@ -97,6 +107,11 @@ export class Contender {
   async kill(): Promise<void> {
     this.history.record('killed', { process: this.label })
     await this.process.kill()
+  }
+
+  /** Makes the process block its event loop when it next reaches `point`. */
+  block(point: BlockPoint, durationMs: number): void {
+    this.process.send({ type: 'block', point, durationMs })
   }
 
   /** Sends SIGSTOP. */

@@ -254,3 +254,74 @@ describe('incremental checking', () => {
 test('throws if the history has no run record', () => {
   expect(() => checkHistory(VALID_HOLDS)).toThrow('has no "run" record')
 })
+
+describe('initial lease', () => {
+  const check = (remainingMs: number, uncertaintyMs: number) =>
+    checkHistory([
+      run(),
+      { kind: 'start', holder: 'a.1', names: ['n'], method: 'using', ttlMs: 9_000, remainingMs, uncertaintyMs, atNs: 1n },
+    ]).violations
+
+  test('requires two thirds of the lease', () => {
+    expect(check(6_000, 0)).toEqual([])
+    expect(check(5_999, 0)).toEqual(["short initial lease: using() gave a.1 5999 of 9000 ms on 'n' at 1"])
+  })
+
+  test('allows for a process that was descheduled before it read the lease', () => {
+    expect(check(4_000, 2_000)).toEqual([])
+    expect(check(4_000, 1_999)).toHaveLength(1)
+  })
+})
+
+describe('token order', () => {
+  const TOO_LARGE = expect.stringMatching(/^token of a former holder is too large: a.* replaced by b/)
+  const check = (...holds: HistoryEvent[][]) => checkHistory([run({ revokedNames: ['n'], tokenGapMs: 100 }), ...holds.flat()]).violations
+  const former = (token: number, atMs: number, fields: Fields = {}) => hold('a.1', token, atMs, atMs + 1, { grantId: 'g', ...fields })
+
+  test('accepts handoffs after a loss only while their tokens are below those of the later holder', () => {
+    const handOff = (token: number) => check(former(10, 1), hold('b.1', 20, 3, 9), former(token, 5))
+    expect(handOff(19)).toEqual([])
+    expect(handOff(20)).toContainEqual(TOO_LARGE)
+    expect(handOff(21)).toEqual([TOO_LARGE])
+  })
+
+  test('detects a grant below the token of an earlier handoff', () => {
+    expect(check(former(10, 1), former(21, 3), hold('b.1', 20, 5, 9))).toEqual([TOO_LARGE])
+  })
+
+  test('accepts a larger token from a new grant', () => {
+    expect(check(former(10, 1), hold('b.1', 20, 3, 9), former(21, 5, { grantId: 'h' }))).toEqual([])
+  })
+
+  test('accepts a smaller token only if its grant may be older, or within the assumed gap', () => {
+    const requestAt = (atMs: number) => check(former(10, 1), hold('b.1', 5, 200, 201, { idleAtNs: at(atMs) }))
+    expect(requestAt(0)).toEqual([])
+    expect(requestAt(101)).toEqual([])
+    expect(requestAt(102)).toEqual([TOO_LARGE])
+  })
+
+  test('compares semaphore holders only if they exclude each other', () => {
+    const interleave = (fields: Fields) => check(former(10, 1, fields), hold('b.1', 20, 3, 9, fields), former(21, 5, fields))
+    expect(interleave({ exclusive: false, limit: 4, permits: 2 })).toEqual([])
+    expect(interleave({ exclusive: false, limit: 3, permits: 2 })).toEqual([TOO_LARGE])
+  })
+
+  test('still requires mutual exclusion of names that are not revoked', () => {
+    expect(check(hold('a.1', 1, 1, 5, { name: 'm' }), hold('b.1', 2, 2, 4, { name: 'm' }))).toEqual([
+      expect.stringMatching(/^acquired while held/),
+    ])
+  })
+})
+
+test('a pause extends the time limits of the paused process only', () => {
+  const check = (process: string) =>
+    checkHistory([
+      run(),
+      request('a.1', 1),
+      signal('stopped', process, 2),
+      signal('continued', process, 20_000),
+      settled('a.1', 'timed out', 20_001),
+    ]).violations
+  expect(check('a')).toEqual([])
+  expect(check('b')).toEqual([expect.stringContaining('took 20000 ms')])
+})

@@ -3,6 +3,8 @@ import { POSTGRES } from './postgres.js'
 import { QUORUM } from './quorum.js'
 import { PROMOTED_BY_CLIENTS, WITH_MIN_REPLICAS, WITH_SENTINELS, WITHOUT_SENTINELS } from './replicas.js'
 import { SINGLE_IN_ORDER, SINGLE_PERSISTENT, SINGLE_VOLATILE } from './single.js'
+import { CLUSTER_SLOW, POSTGRES_DATA_LOSS, POSTGRES_SLOW, QUORUM_SLOW, SINGLE_DATA_LOSS, SINGLE_SLOW, SQLITE_SLOW } from './slow.js'
+import { SQLITE } from './sqlite.js'
 import type { Topology } from './topology.js'
 
 /** All topologies, by the name that selects them on the command line. */
@@ -19,6 +21,14 @@ export const TOPOLOGIES: Readonly<Record<string, Topology<any>>> = {
   'cluster-ioredis': CLUSTER_IOREDIS,
   quorum: QUORUM,
   postgres: POSTGRES,
+  sqlite: SQLITE,
+  'sqlite-slow': SQLITE_SLOW,
+  'postgres-slow': POSTGRES_SLOW,
+  'single-slow': SINGLE_SLOW,
+  'cluster-slow': CLUSTER_SLOW,
+  'quorum-slow': QUORUM_SLOW,
+  'postgres-data-loss': POSTGRES_DATA_LOSS,
+  'single-data-loss': SINGLE_DATA_LOSS,
 }
 
 /** @throws Error if the name is unknown; the message lists the valid names */

@@ -42,7 +42,7 @@ async function run(
   const program = inject('redisProgram')
   if (program.path === null) return skip(program.reason)
   const contended = [{ names: ['n'], holdMs, weight: 1 }]
-  const options = { contended, seed: 1, durationMs: 3_000, processesFail: false, recoveryFactor: 3, keep: true }
+  const options = { contended, seed: 1, durationMs: 3_000, processesFail: false, timeoutFactor: 3, keep: true }
   const start = async () => {
     const deployment = await SINGLE_PERSISTENT.start()
     return { ...deployment, source: { options: { ...deployment.source.options, ...DEFAULT_HANDOFF } } }

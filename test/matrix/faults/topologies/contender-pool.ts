@@ -21,6 +21,7 @@ export interface ContenderPoolOptions {
   readonly contended: readonly ContendedLock[]
   readonly thinkMs: readonly [min: number, max: number]
   readonly sampled: boolean
+  readonly module: string | undefined
 }
 
 export class ContenderPool {
@@ -29,7 +30,7 @@ export class ContenderPool {
   #started = 0
 
   constructor(
-    private readonly topology: Pick<Topology, 'ttlMs'>,
+    private readonly topology: Pick<Topology, 'ttlMs' | 'blocks'>,
     private readonly deployment: Deployment,
     private readonly options: ContenderPoolOptions,
     readonly history: HistoryFile,
@@ -46,10 +47,13 @@ export class ContenderPool {
   /** Starts a process without adding it to `contenders`. */
   startContender(claims: number): Promise<Contender> {
     const label = `p${++this.#started}`
-    const { seed, contended, thinkMs, sampled } = this.options
-    const { source } = this.deployment
+    const { seed, contended, thinkMs, sampled, module } = this.options
+    const { source, slowSource = source } = this.deployment
     const args = {
-      source,
+      module,
+      // Of four processes, one is fast, one blocks, one has a delayed connection, and one is slow in both ways.
+      source: this.#started % 4 >= 2 ? slowSource : source,
+      blocks: this.topology.blocks === true && this.#started % 2 === 0,
       label,
       seed: seed + this.#started * SEED_STRIDE,
       contended,

@@ -2,10 +2,12 @@
  * History tests: processes contend for locks with random operations while servers, connections and processes fail. The recorded history is
  * then checked.
  *
- *   npm run test:histories -- [topology …] [--seconds 30] [--seed N] [--keep]    default: one minute on one server; `all`: every topology
+ *   npm run test:histories -- [topology …] [--seconds 30] [--seed N] [--keep]    default: five topologies; `all`: every topology
+ *   npm run test:histories -- --module DIR/dist/index.mjs                        tests another build
  *   npm run test:histories -- --check FILE                                       checks an existing history
  */
 
+import { pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
 import { checkHistory } from '../../../support/histories/checker.js'
 import { readEvents } from '../../../support/histories/history.js'
@@ -15,13 +17,19 @@ import { getTopology, TOPOLOGIES } from './all.js'
 import { runHistory } from './run.js'
 
 /** 30 seconds each. */
-const DEFAULT_TOPOLOGIES = ['single', 'single-in-order']
+const DEFAULT_TOPOLOGIES = ['single', 'single-in-order', 'sqlite-slow', 'postgres-data-loss', 'single-data-loss']
 /** Further violations are only in the history. */
 const MAX_SHOWN = 20
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { seconds: { type: 'string', default: '30' }, seed: { type: 'string' }, keep: { type: 'boolean' }, check: { type: 'string' } },
+  options: {
+    seconds: { type: 'string', default: '30' },
+    seed: { type: 'string' },
+    keep: { type: 'boolean' },
+    check: { type: 'string' },
+    module: { type: 'string' },
+  },
 })
 
 function printReport(summary: string, violations: readonly string[], historyFile: string | undefined): void {
@@ -36,11 +44,12 @@ async function runAll(): Promise<void> {
   const names = positionals.includes('all') ? Object.keys(TOPOLOGIES) : positionals.length > 0 ? positionals : DEFAULT_TOPOLOGIES
   const topologies = names.map(getTopology)
   const seed = parseSeed(values.seed)
+  const module = values.module && pathToFileURL(values.module).href
   const durationMs = Number(values.seconds) * 1_000
   if (!(durationMs > 0)) throw new Error(`--seconds must be a number greater than 0, received ${values.seconds}`)
   console.log(`seed ${seed}: pass --seed ${seed} to repeat the same faults and operations\n`)
   for (const topology of topologies) {
-    const { summary, violations, historyFile } = await runHistory(topology, { seed, durationMs, keep: values.keep })
+    const { summary, violations, historyFile } = await runHistory(topology, { seed, durationMs, keep: values.keep, module })
     // A worker left over from a failed run would keep this process alive.
     await killWorkers()
     printReport(summary, violations, historyFile)

@@ -1,5 +1,4 @@
 import { test } from 'vitest'
-import { findPostgres, NO_POSTGRES } from '../../../../scripts/postgres-server.mjs'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
 import { HISTORY_TEST_TIMEOUT_MS, runHistoryTest } from './history-test.js'
@@ -11,6 +10,5 @@ useWorkers('file')
 test(`four processes with four claims each survive server faults on ${POSTGRES.name}`, {
   timeout: HISTORY_TEST_TIMEOUT_MS,
 }, async (context) => {
-  if (findPostgres() === undefined) return context.skip(NO_POSTGRES)
   await runHistoryTest(POSTGRES, context)
 })

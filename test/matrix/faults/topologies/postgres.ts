@@ -4,7 +4,7 @@ import { PostgresProxy } from '../../../support/servers/postgres-proxy.js'
 import { PostgresServer } from '../../../support/servers/postgres-server.js'
 import type { Deployment, Fault, Topology } from './topology.js'
 
-interface PostgresDeployment extends Deployment {
+export interface PostgresDeployment extends Deployment {
   readonly server: PostgresServer
   readonly proxy: PostgresProxy
 }
@@ -72,6 +72,7 @@ const REPLIES_LOST: Fault<PostgresDeployment> = {
 
 export const POSTGRES: Topology<PostgresDeployment> = {
   name: 'one PostgreSQL server',
+  store: 'postgres',
   start: deploy,
   faults: [KILLED, SESSIONS_TERMINATED, CUT, BLACK_HOLE, REPLIES_LOST],
   guarantees: { exclusive: true, reason: 'committed data survives a crash', strictOrder: true },

@@ -79,5 +79,6 @@ export const QUORUM: Topology<QuorumDeployment> = {
   guarantees: { exclusive: true, reason: 'any two majorities share a server, which either has all its data or does not vote' },
   semaphores: false,
   ttlMs: 3_000,
+  once: false,
   recoverMs: 3_000,
 }

@@ -16,20 +16,25 @@ import { eventually } from '../../../support/util/until.js'
 import { ContenderPool, PROCESSES } from './contender-pool.js'
 import type { Deployment, Fault, Topology } from './topology.js'
 
+const MUTEX_METHODS = ['acquire', 'using', 'acquire', 'using', 'lead', 'request'] as const
+const READ_WRITE_METHODS = ['acquire', 'using', 'request'] as const
 /** Names that are held briefly and as often as possible, some of them together, and one that is held long enough to overlap the faults. */
 const CONTENDED: readonly ContendedLock[] = [
-  { names: ['ledger'], holdMs: [1, 20], weight: 8 },
-  { names: ['stock'], holdMs: [1, 20], weight: 8 },
+  { names: ['ledger'], methods: MUTEX_METHODS, holdMs: [1, 20], weight: 8 },
+  { names: ['stock'], methods: MUTEX_METHODS, holdMs: [1, 20], weight: 8 },
   { names: ['stock', 'ledger'], holdMs: [1, 10], weight: 1 },
   { names: ['report'], holdMs: [100, 1_500], weight: 1 },
-  { names: ['page'], recipe: { kind: 'write' }, holdMs: [1, 10], weight: 1 },
-  { names: ['page'], recipe: { kind: 'read' }, holdMs: [1, 20], weight: 4 },
+  { names: ['page'], recipe: { kind: 'write' }, methods: READ_WRITE_METHODS, holdMs: [1, 10], weight: 1 },
+  { names: ['page'], recipe: { kind: 'read' }, methods: READ_WRITE_METHODS, holdMs: [1, 20], weight: 4 },
 ]
 const SEMAPHORE = { kind: 'semaphore', limit: 3 } as const
 const SEMAPHORE_CONTENDED: readonly ContendedLock[] = [
   { names: ['seats'], recipe: SEMAPHORE, holdMs: [1, 20], weight: 3 },
   { names: ['seats'], recipe: { ...SEMAPHORE, permits: 2 }, holdMs: [1, 20], weight: 1 },
 ]
+const ONCE_CONTENDED: ContendedLock = { names: ['job'], methods: ['once', 'once', 'using'], holdMs: [1, 20], weight: 3 }
+/** A block of this fraction of the lease leaves too little for a new holder, but does not lose the lock. */
+const BLOCK_FRACTION = 0.4
 /** The default of `handOverLimit`. */
 const HAND_OVER_LIMIT = 16
 /** The pause between faults, and the duration of a fault. */
@@ -45,12 +50,16 @@ const CLEANUP_TIMEOUT_MS = 20_000
 export interface RunOptions {
   readonly seed: number
   readonly durationMs: number
-  /** Default: mutexes, a read-write lock, and a semaphore if the topology supports one. */
+  /** Continues after `durationMs` until every fault has occurred. Default: false. */
+  readonly everyFault?: boolean
+  /** The entry point of the halocksmith build that the processes use. Default: the current build. */
+  readonly module?: string | undefined
+  /** Default: mutexes and a read-write lock, and a semaphore and `once()` if the topology supports them. */
   readonly contended?: readonly ContendedLock[]
-  /** Whether processes are stopped and killed in addition to the server faults. Default: true. */
+  /** Whether processes are stopped and killed in addition to the server faults. Default: true, unless the topology's processes block. */
   readonly processesFail?: boolean
-  /** Multiplies the topology's `recoverMs`, for runs on a busy machine. Default: 1. */
-  readonly recoveryFactor?: number
+  /** Multiplies the topology's `recoverMs` and the time limits of calls and exits, for runs on a busy machine. Default: 1. */
+  readonly timeoutFactor?: number
   /** Ends the run early. The history so far is still checked. */
   readonly signal?: AbortSignal
   /** Keeps the history even if there are no violations. Default: false. */
@@ -100,9 +109,14 @@ class Run<S extends Deployment> {
     const { seed, thinkMs = [0, 10], checkpoint, signal = new AbortController().signal, contended } = options
     this.#random = new Random(seed)
     this.#signal = signal
-    this.#contended = contended ?? [...CONTENDED, ...(topology.semaphores === false ? [] : SEMAPHORE_CONTENDED)]
+    this.#contended = contended ?? [
+      ...CONTENDED,
+      ...(topology.semaphores === false ? [] : SEMAPHORE_CONTENDED),
+      ...(topology.once === false ? [] : [ONCE_CONTENDED]),
+      ...(topology.extraContended ?? []),
+    ]
     const resource = new FencedResource(this.#history)
-    const poolOptions = { seed, contended: this.#contended, thinkMs, sampled: checkpoint !== undefined }
+    const poolOptions = { seed, contended: this.#contended, thinkMs, sampled: checkpoint !== undefined, module: options.module }
     this.#pool = new ContenderPool(topology, deployment, poolOptions, this.#history, resource)
     const record = this.#createRunRecord()
     this.#verdict = new HistoryChecker({ ...record, kind: 'run', atNs: process.hrtime.bigint() })
@@ -136,16 +150,20 @@ class Run<S extends Deployment> {
     const { name, guarantees, warnings = [] } = this.topology
     const { handOverLimit = HAND_OVER_LIMIT } = withModeOptions(this.deployment.source.options) as { handOverLimit?: number }
     const overtaken = guarantees.strictOrder ? { overtaken: getOvertakeLimit(PROCESSES, handOverLimit) } : {}
-    return { topology: name, seed: this.options.seed, exclusive: guarantees.exclusive, warnings, ...overtaken }
+    const { exclusive, revokedNames, tokenGapMs = exclusive ? 0 : undefined } = guarantees
+    const { seed, timeoutFactor } = this.options
+    return { topology: name, seed, exclusive, revokedNames, tokenGapMs, timeoutFactor, warnings, ...overtaken }
   }
 
   /** Injects faults one at a time. Every kind occurs once before any kind repeats. */
   async #injectFaults(): Promise<void> {
-    const { durationMs, checkpoint, processesFail = true } = this.options
+    const { durationMs, checkpoint, processesFail = !this.topology.blocks, everyFault = false } = this.options
     const faults = [...this.topology.faults, ...(processesFail ? [this.#createStopFault(), this.#createKillFault()] : [])]
+    if (processesFail || this.topology.blocks) faults.push(this.#createBlockFault())
     const endMs = performance.now() + durationMs
     let nextCheckpointMs = performance.now() + (checkpoint?.everyMs ?? Number.POSITIVE_INFINITY)
-    for (let deck: Fault<S>[] = []; performance.now() < endMs && !this.#signal.aborted; ) {
+    const isUnfinished = () => performance.now() < endMs || (everyFault && this.#faultCounts.size < faults.length)
+    for (let deck: Fault<S>[] = []; isUnfinished() && !this.#signal.aborted; ) {
       if (deck.length === 0) deck = this.#random.shuffle(faults)
       await this.#pool.runFor(this.#random.intInRange(FAULT_GAP_MS), this.#signal)
       const fault = deck.pop()
@@ -183,6 +201,18 @@ class Run<S extends Deployment> {
     }
   }
 
+  #createBlockFault(): Fault {
+    return {
+      description: 'a process blocks its event loop',
+      inject: async (_, random) => {
+        const durationMs = BLOCK_FRACTION * this.topology.ttlMs
+        random.pick(this.#pool.contenders).block(random.pick(['timer', 'start', 'end']), durationMs)
+        const endMs = performance.now() + durationMs
+        return () => this.#pool.runFor(endMs - performance.now(), this.#signal)
+      },
+    }
+  }
+
   #createKillFault(): Fault {
     return {
       description: 'a process is killed',
@@ -200,12 +230,13 @@ class Run<S extends Deployment> {
   }
 
   async #settle(): Promise<void> {
-    const recoverMs = this.topology.recoverMs * (this.options.recoveryFactor ?? 1)
+    const { timeoutFactor = 1 } = this.options
+    const recoverMs = this.topology.recoverMs * timeoutFactor
     await this.deployment.waitUntilStable()
     const names = [...new Set(this.#contended.flatMap((contended) => contended.names))]
     this.#history.record('healed', { processes: this.#pool.contenders.map(({ label }) => label), names, recoverMs })
     // Wait longer than allowed, so that a late recovery is reported with its actual duration.
-    await this.#pool.finish(2 * recoverMs, EXIT_TIMEOUT_MS)
+    await this.#pool.finish(2 * recoverMs, timeoutFactor * EXIT_TIMEOUT_MS)
   }
 
   /**
@@ -224,7 +255,7 @@ class Run<S extends Deployment> {
           await redis.expectEmpty('', (leftover) => isExpectedResidue(leftover) || allowedKeys.includes(leftover.key), 0)
         }
       },
-      { timeoutMs: CLEANUP_TIMEOUT_MS, intervalMs: this.topology.ttlMs / 2 },
+      { timeoutMs: CLEANUP_TIMEOUT_MS * (this.options.timeoutFactor ?? 1), intervalMs: this.topology.ttlMs / 2 },
     )
   }
 

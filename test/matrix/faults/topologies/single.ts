@@ -57,6 +57,10 @@ export const SINGLE_VOLATILE: Topology<SingleDeployment> = {
   name: 'one server without persistence',
   start: () => deploy(),
   faults: [RESTARTED_EMPTY, KILLED, STOPPED, CUT].map(toFault),
-  guarantees: { exclusive: false, reason: 'a server that has lost a lock grants it again while the holder’s lease is still valid' },
+  guarantees: {
+    exclusive: false,
+    reason: 'a server that has lost a lock grants it again while the holder’s lease is still valid',
+    tokenGapMs: 1,
+  },
   ...TIMES,
 }

@@ -19,8 +19,19 @@ export class ExclusionRule {
   readonly #locks = new Map<string, LockState>()
   readonly #killed = new Set<string>()
 
-  /** @param exclusive whether mutual exclusion is guaranteed; if not, only the uniqueness of tokens is checked */
-  constructor(private readonly exclusive: boolean) {}
+  /**
+   * @param exclusive whether mutual exclusion is guaranteed; if not, only the uniqueness of tokens is checked
+   * @param revokedNames the names for which it is not guaranteed in any case
+   */
+  constructor(
+    private readonly exclusive: boolean,
+    private readonly revokedNames: readonly string[] = [],
+  ) {}
+
+  /** Whether mutual exclusion is guaranteed for the name. */
+  appliesTo(name: string): boolean {
+    return this.exclusive && !this.revokedNames.includes(name)
+  }
 
   /** Processes the next event in time order, and returns the violations that it causes. */
   check(event: HistoryEvent): string[] {
@@ -69,7 +80,7 @@ export class ExclusionRule {
     const permits = others.reduce((sum, other) => sum + other.permits, record.permits)
     const { limit = Number.POSITIVE_INFINITY } = record
     this.maxPermitsInUse = Math.max(this.maxPermitsInUse, permits)
-    if (this.exclusive) {
+    if (this.appliesTo(record.name)) {
       if (state.inside.has(record.holder)) violations.push(`acquired twice by the same holder: ${formatHold(record)}`)
       if (others.some((other) => other.exclusive || record.exclusive)) {
         violations.push(`acquired while held by ${others.map(formatHold).join(' and ')}: ${formatHold(record)}`)
@@ -84,7 +95,7 @@ export class ExclusionRule {
     const violations: string[] = []
     if (state.tokens.has(fencingToken)) violations.push(`duplicate fencing token: ${formatHold(record)}`)
     const mustExceed = exclusive || limit === 1 ? state.largest : state.largestExclusive
-    if (this.exclusive && isHeld && fencingToken <= mustExceed)
+    if (this.appliesTo(record.name) && isHeld && fencingToken <= mustExceed)
       violations.push(`fencing token is not greater than ${mustExceed}: ${formatHold(record)}`)
     state.tokens.add(fencingToken)
     state.largest = Math.max(state.largest, fencingToken)
@@ -117,5 +128,5 @@ const belongsTo = (process: string, holder: string): boolean => getProcessLabel(
 
 const isValidAt = ({ untilNs }: HoldRecord, atNs: bigint): boolean => untilNs === undefined || atNs <= untilNs
 
-const formatHold = (record: HoldRecord): string =>
+export const formatHold = (record: HoldRecord): string =>
   `${record.holder} on '${record.name}' with token ${record.fencingToken} at ${record.atNs}`

@@ -16,8 +16,10 @@ export class ExitRule {
 
   #unexpected(output: string): string {
     const isExpected = (line: string) =>
-      // These runs have long outages, which waiters warn about.
-      ['HALOCKSMITH_UNREACHABLE', ...this.warnings].some((code) => line.includes(`[${code}] HalocksmithWarning`)) ||
+      // These runs have long outages, which waiters warn about, and callbacks that continue after a loss.
+      ['HALOCKSMITH_UNREACHABLE', 'HALOCKSMITH_LOCK_LOST', ...this.warnings].some((code) =>
+        line.includes(`[${code}] HalocksmithWarning`),
+      ) ||
       // Node.js prints this hint once, after the first warning.
       /^\(Use `node --trace-warn/.test(line)
     return output

@@ -10,10 +10,7 @@ export class FencingRule {
   rejected = 0
   readonly #maxTokens = new Map<string, number>()
 
-  constructor(
-    private readonly exclusionRule: ExclusionRule,
-    private readonly exclusive: boolean,
-  ) {}
+  constructor(private readonly exclusionRule: ExclusionRule) {}
 
   check(event: HistoryEvent): string[] {
     return event.kind === 'write' ? this.#checkWrite(event) : []
@@ -25,7 +22,7 @@ export class FencingRule {
     this.writes++
     if (!accepted) {
       this.rejected++
-      if (!this.exclusive || !this.exclusionRule.isHolding(write)) return []
+      if (!this.exclusionRule.appliesTo(name) || !this.exclusionRule.isHolding(write)) return []
       return [`a write by ${holder} to '${name}' with token ${fencingToken} was rejected while it held the lock`]
     }
     this.#maxTokens.set(name, Math.max(maxToken, fencingToken))

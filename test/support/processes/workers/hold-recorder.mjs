@@ -2,6 +2,8 @@
 /** Records a hold in the history, for as long as the lock reports that it is held. A well-behaved holder does nothing after that. */
 
 const NS_PER_MS = 1_000_000
+/** Replaces the unlimited lease of the SQLite store. */
+const MAX_LEASE_MS = 86_400_000
 
 export class HoldRecorder {
   #lock
@@ -42,6 +44,6 @@ export class HoldRecorder {
   #untilNs() {
     // Read the time first: if this process is stopped between the two reads, the hold appears shorter than it was, never longer.
     const nowNs = process.hrtime.bigint()
-    return nowNs + BigInt(Math.floor(this.#lock.remainingMs * NS_PER_MS))
+    return nowNs + BigInt(Math.floor(Math.min(this.#lock.remainingMs, MAX_LEASE_MS) * NS_PER_MS))
   }
 }
