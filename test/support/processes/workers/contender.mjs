@@ -146,7 +146,14 @@ async function withLock({ choice: { names, recipe }, method, waitMs, priority },
     }
     case 'request': {
       const webOptions = { mode: recipe?.kind === 'read' ? 'shared' : 'exclusive', ...(waitMs === 0 ? { ifAvailable: true } : { signal }) }
-      return locksmith.locks.request(name, webOptions, (/** @type {unknown} */ lock) => lock && section(lock))
+      /** @type {Promise<void> | undefined} */
+      let running
+      const callback = (/** @type {unknown} */ lock) => {
+        if (lock !== null) running = section(lock)
+        return running
+      }
+      // After a loss, the request rejects while its callback is still running.
+      return locksmith.locks.request(name, webOptions, callback).finally(() => running)
     }
     default:
       return locksmith[method](name, options, section)
