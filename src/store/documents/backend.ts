@@ -92,6 +92,8 @@ export interface DocumentBackend {
   watchSessions(sessions: readonly string[]): void
   /** Checks immediately whether the process of any of these sessions has exited. */
   checkForExits(sessions: readonly string[]): Promise<boolean>
+  /** Makes the completed updates survive a power loss. Absent if they always do. */
+  persist?(): Promise<void>
   /** See {@link LockStore.guardRow}. */
   readonly guardRow?: LockStore['guardRow']
   close(): Promise<void>

@@ -142,10 +142,13 @@ export class DocumentStore implements LockStore {
   }
 
   release(name: string, id: string, options: ReleaseOptions = {}): Promise<ReleaseReply> {
-    return this.update(name, (lock, nowMs) => {
+    const releasing = this.update(name, (lock, nowMs) => {
       this.blockingSessions.delete(id)
       return lock.release(id, options, nowMs)
     })
+    if ((options.outcome?.keepMs ?? 0) === 0) return releasing
+    // A job whose cached result is lost would run again.
+    return releasing.then((reply) => this.backend.persist?.().then(() => reply) ?? reply)
   }
 
   forceRelease(name: string, id?: string): Promise<number> {

@@ -7,6 +7,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { existsSync, linkSync, readdirSync, statSync, writeFileSync } from 'node:fs'
+import { open } from 'node:fs/promises'
 import { join } from 'node:path'
 import { findAccessProblem } from './access.js'
 import type { DirectoryKind } from './directory.js'
@@ -73,5 +74,15 @@ function listProcessFiles(dir: string): string[] {
     return filterProcessFiles(readdirSync(dir))
   } catch {
     return []
+  }
+}
+
+/** Flushes the committed transactions to disk. SQLite does that only at a checkpoint. It has no POSIX lock on the WAL that this could drop. */
+export async function syncWal(dir: string): Promise<void> {
+  try {
+    const wal = await open(join(dir, `${DATABASE_FILE}-wal`), 'r+')
+    await wal.datasync().finally(() => wal.close())
+  } catch {
+    // Without a WAL, SQLite has flushed the commit. After any other error, the commit still stands.
   }
 }

@@ -20,11 +20,12 @@ import type {
 } from '../documents/backend.js'
 import { fromKey, toKey } from '../documents/keys.js'
 import { closedFailure, StoreFailure, type StoreFilter } from '../store.js'
-import { openSharedDatabase } from './database-files.js'
+import { openSharedDatabase, syncWal } from './database-files.js'
 import { type DirectoryKind, prepareDirectory } from './directory.js'
 import { translateFileError } from './failures.js'
 import { BUSY, LockDatabase } from './lock-database.js'
 import { decodeMessage, encodeMessage } from './message-codec.js'
+import { MoveDetector } from './move-detector.js'
 import { MutexRecovery } from './mutex-recovery.js'
 import { PeerMonitor } from './peer-monitor.js'
 import { isBusyError } from './sqlite.js'
@@ -52,10 +53,12 @@ interface Transaction extends OpenDirectory {
  */
 const schedulers = new BoundedMap<string, { queue: TransactionQueue<Transaction>; mutexRecovery: MutexRecovery }>(100)
 
+/** Keeps the liveness files of an exiting holder from being garbage-collected, which would unlock them. */
+const exitingPeers: PeerMonitor[] = []
+
 export class FileBackend implements DocumentBackend {
   readonly detectsProcessExit = true
   readonly hasMonotonicClock = true
-  readonly maxClockLagMs = 0
   canNotify = true
   private opened: OpenDirectory | undefined
   private readonly listeners = new Map<string, BackendListener>()
@@ -63,6 +66,7 @@ export class FileBackend implements DocumentBackend {
   private readonly sessionsByProcess = new Map<string, Set<string>>()
   private readonly queue: TransactionQueue<Transaction>
   private readonly mutexRecovery: MutexRecovery
+  private readonly moveDetector: MoveDetector
   private readonly exitChecks = new Map<string, Promise<boolean>>()
   /** Why locally held locks may have been lost. Set until the listeners have been notified. */
   private pendingLoss: StoreFailure | undefined
@@ -80,6 +84,7 @@ export class FileBackend implements DocumentBackend {
   ) {
     const shared = schedulers.get(dir) ?? { queue: new TransactionQueue(dir, hrtimeClock), mutexRecovery: new MutexRecovery(dir) }
     schedulers.set(dir, shared)
+    this.moveDetector = new MoveDetector(dir)
     this.queue = shared.queue
     this.mutexRecovery = shared.mutexRecovery
   }
@@ -113,6 +118,10 @@ export class FileBackend implements DocumentBackend {
     })
     for (const [message, process] of outgoing) this.send(message, process)
     return result
+  }
+
+  persist(): Promise<void> {
+    return syncWal(this.dir)
   }
 
   async list({ name, prefix = '' }: StoreFilter, marker: string, cursor?: string): Promise<DocumentPage> {
@@ -172,6 +181,7 @@ export class FileBackend implements DocumentBackend {
     this.queue.flush()
     this.closed = true
     this.healthTimer?.cancel()
+    this.moveDetector.close()
     this.listeners.clear()
     // Updates that have just been committed send their notifications in a microtask.
     await Promise.resolve()
@@ -198,6 +208,8 @@ export class FileBackend implements DocumentBackend {
 
   /** Opens the directory. If it was already open, it has been deleted or replaced, and all its locks are lost. */
   private open(): OpenDirectory {
+    // A moved directory stays open, so that its holders keep their locks.
+    this.moveDetector.assertNotMoved()
     if (this.opened !== undefined) {
       this.closeDirectory(this.opened)
       this.pendingLoss = new StoreFailure('unreachable', `the lock directory ${this.dir} was deleted, emptied or replaced`)
@@ -210,6 +222,7 @@ export class FileBackend implements DocumentBackend {
     )
     const opened = { database: this.openDatabase(kind, peers), peers }
     this.opened = opened
+    this.moveDetector.track()
     atExit(this.onProcessExit, true)
     void Promise.resolve().then(() => this.reportLoss())
     void this.reapSampledPeers(opened)
@@ -248,7 +261,7 @@ export class FileBackend implements DocumentBackend {
     if (this.closed || this.listeners.size === 0) return
     this.healthTimer = hrtimeClock.after(HEALTH_CHECK_MS, () => this.checkHealth())
     try {
-      if (!this.isHealthy()) this.attempt((transaction) => this.repair(transaction), true)
+      if (!this.isHealthy()) this.recover()
       this.opened?.peers.reconnectWatched()
     } catch {
       // The next claim reports the error.
@@ -263,7 +276,17 @@ export class FileBackend implements DocumentBackend {
   private isHealthy(): boolean {
     if (this.opened === undefined) return false
     const { database, peers } = this.opened
-    return database.checkFiles() && database.isIntact && database.clock.isCurrent && peers.isVisible
+    return database.isIntact && database.checkFiles() && database.clock.isCurrent && peers.isVisible
+  }
+
+  /** An idle process does not create a directory that is gone. Its next request does. */
+  private recover(): void {
+    if (this.opened?.database.isIntact || !this.isIdle) this.attempt((transaction) => this.repair(transaction), true)
+    else if (this.opened !== undefined) this.closeDirectory(this.opened)
+  }
+
+  private get isIdle(): boolean {
+    return [...this.listeners.values()].every((listener) => listener.isIdle?.())
   }
 
   private repair({ tables, database, peers }: Transaction): void {
@@ -386,10 +409,18 @@ export class FileBackend implements DocumentBackend {
     for (const listener of this.listeners.values()) listener.onWarning('NO_WAKE_UP', message)
   }
 
-  /** Deregisters this process on exit, so that other processes do not have to detect the exit. */
+  /**
+   * Deregisters an idle process on exit. A holder stays registered, because the application's own `exit` listeners may still rely on its
+   * locks. Other processes detect its exit as they detect a kill.
+   */
   private readonly onProcessExit = (): void => {
     this.queue.onProcessExit()
-    if (this.opened !== undefined) this.closeDirectory(this.opened)
+    const { opened } = this
+    if (opened === undefined) return
+    if (this.isIdle) return this.closeDirectory(opened)
+    exitingPeers.push(opened.peers)
+    this.opened = undefined
+    opened.database.close()
   }
 
   private closeDirectory({ database, peers }: OpenDirectory): void {

@@ -1,10 +1,13 @@
 /** Parses the URL of a lock directory. Accepted forms: `file:.locks`, `file:/var/lock/app`, `file:~/locks`, `file:///var/lock/my%20app`. */
 
 import { homedir } from 'node:os'
-import { join } from 'node:path'
+import { isAbsolute, join } from 'node:path'
 import { LockOptionError } from '../../errors.js'
 import { type Platform, resolvePath, startsWithDrive } from '../../util/platform.js'
+import { warnOnce } from '../../warnings.js'
 import { isUrl } from '../misplaced-options.js'
+
+const HOME_PREFIX = /^~(?=$|[/\\])/
 
 /** Whether a `url` option has the `file:` scheme. */
 export function isFileUrl(value: unknown): boolean {
@@ -35,12 +38,30 @@ export function parseFileUrl(url: unknown, platform: Platform = process.platform
   const path = absolute === undefined ? rest : decodePath(absolute)
   if (path === '' || path.includes('\0'))
     throw new LockOptionError('url', value, 'must name a directory, such as file:.locks or file:/var/lock/app')
-  const expanded = path.replace(/^~(?=$|[/\\])/, () => join(homedir()))
+  const expanded = path.replace(HOME_PREFIX, () => join(homedir()))
   try {
-    return resolvePath(expanded, platform)
+    const dir = resolvePath(expanded, platform)
+    const mistake = findMistake(path)
+    // Only a warning: released versions use this directory, and running processes may hold locks in it.
+    if (mistake !== undefined) {
+      const effect = `Locks are in ${JSON.stringify(dir)}, and do not exclude programs that use the intended directory`
+      warnOnce('DIRECTORY_NAME', `The URL ${JSON.stringify(text)} ${mistake}. ${effect}. Write the path in full`)
+    }
+    return dir
   } catch (cause) {
     throw new LockOptionError('url', value, 'is a relative path, but the working directory has been deleted or is unreadable', { cause })
   }
+}
+
+/** Finds text that a shell would have expanded or removed. Programs that read an .env file do neither. */
+function findMistake(path: string): string | undefined {
+  // `%C3%` is part of a percent-encoded character, and `C$\` is a share.
+  const [variable] = /\$[{(]?[a-z_]\w*[})]?|%(?![\da-f]{2}%)[a-z_]\w*%/i.exec(path) ?? []
+  if (variable !== undefined) return `contains ${variable}, which is not expanded`
+  if (/^[\s'"`]|\s$/.test(path)) return 'has white space or quotes around its path'
+  if (/^(undefined|null)(?=$|[/\\])/.test(path)) return 'seems to be built from an unset variable'
+  if (HOME_PREFIX.test(path)) return isAbsolute(homedir()) ? undefined : 'starts with ~, but HOME is not an absolute path'
+  return path.startsWith('~') ? 'starts with ~ and a user name, which is not expanded' : undefined
 }
 
 /** Percent-decodes the path of a `file:///…` URL. A path with an invalid escape sequence is taken literally. */

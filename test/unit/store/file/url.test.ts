@@ -1,5 +1,7 @@
-import { describe, expect, test } from 'vitest'
+import { resolve } from 'node:path'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { parseFileUrl } from '../../../../src/store/file/url.js'
+import { collectEvents } from '../../../support/locksmiths.js'
 
 describe('on Windows', () => {
   test.each([
@@ -34,3 +36,27 @@ test('a drive letter is not special on other systems', () => {
   expect(() => parseFileUrl('file://C:/locks', 'darwin')).toThrow('has the host C:')
   expect(parseFileUrl('file:/C:/locks', 'darwin')).toBe('/C:/locks')
 })
+
+const collectWarnings = (url: string) => collectEvents('halocksmith:warning', async () => parseFileUrl(url))
+
+test.each(['$HOME/locks', `/run/\${USER}/locks`, '%TEMP%/locks', ' /var/lock', '"/var/lock"', '~app/locks', 'undefined/locks'])(
+  'warns about the path %j, and uses it as it is',
+  async (path) => {
+    const message = expect.stringContaining(JSON.stringify(resolve(path)))
+    expect(await collectWarnings(`file:${path}`)).toMatchObject([{ code: 'DIRECTORY_NAME', message }])
+    expect(parseFileUrl(`file:${path}`)).toBe(resolve(path))
+  },
+)
+
+test('warns about ~ if HOME is empty', async () => {
+  vi.stubEnv('HOME', '')
+  onTestFinished(() => void vi.unstubAllEnvs())
+  expect(await collectWarnings('file:~/locks')).toMatchObject([{ message: expect.stringContaining('HOME is not an absolute path') }])
+})
+
+test.each(['.locks', '~/locks', '/my app/100%/locks', '/caf%C3%A9', "/o'brien/C$/locks"])(
+  'does not warn about the path %j',
+  async (path) => {
+    expect(await collectWarnings(`file:${path}`)).toEqual([])
+  },
+)

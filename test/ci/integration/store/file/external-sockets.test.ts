@@ -46,13 +46,15 @@ function createSockets(id: string): PeerSockets {
   return sockets
 }
 
-test.each(['exits', 'is killed'])('no socket remains after its process %s', async (how) => {
+test.each(['exits', 'exits with a lock', 'is killed'])('no socket remains after its process %s', async (how) => {
   const { holder, socket } = await startHolder()
   expect(isSocket(socket)).toBe(true)
   if (how === 'exits') {
+    await holder.release('mine')
     holder.exit()
   } else {
-    await holder.process.kill()
+    if (how === 'is killed') await holder.process.kill()
+    else holder.exit()
     await createLocksmith(dir).acquire('k')
   }
   await until(() => !existsSync(socket))
