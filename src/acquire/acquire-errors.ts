@@ -1,8 +1,8 @@
 /** Creates the errors with which a claim (one acquire call) is rejected. */
 
-import { LockClosedError, LockConflictError } from '../errors.js'
+import { LockClosedError, LockConflictError, LockTimeoutError } from '../errors.js'
 import { toLockError } from '../lease/store-errors.js'
-import { StoreFailure } from '../store/store.js'
+import { ContentionFailure, StoreFailure } from '../store/store.js'
 import type { Claim } from './claim.js'
 
 export function createClosedError(name: string): LockClosedError {
@@ -11,7 +11,10 @@ export function createClosedError(name: string): LockClosedError {
 
 /** @param failure why the last request failed, or undefined if the store has not replied yet */
 export function createStoreError(name: string, failure: StoreFailure | undefined): Error {
-  return toLockError(failure, `Failed to acquire lock ${JSON.stringify(name)}: ${failure?.message ?? 'no response from the store'}`, name)
+  const message = `Failed to acquire lock ${JSON.stringify(name)}: ${failure?.message ?? 'no response from the store'}`
+  return failure instanceof ContentionFailure
+    ? new LockTimeoutError(message, { key: name, cause: failure })
+    : toLockError(failure, message, name)
 }
 
 /** The store rejects the request id, because it was canceled earlier. */

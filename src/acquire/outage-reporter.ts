@@ -4,6 +4,7 @@ import type { LockStore } from '../store/store.js'
 import { type Clock, STALL_THRESHOLD_MS, type Timer } from '../util/time/clock.js'
 import { warn } from '../warnings.js'
 import type { WaitQueue } from './wait-queue.js'
+import { isResponding } from './wait-timeouts.js'
 
 /** Shorter outages, such as a server restart, are not reported. */
 const WARN_AFTER_MS = 2_000
@@ -21,7 +22,7 @@ export class OutageReporter {
   private closed = false
 
   constructor(
-    private readonly store: Pick<LockStore, 'hasAnswered' | 'lastError' | 'load'>,
+    private readonly store: Pick<LockStore, 'hasAnswered' | 'lastReplyAtMs' | 'lastError' | 'load'>,
     private readonly clock: Clock,
     private readonly getQueues: () => readonly WaitQueue[],
   ) {}
@@ -52,7 +53,8 @@ export class OutageReporter {
       this.outageMs = 0
       return this.reportedCauses.clear()
     }
-    this.outageMs += stepMs
+    // A store that has yet to serve its first request may just be busy.
+    if (!isSilent || !isResponding(this.store, this.clock.now())) this.outageMs += stepMs
     if (this.outageMs >= WARN_AFTER_MS) this.report(blockedQueues)
     this.watch()
   }

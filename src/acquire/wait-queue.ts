@@ -3,7 +3,7 @@
 import { withCurrentStack } from '../errors.js'
 import { hasSubscribers, type LockEvents, publish } from '../events.js'
 import type { Contention, SharedGrant } from '../lease/shared-grant.js'
-import type { ClaimRequest, StoreFailure } from '../store/store.js'
+import { type ClaimRequest, ContentionFailure, type StoreFailure } from '../store/store.js'
 import { captureContext, runInContext } from '../util/async/context.js'
 import type { ClaimId } from '../util/claim-id.js'
 import { PriorityQueue, type PriorityQueueEntry } from '../util/collections/priority-queue.js'
@@ -127,7 +127,8 @@ export class WaitQueue {
   }
 
   recordFailure(failure: StoreFailure): void {
-    this.lastError = failure
+    if (failure instanceof ContentionFailure) this.recordReply()
+    else this.lastError = failure
     this.hasFailed = true
   }
 

@@ -5,16 +5,18 @@ import { type Clock, STALL_THRESHOLD_MS } from '../util/time/clock.js'
 import { createStoreError } from './acquire-errors.js'
 import type { PendingClaim } from './wait-queue.js'
 
-/** The minimum wait for the store's first reply. A shorter `waitMs` could elapse while connecting, and report the store as unreachable. */
+/** The minimum wait for the first reply about a lock. A shorter `waitMs` could elapse in transit, and report the store as unreachable. */
 const FIRST_REPLY_GRACE_MS = 250
 /** During that time, claims with a shorter `waitMs` are checked at this interval. */
 const RECHECK_MS = 25
+/** A store counts as responding for this long after a reply. */
+const RESPONDING_MS = 1_000
+
+type StoreHealth = Pick<LockStore, 'lastReplyAtMs' | 'lastError'>
 
 export class WaitTimeouts {
-  private firstReplyDeadlineMs: number | undefined
-
   constructor(
-    private readonly store: Pick<LockStore, 'hasAnswered' | 'lastError'>,
+    private readonly store: StoreHealth,
     private readonly clock: Clock,
     /** `error` is set if the wait timed out because the store was unreachable, and not because the lock was busy. */
     private readonly onTimeout: (pending: PendingClaim, error: Error | undefined) => void,
@@ -22,11 +24,11 @@ export class WaitTimeouts {
 
   arm(pending: PendingClaim, delayMs: number, isLast = false): void {
     const dueMs = this.clock.now() + delayMs
-    this.firstReplyDeadlineMs ??= this.clock.now() + FIRST_REPLY_GRACE_MS
     pending.timeoutTimer = this.clock.after(delayMs, () => {
       const nowMs = this.clock.now()
       const { hasAnswered, lastError } = pending.queue ?? {}
-      const graceMs = this.store.hasAnswered || lastError !== undefined ? 0 : (this.firstReplyDeadlineMs as number) - nowMs
+      const isStatusKnown = hasAnswered === true || (lastError ?? this.store.lastError) !== undefined
+      const graceMs = isStatusKnown ? 0 : pending.startedAtMs + FIRST_REPLY_GRACE_MS - nowMs
       if (graceMs > 0) this.arm(pending, Math.min(graceMs, Math.max(pending.waitOptions.waitMs, RECHECK_MS)))
       // The event loop was blocked, so the first reply may have arrived without being read yet. Wait one more tick.
       else if (!isLast && hasAnswered !== true && nowMs > dueMs + STALL_THRESHOLD_MS) this.arm(pending, 0, true)
@@ -34,9 +36,15 @@ export class WaitTimeouts {
     })
   }
 
-  /** Returns undefined if the store reported the lock as busy and no request has failed since. */
-  private getUnavailableError({ claim, queue }: PendingClaim): Error | undefined {
+  /** Returns undefined if no request has failed, and the store has reported the lock as busy or is responding to other requests. */
+  private getUnavailableError({ claim, queue, startedAtMs }: PendingClaim): Error | undefined {
     const { hasAnswered, lastError } = queue ?? {}
-    return hasAnswered === true && lastError === undefined ? undefined : createStoreError(claim.name, this.store.lastError ?? lastError)
+    const isUsable = lastError === undefined && (hasAnswered === true || isResponding(this.store, this.clock.now(), startedAtMs))
+    return isUsable ? undefined : createStoreError(claim.name, this.store.lastError ?? lastError)
   }
+}
+
+/** Whether the store has replied recently, and later than `sinceMs`. */
+export function isResponding({ lastReplyAtMs, lastError }: StoreHealth, nowMs: number, sinceMs = Number.NEGATIVE_INFINITY): boolean {
+  return lastError === undefined && lastReplyAtMs !== undefined && lastReplyAtMs > Math.max(sinceMs, nowMs - RESPONDING_MS)
 }

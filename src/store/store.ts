@@ -262,6 +262,11 @@ export interface LockStore {
   readonly checkEveryMs: number
   /** Whether the store has ever responded to a request. */
   readonly hasAnswered: boolean
+  /**
+   * When the server that has all locks last responded to any request. While it responds, a request that it has not served within `waitMs`
+   * gets `LOCK_TIMEOUT` instead of `LOCK_UNAVAILABLE`. Undefined if unknown.
+   */
+  readonly lastReplyAtMs?: number | undefined
   /** Why the store is currently unreachable, for error messages. Undefined if it is reachable or the cause is unknown. */
   readonly lastError?: StoreFailure | undefined
   /** @deprecated Use `lastError`. */
@@ -369,6 +374,13 @@ export class StoreFailure extends Error {
 /** Creates the error for an operation on a closed store. */
 export function closedFailure(): StoreFailure {
   return new StoreFailure('refused', 'the store was closed')
+}
+
+/** The store works, but other processes kept it too busy to serve the request. The caller of `acquire()` receives a `LockTimeoutError`. */
+export class ContentionFailure extends StoreFailure {
+  constructor(message: string, cause?: unknown) {
+    super('unreachable', message, cause)
+  }
 }
 
 /** The store does not support the value of an option. The caller of `acquire()` receives a `LockOptionError`. */

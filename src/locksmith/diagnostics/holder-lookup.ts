@@ -34,7 +34,8 @@ export class HolderLookup {
     const held = await this.getHolders(name)
     const description = this.describeHolders(held)
     const hint = held.some(({ id }) => enclosingIds.has(id)) ? SELF_DEADLOCK_HINT : 'Retry later or increase waitMs'
-    const suffix = reason ?? `: ${JSON.stringify(name)} ${description === undefined ? 'was busy' : `is held by ${description}`}. ${hint}`
+    const unknownCause = waitMs === 0 ? 'was busy' : 'was busy, or the store was too slow'
+    const suffix = reason ?? `: ${JSON.stringify(name)} ${description === undefined ? unknownCause : `is held by ${description}`}. ${hint}`
     const message = `Failed to acquire lock ${JSON.stringify(key)} within ${waitMs} ms${suffix}`
     return new LockTimeoutError(message, { key, holders: held.map(toHolderInfo) })
   }

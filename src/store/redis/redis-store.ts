@@ -102,6 +102,11 @@ export class RedisStore implements LockStore {
     return this.voter === undefined && this.client.exitUsesSubscriber !== true
   }
 
+  get lastReplyAtMs(): number | undefined {
+    // With several nodes, a reply from one says nothing about the others.
+    return this.pipeline.quirks.oneNamePerCall ? undefined : this.pipeline.lastReplyAtMs
+  }
+
   get hasAnswered(): boolean {
     return this.pipeline.hasAnswered
   }

@@ -79,9 +79,9 @@ describe('after a claim was canceled', () => {
   })
 
   test('ignores a late reply', async () => {
-    const entry = startClaim({}, { waitMs: 100 })
+    const entry = startClaim({}, { waitMs: 300 })
     const request = store.take('acquire')
-    await clock.advance(100)
+    await clock.advance(300)
     expect(entry.outcome).toBe('rejected')
     await store.take('release').reply({ status: 'released' })
     await request.reply(grantedReply())

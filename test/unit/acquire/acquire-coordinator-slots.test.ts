@@ -248,8 +248,8 @@ describe('when waitMs elapses', () => {
   })
 
   test('a local-only claim rejects with LOCK_UNAVAILABLE if the store has not replied yet', async () => {
-    const entries = [startClaim(), startClaim({}, { waitMs: 150 })]
-    await clock.advance(150)
+    const entries = [startClaim(), startClaim({}, { waitMs: 300 })]
+    await clock.advance(300)
     expect(entries[1]?.value).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('no response') })
   })
 

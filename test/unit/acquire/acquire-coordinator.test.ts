@@ -4,7 +4,7 @@ import { AcquireCoordinator } from '../../../src/acquire/acquire-coordinator.js'
 import type { Claim, WaitOptions } from '../../../src/acquire/claim.js'
 import type { NotificationSource } from '../../../src/acquire/subscription-gate.js'
 import { WaitQueue } from '../../../src/acquire/wait-queue.js'
-import { StoreFailure } from '../../../src/store/store.js'
+import { ContentionFailure, StoreFailure } from '../../../src/store/store.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { toPublicId } from '../../../src/util/claim-id.js'
 import { collectEvents } from '../../support/locksmiths.js'
@@ -309,25 +309,40 @@ describe('the waitMs timeout', () => {
       handoffLimits: HANDOFF_LIMITS,
       notifications: subscription,
     })
-    const entry = acquire({ waitMs: 150 })
+    const entry = acquire({ waitMs: 300 })
     const request = store.take('acquire')
     stalledMs = lateMs
     // Both are due at the same time. As in the event loop, the timer fires before pending I/O is read.
-    clock.after(150, () => void request.reply(waiting()))
-    await clock.advance(150)
+    clock.after(300, () => void request.reply(waiting()))
+    await clock.advance(300)
     expect(entry).toMatchObject(expected)
   })
 
-  test('is extended to 250 ms, once, for the initial connection', async () => {
-    store.hasAnswered = false
+  test('is extended to 250 ms for the first reply', async () => {
     const entry = acquire({ waitMs: 50 })
     await clock.advance(249)
     expect(entry.outcome).toBe('undecided')
     await clock.advance(1)
     expect(entry.value).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('no response') })
-    const second = acquire({ waitMs: 50 })
-    await clock.advance(50)
-    expect(second.value).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+  })
+
+  test.each([
+    ['is responding to other requests', 2_500, 'resolved'],
+    ['has stopped responding', 1_500, 'rejected'],
+  ])('without a reply, depends on whether the store %s', async (_, repliedAfterMs, outcome) => {
+    const entry = acquire({ waitMs: 3_000 })
+    await clock.advance(repliedAfterMs)
+    Object.assign(store, { lastReplyAtMs: clock.now() })
+    await clock.advance(3_000 - repliedAfterMs)
+    expect(entry.outcome).toBe(outcome)
+  })
+
+  test('does not report contention in the store as an outage', async () => {
+    const [single, waiting] = [acquire({ waitMs: 0 }), acquire({ waitMs: 3_000 })]
+    for (const request of [store.take('acquire'), store.take('acquire')]) await request.fail(new ContentionFailure('too many conflicts'))
+    await clock.advance(3_000)
+    expect(single.value).toMatchObject({ code: 'LOCK_TIMEOUT', message: expect.stringContaining('too many conflicts') })
+    expect(waiting).toMatchObject({ outcome: 'resolved', value: null })
   })
 
   test.each([

@@ -58,7 +58,7 @@ describe('a lock with a short lease', () => {
     const { entry } = await pushShortGrant({ waitMs: 2_000 })
     await clock.advance(1_999)
     expect(entry.error).toBeUndefined()
-    await clock.advance(2)
+    await clock.advance(251)
     expect(entry.error?.code).toBe('LOCK_UNAVAILABLE')
     expect(store.take('release').args[1]).toBe(sharedGrantId())
   })

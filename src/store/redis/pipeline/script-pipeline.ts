@@ -68,6 +68,7 @@ export class ScriptPipeline {
   /** The server quirks detected so far. */
   quirks: ServerQuirks
   private lastError: Error | undefined
+  lastReplyAtMs: number | undefined
   private closed = false
   private readonly unwatch: () => void
   private readonly onExit = (): void => {
@@ -285,6 +286,7 @@ export class ScriptPipeline {
       this.lastServerNowMs = serverNowMs
     }
     this.lastError = undefined
+    this.lastReplyAtMs = receivedAtMs
     this.consecutiveTimeouts = 0
     // This may be a late reply to a batch that has already failed. That is harmless, because a promise settles only once.
     for (let i = 0; i < operations.length; i++) {

@@ -86,6 +86,10 @@ export class DiscoveringStore implements LockStore {
     return this.nodes.length === 1
   }
 
+  get lastReplyAtMs(): number | undefined {
+    return this.current?.store.lastReplyAtMs
+  }
+
   get hasAnswered(): boolean {
     return this.current?.store.hasAnswered ?? false
   }
