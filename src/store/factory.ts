@@ -9,7 +9,7 @@ import { parseFileUrl } from './file/url.js'
 import { type ClientDetector, findMissingStoreMethod } from './misplaced-options.js'
 import { checkIntendedForRedis } from './mistaken-urls.js'
 import type { PostgresOptions } from './postgres/options.js'
-import type { PostgresSettings } from './postgres/postgres-backend.js'
+import type { PostgresSettings } from './postgres/store-connections.js'
 import { explainUnsupportedClient } from './postgres/unsupported-clients.js'
 import { isPostgresUrl } from './postgres/url.js'
 import {

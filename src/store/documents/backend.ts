@@ -69,6 +69,10 @@ export interface DocumentBackend {
   readonly hasMonotonicClock: boolean
   /** Whether messages are delivered. If not, waiters poll frequently. */
   readonly canNotify: boolean
+  /** See {@link LockStore.canAcquireBeforeSubscribe}. */
+  readonly canAcquireBeforeSubscribe?: boolean
+  /** See {@link LockStore.lastReplyAtMs}. */
+  readonly lastReplyAtMs?: number | undefined
   /** Why updates currently fail. Undefined if they succeed or the cause is unknown. */
   readonly lastError: StoreFailure | undefined
   /**

@@ -82,6 +82,14 @@ export class DocumentStore implements LockStore {
     return this.backend.canNotify ? this.timings.checkEveryMs : Math.min(FALLBACK_POLL_MS, this.timings.checkEveryMs)
   }
 
+  get lastReplyAtMs(): number | undefined {
+    return this.backend.lastReplyAtMs
+  }
+
+  get canAcquireBeforeSubscribe(): boolean | undefined {
+    return this.backend.canAcquireBeforeSubscribe
+  }
+
   get lastError(): StoreFailure | undefined {
     return this.backend.lastError
   }

@@ -4,7 +4,7 @@ import { checkObject, rejectUnknownOptions } from '../../checks.js'
 import { LockOptionError } from '../../errors.js'
 import type { PostgresDriver } from './driver-connection.js'
 import { createDriverForClient, createDriverForUrl } from './drivers.js'
-import type { PostgresSettings } from './postgres-backend.js'
+import type { PostgresSettings } from './store-connections.js'
 import { TableSetup } from './table-setup.js'
 import { normalizePostgresUrl } from './url.js'
 

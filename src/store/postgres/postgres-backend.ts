@@ -23,35 +23,20 @@ import type {
 import { fromKey, toKey } from '../documents/keys.js'
 import { CLOCK_LAG_TOLERANCE_MS } from '../rules/lock-state-machine.js'
 import { closedFailure, StoreFailure, type StoreFilter } from '../store.js'
-import { ConnectionKeys } from './connection-keys.js'
-import type { DriverConnection, PostgresDriver, PostgresRow, SqlParameters } from './driver-connection.js'
-import { isTransactionConflict, isValueError, translatePostgresError } from './failures.js'
+import { isTransactionConflict, isValueError } from './failures.js'
 import { KeyedBatcher } from './keyed-batcher.js'
 import { getColumn, LIST_PAGE_SIZE, type LockableRow } from './lock-table.js'
-import { getChannelName, NotificationListener } from './notification-listener.js'
+import { getChannelName } from './notification-listener.js'
 import { Pruner } from './pruner.js'
-import { ReconnectingConnection } from './reconnecting-connection.js'
 import { decodeWriteResult, encodeWrites, type RowWrite } from './row-writes.js'
 import { ServerClock } from './server-clock.js'
-import { setUpSession } from './session-settings.js'
-import type { TableSetup } from './table-setup.js'
+import { type PostgresSettings, StoreConnections } from './store-connections.js'
 
 /** How many times an update is attempted while it conflicts with other processes. */
 const MAX_ATTEMPTS = 100
 /** The longest delay between two attempts. */
 const MAX_RETRY_DELAY_MS = 500
-/** After this long without a reply, {@link PostgresBackend.lastError} reports the server as unresponsive. */
-const UNRESPONSIVE_MS = 500
 const CACHE_SIZE = 10_000
-
-export interface PostgresSettings {
-  readonly driver: PostgresDriver
-  /** The driver for the LISTEN connection, or undefined to use {@link driver}. */
-  readonly listenDriver: PostgresDriver | undefined
-  readonly table: TableSetup
-  readonly create: boolean
-  readonly prefix: string
-}
 
 /** A row as this process last read or wrote it. */
 interface CachedRow {
@@ -111,12 +96,9 @@ type Plan = Omit<PlannedWrite, 'state'> & { readonly state: string | null | unde
 export class PostgresBackend implements DocumentBackend {
   readonly detectsProcessExit = false
   readonly hasMonotonicClock = false
-  private failure: StoreFailure | undefined
-  private readonly connection: ReconnectingConnection
-  private readonly notifications: NotificationListener
+  private readonly connections: StoreConnections
   private cache = new BoundedMap<string, CachedRow>(CACHE_SIZE)
   private readonly serverClock = new ServerClock()
-  private readonly connectionKeys = new ConnectionKeys()
   private readonly batcher = new KeyedBatcher<UpdateJob>((batch, keepOnly) => {
     const entries = batch.map(([key, jobs]) => createEntry(key, jobs))
     return this.runBatch(entries, keepOnly)
@@ -125,38 +107,37 @@ export class PostgresBackend implements DocumentBackend {
   private closed = false
 
   constructor(private readonly settings: PostgresSettings) {
-    const { driver, listenDriver, table } = settings
-    const translateError = (error: unknown) => this.translateError(error)
-    const events = {
-      onConnected: (connection: DriverConnection) => this.onConnected(connection),
-      onNotification: (channel: string, payload: string) => this.notifications.onNotification(channel, payload, this.connection),
-      onConnectionLost: (error: Error) => this.onConnectionLost(error),
-    }
-    this.connection = new ReconnectingConnection(driver.connect, events, translateError)
-    this.pruner = new Pruner(table, (sql) => this.connection.query(sql))
-    const { connect } = listenDriver ?? driver
-    this.notifications = new NotificationListener(this.connection, connect, listenDriver !== undefined, translateError)
+    this.connections = new StoreConnections(settings, () => this.onConnectionLost())
+    this.pruner = new Pruner(settings.table, (sql) => this.connections.connection.query(sql))
   }
 
   get lastError(): StoreFailure | undefined {
-    const { unresponsiveMs } = this.connection
-    if (unresponsiveMs < UNRESPONSIVE_MS) return this.failure
-    return this.translateError(new Error(`no response for ${(unresponsiveMs / 1_000).toFixed(1)} s`))
+    return this.connections.lastError
+  }
+
+  get lastReplyAtMs(): number | undefined {
+    return this.connections.lastReplyAtMs
   }
 
   get canNotify(): boolean {
-    return this.notifications.receivesNotifications !== false
+    return this.connections.canNotify
+  }
+
+  get canAcquireBeforeSubscribe(): boolean {
+    return this.connections.canAcquireBeforeSubscribe
   }
 
   readonly guardRow = (name: string): LockableRow => {
     const { table, prefix } = this.settings
     const key = toKey(prefix + name)
     const isLocked = () =>
-      this.query(() => table.current.isGuardedSql, key).then(
-        (rows) => rows.length > 0,
-        // The row was updated concurrently, so its state is unknown.
-        (error) => isTransactionConflict(error) || Promise.reject(error),
-      )
+      this.connections
+        .query(() => table.current.isGuardedSql, key)
+        .then(
+          (rows) => rows.length > 0,
+          // The row was updated concurrently, so its state is unknown.
+          (error) => isTransactionConflict(error) || Promise.reject(error),
+        )
     return { table: table.current.qualifiedName, key, isLocked }
   }
 
@@ -166,7 +147,7 @@ export class PostgresBackend implements DocumentBackend {
 
   update<Result>(name: string, apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>, firstLineOnly = false): Promise<Result> {
     if (this.closed) return Promise.reject(closedFailure())
-    this.notifications.resume()
+    this.connections.resume()
     return new Promise<Result>((resolve, reject) => {
       this.batcher.add(toKey(this.settings.prefix + name), { apply, firstLineOnly, resolve: resolve as (result: unknown) => void, reject })
     })
@@ -176,7 +157,7 @@ export class PostgresBackend implements DocumentBackend {
     const { table, prefix: storePrefix } = this.settings
     const key = toKey(storePrefix + (name ?? prefix))
     const sql = () => (name === undefined ? table.current.listPageSql : table.current.listOneSql)
-    const [timeRow, ...rows] = await this.query(sql, name === undefined ? [marker, key, cursor ?? key] : [marker, key])
+    const [timeRow, ...rows] = await this.connections.query(sql, name === undefined ? [marker, key, cursor ?? key] : [marker, key])
     const nextCursor = rows.length > LIST_PAGE_SIZE ? getColumn(rows.pop(), 'name') : undefined
     const entries = await mapYielding(rows, (row) => ({
       name: fromKey(getColumn(row, 'name')).slice(storePrefix.length),
@@ -185,9 +166,8 @@ export class PostgresBackend implements DocumentBackend {
     return { nowMs: Number(getColumn(timeRow, 'state')), entries, nextCursor }
   }
 
-  async listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
-    await this.notifications.listen(session, listener)
-    return () => this.notifications.unlisten(session, listener)
+  listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
+    return this.connections.listen(session, listener)
   }
 
   watchSessions(): void {}
@@ -198,27 +178,7 @@ export class PostgresBackend implements DocumentBackend {
 
   async close(): Promise<void> {
     this.closed = true
-    this.notifications.close()
-    this.connection.close()
-  }
-
-  private async query(
-    sql: () => string,
-    parameters: SqlParameters,
-    onRetry?: (failure: StoreFailure) => void,
-  ): Promise<readonly PostgresRow[]> {
-    try {
-      const rows = await this.connection.query(sql, parameters, onRetry).catch((error) => {
-        // The table was dropped or has to be checked again. The retry opens a new connection, which sets it up.
-        const isTableMissing = error instanceof StoreFailure && error.replyCode === '42P01'
-        return isTableMissing ? this.connection.query(sql, parameters, onRetry) : Promise.reject(error)
-      })
-      this.failure = undefined
-      return rows
-    } catch (error) {
-      if (error instanceof StoreFailure && error.kind === 'unreachable' && !this.closed) this.failure = error
-      throw error
-    }
+    this.connections.close()
   }
 
   private async runBatch(entries: readonly BatchEntry[], keepOnly?: (keys: readonly string[]) => void): Promise<void> {
@@ -279,7 +239,7 @@ export class PostgresBackend implements DocumentBackend {
       return { ...plan, isNew: cached === undefined, freeAtMs, writeDeadlineMs: plan.expiresAtMs }
     }
     if (cached?.isContended !== false) return undefined
-    if (!entry.firstLineOnly && (cached.queue === undefined || this.connectionKeys.needsCheck(cached.queue))) return undefined
+    if (!entry.firstLineOnly && (cached.queue === undefined || this.connections.keys.needsCheck(cached.queue))) return undefined
     const plan = this.plan(entry, cached)
     return isWrite(plan) ? plan : undefined
   }
@@ -289,12 +249,12 @@ export class PostgresBackend implements DocumentBackend {
     const sql = () => {
       // Taken here, so that the time to connect does not count as part of the round trip.
       sentMs = systemClock.now()
-      return this.settings.table.current[this.connectionKeys.isEnabled ? 'readAndCheckSql' : 'readSql']
+      return this.settings.table.current[this.connections.keys.isEnabled ? 'readAndCheckSql' : 'readSql']
     }
     const parameter = JSON.stringify(entries.map(({ key, firstLineOnly }) => [key, firstLineOnly ? '' : 'all']))
-    const [timeRow, ...rows] = await this.query(sql, parameter).catch((error) =>
-      this.connectionKeys.disableIfRefused(error) ? this.query(sql, parameter) : Promise.reject(error),
-    )
+    const [timeRow, ...rows] = await this.connections
+      .query(sql, parameter)
+      .catch((error) => (this.connections.keys.disableIfRefused(error) ? this.connections.query(sql, parameter) : Promise.reject(error)))
     this.serverClock.recordSample(Number(getColumn(timeRow, 'number')), sentMs)
     const rowsByKey = new Map(rows.map((row) => [getColumn(row, 'name'), row]))
     return entries.map((entry) => {
@@ -315,7 +275,7 @@ export class PostgresBackend implements DocumentBackend {
     const estimateMs = document === undefined ? this.serverClock.estimate() : 0
     // While the reply to the read was waiting to be processed, the name may have been granted and its rows deleted.
     const minTokenMs = estimateMs - nowMs < CLOCK_LAG_TOLERANCE_MS ? 0 : estimateMs
-    const connections = this.connectionKeys.toConnections(checkedKeys)
+    const connections = this.connections.keys.toConnections(checkedKeys)
     return { document, nowMs, clockLagMs, minTokenMs, isListening: () => true, isGuarded, connections }
   }
 
@@ -383,7 +343,7 @@ export class PostgresBackend implements DocumentBackend {
       sentMs = systemClock.now()
       return this.settings.table.current.writeSql[statement]
     }
-    const [row] = await this.query(sql, parameters, onRetry).catch((error) => {
+    const [row] = await this.connections.query(sql, parameters, onRetry).catch((error) => {
       for (const { key } of planned) this.invalidate(key)
       if (isTransactionConflict(error) && lostAttempt === undefined) return []
       throw error
@@ -430,23 +390,11 @@ export class PostgresBackend implements DocumentBackend {
     if (cached !== undefined) this.cache.set(key, { ...cached, isContended: true, expiresAtMs: undefined })
   }
 
-  private async onConnected(connection: DriverConnection): Promise<void> {
-    await this.settings.table.prepare(connection, this.settings.create)
-    this.connectionKeys.onConnected(await setUpSession(connection))
-    await this.notifications.onConnected(connection, this.connection)
-  }
-
-  private onConnectionLost(error: Error): void {
+  private onConnectionLost(): void {
     // In-flight statements may have been executed, and other processes may have updated rows since.
     this.cache = new BoundedMap(CACHE_SIZE)
     // The next connection may lead to another server, with another clock.
     this.serverClock.invalidate()
-    this.notifications.onConnectionLost(error, this.connection)
-  }
-
-  private translateError(error: unknown): StoreFailure {
-    const { driver, table } = this.settings
-    return translatePostgresError(error, driver.address, table.current)
   }
 }
 
