@@ -41,6 +41,26 @@ test.concurrent.for([
   expect(await runProgram([pinned], code)).toBe('ran')
 })
 
+test('retries after a network error with a Pool of @neondatabase/serverless', async () => {
+  const code = `import { once } from 'node:events'
+    import { connect } from 'node:net'
+    import { neonConfig, Pool } from '@neondatabase/serverless'
+    import { createWebSocketStream, WebSocket, WebSocketServer } from 'ws'
+    let attemptCount = 0
+    const verifyClient = ({ req }, accept) => (++attemptCount <= 2 ? req.socket.destroy() : accept(true))
+    const proxy = new WebSocketServer({ host: '127.0.0.1', port: 0, verifyClient }).on('connection', (socket) => {
+      const stream = createWebSocketStream(socket)
+      stream.pipe(connect(new URL(url).port, '127.0.0.1')).pipe(stream)
+    })
+    await once(proxy, 'listening')
+    neonConfig.webSocketConstructor = WebSocket
+    neonConfig.wsProxy = () => '127.0.0.1:' + proxy.address().port
+    neonConfig.useSecureWebSocket = neonConfig.pipelineConnect = false
+    console.log(await createLocksmith({ client: new Pool({ connectionString: url }) }).using('neon', () => attemptCount))
+    process.exit()`
+  expect(await runProgram(['@neondatabase/serverless', 'ws'], code)).toBe('3')
+})
+
 test('says what to pass instead of a single connection or an ORM', async () => {
   const code = `import { drizzle } from 'drizzle-orm/node-postgres'
     import createKnex from 'knex'

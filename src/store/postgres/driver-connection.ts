@@ -52,6 +52,8 @@ export interface DriverConnectionEvents {
   onClosed(error: Error): void
   /** The server has asked for the password, so an error that ends the login is probably its answer. */
   onPasswordRequest?(): void
+  /** The server has accepted the login. A pooler may do so before it finds that its server is down. */
+  onAuthenticated?(): void
 }
 
 /**

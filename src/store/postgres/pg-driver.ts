@@ -30,7 +30,7 @@ interface PgClient {
   /** Absent in the client of `pg-native`. A custom stream need not be a socket. */
   readonly connection?: {
     on?(event: string, listener: () => void): unknown
-    readonly stream?: { readonly destroyed?: boolean; destroy(): void; unref?(): void }
+    readonly stream?: { readonly destroyed?: boolean; destroy(): void; unref?(): void; on(event: 'error', listener: () => void): unknown }
   }
   /** The pid of the server's backend process, as reported during connection startup. */
   readonly processID: number | null
@@ -69,12 +69,14 @@ export function createPgDriver(getPool: () => PgPool, defaultTimeoutMs = POOL_TI
     client.on('end', () => events.onClosed(new Error('the connection was closed')))
     client.on('notification', ({ channel, payload = '' }: { channel: string; payload?: string }) => events.onNotification(channel, payload))
     for (const request of PASSWORD_REQUESTS) client.connection?.on?.(request, () => events.onPasswordRequest?.())
+    client.connection?.on?.('authenticationOk', () => events.onAuthenticated?.())
     signal.addEventListener('abort', () => {
       client.end().catch(() => undefined)
       client.connection?.stream?.destroy()
     })
-    await logIn(client, driver.address)
-    await runHooks(pool, client, driver.address)
+    const isBroken = watchStream(client)
+    await logIn(client, driver.address, isBroken)
+    await runHooks(pool, client, driver.address, isBroken)
     const { rows } = await client.query({ text: BACKEND_PID_SQL, values: [] })
     client.connection?.stream?.unref?.()
     const isDirect = rows[0]?.pid === `${client.processID}`
@@ -110,12 +112,24 @@ function createClient({ Client, options }: PgPool, address: string): PgClient {
   }
 }
 
+/**
+ * Returns a function that tells whether the client's stream has failed, or undefined if it has none. A socket is destroyed before it emits
+ * an error, but the WebSocket stream of Neon's driver is not.
+ */
+function watchStream({ connection }: PgClient): () => boolean | undefined {
+  let hasFailed = false
+  connection?.stream?.on('error', () => {
+    hasFailed = true
+  })
+  return () => hasFailed || connection?.stream?.destroyed
+}
+
 /** Connects with a callback, as the pool does: a subclass of Client need not return a promise. */
-function logIn(client: PgClient, address: string): Promise<void> {
+function logIn(client: PgClient, address: string, isBroken: () => boolean | undefined): Promise<void> {
   return new Promise((resolve, reject) => {
     const fail = (error: Error) => {
-      // Server errors have a severity, and network errors destroy the socket. Any other error originated in the client.
-      const isClientSide = !('severity' in Object(error)) && client.connection?.stream?.destroyed === false
+      // Server errors have a severity, and network errors break the stream. Any other error originated in the client.
+      const isClientSide = !('severity' in Object(error)) && isBroken() === false
       reject(isClientSide ? toLoginFailure(error, address) : error)
     }
     client.on('error', fail)
@@ -124,7 +138,7 @@ function logIn(client: PgClient, address: string): Promise<void> {
 }
 
 /** Runs the hooks with which the application sets up a new connection, in the same order as the pool. */
-async function runHooks(pool: PgPool, client: PgClient, address: string): Promise<void> {
+async function runHooks(pool: PgPool, client: PgClient, address: string, isBroken: () => boolean | undefined): Promise<void> {
   const { options } = pool
   try {
     await options.onConnect?.(client)
@@ -136,7 +150,7 @@ async function runHooks(pool: PgPool, client: PgClient, address: string): Promis
   } catch (error) {
     const { severity, message = String(error) } = Object(error) as { severity?: string; message?: string }
     // The hook is not at fault if the connection was lost.
-    if (severity === 'FATAL' || client.connection?.stream?.destroyed) throw error
+    if (severity === 'FATAL' || isBroken()) throw error
     const remedy = "Check its onConnect and verify options, and its 'connect' listeners"
     const { kind } = toLoginFailure(error, address)
     throw new StoreFailure(kind, `PostgreSQL at ${address}: a connection hook of the pool failed (${message}). ${remedy}`, error)

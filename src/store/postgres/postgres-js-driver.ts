@@ -121,6 +121,9 @@ async function openDedicated(
     backoff: 0.25,
     fetch_types: false,
     onnotice: () => {},
+    // A server sends its parameters after the login. The driver reports those that it does not have yet.
+    parameters: {},
+    onparameter: () => events.onAuthenticated?.(),
     transform: { undefined, column: {}, value: {}, row: {} },
     onnotify: events.onNotification,
     onclose: () => events.onClosed(new Error('the connection was closed')),

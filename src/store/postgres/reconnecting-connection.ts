@@ -136,7 +136,7 @@ export class ReconnectingConnection {
 
   /**
    * A pooler has one error code for a rejected login and for an outage, so the circumstances decide. Settings that have worked before are
-   * assumed to be correct. PgBouncer reports a full pool or a failed server before it asks for the password.
+   * assumed to be correct. A pooler reports an outage either before it asks for the password, or after it has accepted it.
    */
   private translateLoginError(error: unknown, wasPasswordRequested: boolean): StoreFailure {
     const failure = this.translateError(error)
@@ -154,7 +154,10 @@ export class ReconnectingConnection {
     const onPasswordRequest = () => {
       wasPasswordRequested = true
     }
-    const events = { onNotification, onClosed, onPasswordRequest }
+    const onAuthenticated = () => {
+      this.hasLoggedIn = true
+    }
+    const events = { onNotification, onClosed, onPasswordRequest, onAuthenticated }
     connection = await this.connect(events, this.closeController.signal).catch((error) => {
       throw this.translateLoginError(error, wasPasswordRequested)
     })

@@ -10,6 +10,7 @@ import { findPgBouncer, NO_PGBOUNCER, type PgBouncer, startPgBouncer } from '../
 import { usePostgres } from '../../support/servers/postgres.js'
 import { Contenders, expectPermanentError, usePostgresLocksmiths } from '../../support/servers/postgres-locks.js'
 import { settles } from '../../support/util/settles.js'
+import { until } from '../../support/util/until.js'
 
 /** Applications that connect through PgBouncer in transaction mode without being configured for it. */
 
@@ -90,6 +91,21 @@ test.each([
 ])('rejects a request without waitMs if the pooler rejects the password: %s', async (_, getOptions) => {
   const locksmith = createLocksmith(getOptions(postgres.server.url({ port: bouncer.port, password: 'outdated' })))
   await expectPermanentError(() => locksmith.acquire('k'), /authentication failed/, /Check the user name, the password/)
+})
+
+test('waits if the server behind the pooler is down at the first login', async () => {
+  const url = postgres.server.url({ port: bouncer.port })
+  await postgres.server.stop()
+  // This query makes the pooler find the outage. It then fails the first statement of each client.
+  postgres.server.query('SELECT 1', [], { port: bouncer.port }).catch(() => undefined)
+  const locksmiths = [createLocksmith({ url }), createLocksmith({ client: postgresJs(url) })]
+  for (const locksmith of locksmiths) {
+    const getPoolerError = () => getRejection(locksmith.tryAcquire('outage')).then(({ cause }) => cause.replyCode === '08P01' && cause)
+    expect(await until(getPoolerError, { timeoutMs: 30_000 })).toMatchObject({ kind: 'unreachable' })
+  }
+  const results = Promise.all(locksmiths.map((locksmith) => locksmith.using('outage', () => 'ran')))
+  await postgres.server.start()
+  expect(await results).toEqual(['ran', 'ran'])
 })
 
 test('retries an error that the pooler reports before it asks for the password, but not forever', async () => {

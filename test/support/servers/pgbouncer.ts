@@ -55,6 +55,7 @@ auth_file = ${users}
 pool_mode = transaction
 default_pool_size = ${poolSize}
 max_client_conn = 1000
+server_login_retry = 1
 ${tls ? `client_tls_sslmode = require\nclient_tls_cert_file = ${server.settings.ssl_cert_file}\nclient_tls_key_file = ${server.settings.ssl_key_file}` : ''}
 `,
   )
