@@ -48,6 +48,23 @@ describe.concurrent('the library', () => {
     for (const { exited } of [holder, waiter]) expect(await exited).toEqual({ code: 0, output: expect.stringMatching(/^working \d+\n$/) })
   })
 
+  test('lets waiters exit while the holder is blocked', async ({ expect }) => {
+    const { write, start } = setUp()
+    const header = "import { createLocksmith } from 'halocksmith'\nconst open = () => createLocksmith({ url: 'file:.locks' })\n"
+    write(
+      'waiters.mjs',
+      `${header}const wait = (locksmith) => locksmith.acquire('x', { waitMs: 1_000 }).catch(() => locksmith.close())
+      await Promise.all(Array.from({ length: 6 }, open).map(wait))
+      console.log('connecting:', process.getActiveResourcesInfo().filter((type) => type.includes('Connect')).length)`,
+    )
+    write(
+      'blocked.mjs',
+      `${header}import { execFileSync } from 'node:child_process'
+      await open().using('x', () => execFileSync(process.execPath, ['--no-warnings', 'waiters.mjs'], { stdio: 'inherit' }))`,
+    )
+    expect(await start('node', 'blocked.mjs').exited).toEqual({ code: 0, output: 'connecting: 0\n' })
+  })
+
   test('passes the lock of a killed holder to the waiter', async ({ expect }) => {
     const { write, start, kill, show, waitUntil } = setUp()
     const pid = await start(...HOLDER).waitForOutput(WORKING)

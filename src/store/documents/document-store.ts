@@ -128,7 +128,7 @@ export class DocumentStore implements LockStore {
     }
     let reply = await this.update(name, acquire)
     // A claim that does not queue cannot be notified of a dead holder, so check now. Each round removes a holder; the bound is a safeguard.
-    for (let rounds = 0; isDenied(reply) && rounds < 10 && (await this.backend.checkForExits(holders)); rounds += 1) {
+    for (let rounds = 0; isDenied(reply) && rounds < MAX_CLAIMS && (await this.backend.checkForExits(holders)); rounds += 1) {
       reply = await this.update(name, acquire)
     }
     if (reply.status === 'waiting') this.watchBlockers(id)

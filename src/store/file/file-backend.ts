@@ -73,6 +73,7 @@ export class FileBackend implements DocumentBackend {
   /** Why this process receives no notifications. Set until it has been reported. */
   private listenError: Error | undefined
   private hasWaited = false
+  private checkingAllPeers: Promise<unknown> | undefined
   private healthTimer: Timer | undefined
   private closed = false
 
@@ -116,7 +117,9 @@ export class FileBackend implements DocumentBackend {
       outgoing = messages.map((message) => [message, tables.getProcess(message.session)])
       return result
     })
-    for (const [message, process] of outgoing) this.send(message, process)
+    // After a release, the caller may block the event loop or exit, so the next holder must have been notified by then.
+    const sending = outgoing.flatMap(([message, process]) => this.send(message, process) ?? [])
+    if (sending.length > 0) await Promise.all(sending)
     return result
   }
 
@@ -170,10 +173,9 @@ export class FileBackend implements DocumentBackend {
   async checkForExits(sessions: readonly string[]): Promise<boolean> {
     if (sessions.length === 0) return false
     const { processes, endedSessions } = await this.transact((transaction) => this.trackProcesses(transaction, sessions))
-    let anyExited = endedSessions.length > 0
-    // The caller awaits each check, which may sleep.
-    for (const process of processes) anyExited = (await withProcessAlive(() => this.reapIfExited(process))) || anyExited
-    return anyExited
+    // The caller awaits the checks, which may sleep.
+    const exits = await withProcessAlive(() => Promise.all([...processes].map((process) => this.reapIfExited(process))))
+    return endedSessions.length > 0 || exits.includes(true)
   }
 
   async close(): Promise<void> {
@@ -357,8 +359,16 @@ export class FileBackend implements DocumentBackend {
   /** Whether a process of unknown status is alive. It then repairs its liveness file and its socket within {@link HEALTH_CHECK_MS}. */
   private async reappears(process: string, { peers }: OpenDirectory): Promise<boolean> {
     if (await this.transact(({ tables }) => tables.listSessions(process).length === 0)) return false
+    // After a reboot, all processes are in this state. Checked one by one, each waiter in a queue would cost another grace period.
+    this.checkingAllPeers ??= this.checkAllPeers().finally(() => (this.checkingAllPeers = undefined))
     await sleep(hrtimeClock, 2 * HEALTH_CHECK_MS)
     return this.opened?.peers === peers && (await peers.getStatus(process)) === 'alive'
+  }
+
+  /** Never rejects: a process that blocks a claim is checked again. */
+  private async checkAllPeers(): Promise<void> {
+    const processes = await this.transact(({ tables, peers }) => tables.listProcesses().filter((id) => id !== peers.id)).catch(() => [])
+    await Promise.allSettled(processes.map((process) => this.reapIfExited(process)))
   }
 
   /** Finds the other processes that these sessions belong to, and the sessions that have ended. */
@@ -375,13 +385,12 @@ export class FileBackend implements DocumentBackend {
     return { peers, processes, endedSessions }
   }
 
-  private send(message: SessionMessage, process: string | undefined): void {
+  private send(message: SessionMessage, process: string | undefined): Promise<void> | undefined {
+    if (!this.listeners.has(message.session))
+      return process === undefined ? undefined : this.opened?.peers.send(process, encodeMessage(message))
     // Local sessions also receive their messages asynchronously, after the operation, as they would over a network.
-    if (this.listeners.has(message.session)) {
-      void Promise.resolve().then(() => this.listeners.get(message.session)?.onMessage(message.payload))
-    } else if (process !== undefined) {
-      this.opened?.peers.send(process, encodeMessage(message))
-    }
+    void Promise.resolve().then(() => this.listeners.get(message.session)?.onMessage(message.payload))
+    return undefined
   }
 
   private onLine(line: string): void {

@@ -48,8 +48,9 @@ export class PeerMonitor {
     for (const process of this.watched) this.sockets.connect(process)
   }
 
-  send(process: string, line: string): void {
-    this.sockets.send(process, line)
+  /** See {@link PeerSockets.send}. */
+  send(process: string, line: string): Promise<void> | undefined {
+    return this.sockets.send(process, line)
   }
 
   flush(): Promise<void> {

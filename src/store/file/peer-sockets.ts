@@ -19,6 +19,10 @@ import { SocketPaths } from './socket-paths.js'
 const MAX_BUFFER_BYTES = 1_048_576
 /** How long {@link PeerSockets.flush} waits for a peer that is not reading. A few hundred messages fill a socket's buffer. */
 const FLUSH_TIMEOUT_MS = 1_000
+/** How long {@link PeerSockets.send} waits for a connection. The kernel normally completes it at once, even if the peer is blocked. */
+const CONNECT_TIMEOUT_MS = 100
+/** On Windows, how many peers can connect while this process is blocked. Any further peer cannot exit for up to 30 s. The default is 4. */
+const PENDING_PIPE_INSTANCES = 128
 /** An id becomes part of file names. */
 const VALID_ID = /^[\w.-]+$/
 
@@ -85,19 +89,17 @@ export class PeerSockets {
     })
   }
 
-  send(id: string, line: string): void {
+  /** A new connection writes only in a later iteration of the event loop. In that case, returns a promise that resolves afterward. */
+  send(id: string, line: string): Promise<void> | undefined {
     const socket = this.connect(id)
     if (socket.writableLength < MAX_BUFFER_BYTES) socket.write(`${line}\n`)
+    return socket.connecting ? waitForWrites([socket], CONNECT_TIMEOUT_MS) : undefined
   }
 
   /** Resolves when all messages are written, including those on sockets that are still connecting. {@link close} would drop them. */
   async flush(): Promise<void> {
     const sending = [...this.sockets].filter((socket) => socket.writableLength > 0)
-    if (sending.length === 0) return
-    const written = Promise.all(sending.map((socket) => new Promise((resolve) => socket.write('', resolve))))
-    await withProcessAlive(() => waitAtMost(FLUSH_TIMEOUT_MS, hrtimeClock, written))
-    // Timers run before I/O. If this process was stalled, the timeout has fired before the sockets had a chance to connect and write.
-    await yieldToEventLoop()
+    if (sending.length > 0) await waitForWrites(sending, FLUSH_TIMEOUT_MS)
   }
 
   close(removeFile: boolean): void {
@@ -122,7 +124,7 @@ export class PeerSockets {
     this.server = createServer((socket) => this.attach(socket))
     this.server.on('error', onError)
     // Without `exclusive`, the primary of a `node:cluster` would listen on behalf of this worker and be mistaken for it.
-    this.server.listen({ path, exclusive: true })
+    withPendingPipeInstances(() => this.server?.listen({ path, exclusive: true }))
     this.server.unref()
   }
 
@@ -179,5 +181,24 @@ export class PeerSockets {
       }
       for (const line of lines) this.onLine(line)
     })
+  }
+}
+
+async function waitForWrites(sockets: readonly Socket[], timeoutMs: number): Promise<void> {
+  const written = Promise.all(sockets.map((socket) => new Promise((resolve) => socket.write('', resolve))))
+  await withProcessAlive(() => waitAtMost(timeoutMs, hrtimeClock, written))
+  // Timers run before I/O. If this process was stalled, the timeout has fired before the sockets had a chance to connect and write.
+  await yieldToEventLoop()
+}
+
+/** Node.js takes the number of pipe instances only from the environment, which it reads during `listen()`. */
+function withPendingPipeInstances(listen: () => void): void {
+  const { env } = process
+  if (process.platform !== 'win32' || env.NODE_PENDING_PIPE_INSTANCES !== undefined) return listen()
+  env.NODE_PENDING_PIPE_INSTANCES = String(PENDING_PIPE_INSTANCES)
+  try {
+    listen()
+  } finally {
+    delete env.NODE_PENDING_PIPE_INSTANCES
   }
 }

@@ -19,6 +19,7 @@ const STATEMENTS = {
   listPage: `SELECT name, state FROM names WHERE name >= ? AND name < coalesce(?, x'') AND (instr(substr(state, 1, ${MARKER_SEARCH_LENGTH}), ?) > 0 OR instr(state, char(10)) > 0)`,
   nextPageStart: `SELECT name FROM names WHERE name >= ? ORDER BY name LIMIT 1 OFFSET ${LIST_PAGE_SIZE}`,
   getProcess: 'SELECT process FROM sessions WHERE session = ?',
+  listProcesses: 'SELECT DISTINCT process FROM sessions',
   listProcessSessions: 'SELECT session FROM sessions WHERE process = ?',
   insertSession: 'INSERT OR REPLACE INTO sessions VALUES (?, ?)',
   deleteSession: 'DELETE FROM sessions WHERE session = ?',
@@ -82,6 +83,10 @@ export class Tables {
     const process = (this.sql.getProcess.get(session) as { process: string } | undefined)?.process
     if (process !== undefined) this.processes.set(session, process)
     return process
+  }
+
+  listProcesses(): string[] {
+    return (this.sql.listProcesses.all() as { process: string }[]).map(({ process }) => process)
   }
 
   listSessions(process: string): string[] {
