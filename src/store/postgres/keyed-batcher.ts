@@ -25,6 +25,13 @@ export class KeyedBatcher<Job> {
     this.schedule()
   }
 
+  /** Removes and returns the jobs that wait for the batch that has this key. That batch must then execute them. */
+  takeWaiting(key: string): readonly Job[] {
+    const jobs = this.waiting.get(key) ?? []
+    this.waiting.delete(key)
+    return jobs
+  }
+
   private schedule(): void {
     if (this.isScheduled || this.waiting.size === 0 || this.inFlight.size === MAX_IN_FLIGHT) return
     this.isScheduled = true

@@ -5,6 +5,7 @@ import type { GuardRow } from '../store.js'
 import { CHECK_KEYS_SQL } from './connection-keys.js'
 import type { PostgresRow } from './driver-connection.js'
 import { quoteLiteral } from './quote.js'
+import { buildReserveSql } from './row-reservations.js'
 import { buildWriteStatements, type WriteStatements } from './row-writes.js'
 import { SERVER_TIME_SQL as NOW } from './server-clock.js'
 import { buildCreateAndGrantSql, qualify, type TableLocation } from './table-definition.js'
@@ -35,6 +36,8 @@ export class LockTable {
   readonly readSql: string
   /** Also checks the waiters' connections. It is a separate statement because the server checks privileges even for calls that it skips. */
   readonly readAndCheckSql: string
+  readonly reserveSql: string
+  readonly reserveAndCheckSql: string
   readonly writeSql: WriteStatements
   /** Returns a row if a transaction guards the lock. Does not wait for that transaction. */
   readonly isGuardedSql: string
@@ -55,6 +58,8 @@ export class LockTable {
     this.createAndGrantSql = buildCreateAndGrantSql(location)
     this.readSql = buildReadSql(qualifiedName, isUnchanged, 'NULL')
     this.readAndCheckSql = buildReadSql(qualifiedName, isUnchanged, CHECK_KEYS_SQL)
+    this.reserveSql = buildReserveSql(qualifiedName, isUnchanged, 'NULL')
+    this.reserveAndCheckSql = buildReserveSql(qualifiedName, isUnchanged, CHECK_KEYS_SQL)
     this.writeSql = buildWriteStatements(qualifiedName, isUnchanged)
     const guardRow = `SELECT name FROM ${qualifiedName} WHERE part = 1 AND name = $1::text`
     this.isGuardedSql = `${guardRow} AND ${isUnchanged} AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED)`

@@ -7,7 +7,6 @@
  */
 
 import { randomInt } from 'node:crypto'
-import { sleep } from '../../util/async/timeout.js'
 import { mapYielding } from '../../util/async/yielding.js'
 import { BoundedMap } from '../../util/collections/bounded-map.js'
 import { withProcessAlive } from '../../util/process/keep-alive.js'
@@ -20,22 +19,32 @@ import type {
   DocumentUpdate,
   SessionMessage,
 } from '../documents/backend.js'
+import { isReservationActive } from '../documents/contention.js'
 import { fromKey, toKey } from '../documents/keys.js'
 import { CLOCK_LAG_TOLERANCE_MS } from '../rules/lock-state-machine.js'
-import { closedFailure, StoreFailure, type StoreFilter } from '../store.js'
+import { closedFailure, type StoreFailure, type StoreFilter } from '../store.js'
+import {
+  type BatchEntry,
+  createEntry,
+  hasRenewal,
+  recordRound,
+  rejectJobs,
+  resolveJobs,
+  splitBatch,
+  type UpdateJob,
+} from './batch-entry.js'
 import { isTransactionConflict, isValueError } from './failures.js'
 import { KeyedBatcher } from './keyed-batcher.js'
 import { getColumn, LIST_PAGE_SIZE, type LockableRow } from './lock-table.js'
 import { getChannelName } from './notification-listener.js'
 import { Pruner } from './pruner.js'
+import { splitReservation } from './row-reservations.js'
 import { decodeWriteResult, encodeWrites, type RowWrite } from './row-writes.js'
 import { ServerClock } from './server-clock.js'
 import { type PostgresSettings, StoreConnections } from './store-connections.js'
 
-/** How many times an update is attempted while it conflicts with other processes. */
-const MAX_ATTEMPTS = 100
-/** The longest delay between two attempts. */
-const MAX_RETRY_DELAY_MS = 500
+/** For one round trip after a write, and at least this long, the cached copy of a contended row is about as recent as a read would be. */
+const RECENT_WRITE_MS = 2
 const CACHE_SIZE = 10_000
 
 /** A row as this process last read or wrote it. */
@@ -46,41 +55,17 @@ interface CachedRow {
   readonly state: string | undefined
   /** The second line of the document, or undefined if it was not read. */
   readonly queue: string | null | undefined
-  /** Other processes also update the row, so it must be read before each update. */
+  /** Other processes also update the row, so this copy is soon outdated. */
   readonly isContended: boolean
   /** When the whole document expires. Known only if this process wrote both lines. */
   readonly expiresAtMs: number | undefined
+  /** The row had an active reservation when it was read. */
+  readonly isReserved?: boolean
+  /** Until this local time, the row need not be read even if it is contended. */
+  readonly recentUntilMs?: number | undefined
 }
 
 const MISSING_ROW: CachedRow = { version: 0, state: undefined, queue: null, isContended: false, expiresAtMs: undefined }
-
-/** One call of {@link DocumentBackend.update}. */
-interface UpdateJob {
-  readonly firstLineOnly: boolean
-  readonly apply: (snapshot: DocumentSnapshot) => DocumentUpdate<unknown>
-  readonly resolve: (result: unknown) => void
-  readonly reject: (error: unknown) => void
-}
-
-/** The jobs for one lock name in a batch. */
-interface BatchEntry {
-  readonly key: string
-  readonly jobs: readonly UpdateJob[]
-  /** Whether all jobs need only the first line of the document. */
-  readonly firstLineOnly: boolean
-  isGuarded: boolean
-  /** The last write that conflicted would have renewed a lease or passed the lock on, so others are waiting for it. */
-  isUrgent: boolean
-  /** The jobs have been resolved or rejected, and must not be applied again. */
-  isSettled: boolean
-  /**
-   * The row version at which the write last found the guard row locked. If the next attempt finds it locked at the same version, the cause
-   * was not a concurrent update: a user's transaction is guarding the lock.
-   */
-  guardedAtVersion?: number | undefined
-  /** What the last read found out about the waiters' connections. It is not cached, because no write verifies it. */
-  checkedKeys?: string | null | undefined
-}
 
 interface PlannedWrite extends RowWrite {
   readonly entry: BatchEntry
@@ -103,7 +88,10 @@ export class PostgresBackend implements DocumentBackend {
     const entries = batch.map(([key, jobs]) => createEntry(key, jobs))
     return this.runBatch(entries, keepOnly)
   })
+  /** For each key whose update waits for its next round, a function that ends the wait. */
+  private readonly pauses = new Map<string, () => void>()
   private readonly pruner: Pruner
+  private lastConflictAtMs = Number.NEGATIVE_INFINITY
   private closed = false
 
   constructor(private readonly settings: PostgresSettings) {
@@ -112,11 +100,14 @@ export class PostgresBackend implements DocumentBackend {
   }
 
   get lastError(): StoreFailure | undefined {
-    return this.connections.lastError
+    const { lastError } = this.connections
+    // With a stricter isolation level, a healthy server reports a lost round as an error.
+    return isTransactionConflict(lastError) ? undefined : lastError
   }
 
   get lastReplyAtMs(): number | undefined {
-    return this.connections.lastReplyAtMs
+    const { lastReplyAtMs } = this.connections
+    return lastReplyAtMs === undefined ? undefined : Math.max(lastReplyAtMs, this.lastConflictAtMs)
   }
 
   get canNotify(): boolean {
@@ -149,7 +140,9 @@ export class PostgresBackend implements DocumentBackend {
     if (this.closed) return Promise.reject(closedFailure())
     this.connections.resume()
     return new Promise<Result>((resolve, reject) => {
-      this.batcher.add(toKey(this.settings.prefix + name), { apply, firstLineOnly, resolve: resolve as (result: unknown) => void, reject })
+      const key = toKey(this.settings.prefix + name)
+      if (firstLineOnly) this.pauses.get(key)?.()
+      this.batcher.add(key, { apply, firstLineOnly, resolve: resolve as (result: unknown) => void, reject })
     })
   }
 
@@ -179,19 +172,18 @@ export class PostgresBackend implements DocumentBackend {
   async close(): Promise<void> {
     this.closed = true
     this.connections.close()
+    for (const resume of this.pauses.values()) resume()
   }
 
   private async runBatch(entries: readonly BatchEntry[], keepOnly?: (keys: readonly string[]) => void): Promise<void> {
-    const startedMs = systemClock.now()
     let remaining = entries
     try {
-      for (let round = 0; remaining.length > 0; round++) {
-        if (round === MAX_ATTEMPTS) throw new StoreFailure('unreachable', `PostgreSQL: ${MAX_ATTEMPTS} conflicting updates in a row`)
-        if (round > 2) {
-          keepOnly?.(remaining.map(({ key }) => key))
-          await waitToRetry(remaining, round, systemClock.now() - startedMs)
-        }
-        remaining = await this.attempt(remaining, round === 0)
+      for (let isFirst = true; remaining.length > 0; isFirst = false) {
+        if (!isFirst) await this.prepareRetry(remaining, keepOnly)
+        const startedMs = systemClock.now()
+        await this.attempt(remaining, isFirst)
+        for (const entry of remaining) if (!entry.isSettled) recordRound(entry, startedMs)
+        remaining = remaining.filter(({ isSettled }) => !isSettled)
       }
     } catch (error) {
       const unsettled = remaining.filter(({ isSettled }) => !isSettled)
@@ -201,8 +193,44 @@ export class PostgresBackend implements DocumentBackend {
     }
   }
 
-  /** Reads, applies and writes one round of updates. Returns the entries that must be retried. */
-  private async attempt(entries: readonly BatchEntry[], isFirst: boolean): Promise<BatchEntry[]> {
+  /** @param keepOnly absent for a part of a split batch, which takes no further jobs because they would overtake the other parts */
+  private async prepareRetry(entries: readonly BatchEntry[], keepOnly?: (keys: readonly string[]) => void): Promise<void> {
+    if (keepOnly !== undefined) this.addWaitingJobs(entries)
+    const maxDelayMs = Math.min(...entries.map(({ contender }) => contender.getMaxDelayMs(systemClock.now())))
+    if (maxDelayMs === 0) return
+    const keys = entries.map(({ key }) => key)
+    keepOnly?.(keys)
+    // The caller awaits the update, and nothing else may be keeping the process alive.
+    await withProcessAlive(() => this.pause(keys, Math.random() * maxDelayMs))
+    if (keepOnly !== undefined) this.addWaitingJobs(entries)
+  }
+
+  /** Resolves after the delay, or when a renewal for one of the keys arrives. */
+  private pause(keys: readonly string[], delayMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const resume = () => {
+        timer.cancel()
+        for (const key of keys) this.pauses.delete(key)
+        resolve()
+      }
+      const timer = systemClock.after(delayMs, resume)
+      for (const key of keys) this.pauses.set(key, resume)
+    })
+  }
+
+  /** Lets later jobs share an entry's turn. Otherwise, a renewal would wait for that turn, and then for its own. */
+  private addWaitingJobs(entries: readonly BatchEntry[]): void {
+    for (const entry of entries) {
+      // The transaction may have ended before the later jobs were submitted.
+      const jobs = entry.isGuarded ? [] : this.batcher.takeWaiting(entry.key)
+      entry.jobs = [...entry.jobs, ...jobs]
+      entry.firstLineOnly &&= jobs.every((job) => job.firstLineOnly)
+      if (hasRenewal(jobs)) entry.contender.setPurpose('renewal', systemClock.now(), entry.leaseEndMs - this.serverClock.now())
+    }
+  }
+
+  /** Reads, applies and writes one round of updates. */
+  private async attempt(entries: readonly BatchEntry[], isFirst: boolean): Promise<void> {
     const planned: PlannedWrite[] = []
     const unread: BatchEntry[] = []
     const mayUseCache = isFirst && this.serverClock.isSynchronized
@@ -211,12 +239,36 @@ export class PostgresBackend implements DocumentBackend {
       if (write !== undefined) planned.push(write)
       else if (!entry.isSettled) unread.push(entry)
     }
-    for (const [entry, row] of unread.length > 0 ? await this.read(unread) : []) {
+    if (unread.length > 0) planned.push(...(await this.planWithRead(unread)))
+    if (planned.length > 0) await this.write(planned)
+  }
+
+  /** Settles the entries that change nothing, and omits those that have to wait for the reservation of another process. */
+  private async planWithRead(entries: readonly BatchEntry[]): Promise<PlannedWrite[]> {
+    const planned: PlannedWrite[] = []
+    const contenders = entries.map(({ contender }) => contender)
+    const reserves = contenders.some((one) => one.shouldReserve) && !contenders.some((one) => one.ignoresReservations)
+    const reading = reserves ? this.reserve(entries) : this.read(entries)
+    for (const [entry, row] of await reading.catch((error) => this.ignoreConflict(error))) {
       const plan = this.plan(entry, row)
-      if (isWrite(plan)) planned.push(plan)
-      else if (plan !== undefined) resolveJobs(entry, plan.results)
+      if (plan === undefined) continue
+      if (isWrite(plan)) {
+        if (reserves || !row.isReserved || entry.contender.ignoresReservations) planned.push(plan)
+        else this.recordPurpose(plan)
+      } else if (reserves && row.state !== undefined) {
+        // Only a write ends the reservation.
+        planned.push({ ...plan, state: row.state, queue: undefined, messages: [] })
+      } else resolveJobs(entry, plan.results)
     }
-    return planned.length > 0 ? this.write(planned) : []
+    return planned
+  }
+
+  /** Taking a free lock is not a handoff: all processes may have planned that, and they see no newer state while they are refused. */
+  private recordPurpose({ entry, newToken, messages, writeDeadlineMs }: PlannedWrite): void {
+    const isHandoff = newToken !== undefined && messages.length > 0
+    const purpose = hasRenewal(entry.jobs) ? 'renewal' : isHandoff ? 'handoff' : 'other'
+    entry.leaseEndMs = writeDeadlineMs
+    entry.contender.setPurpose(purpose, systemClock.now(), writeDeadlineMs - this.serverClock.now())
   }
 
   /**
@@ -238,33 +290,69 @@ export class PostgresBackend implements DocumentBackend {
       // After the server's clock was set forward, the lease may have expired already.
       return { ...plan, isNew: cached === undefined, freeAtMs, writeDeadlineMs: plan.expiresAtMs }
     }
-    if (cached?.isContended !== false) return undefined
-    if (!entry.firstLineOnly && (cached.queue === undefined || this.connections.keys.needsCheck(cached.queue))) return undefined
-    const plan = this.plan(entry, cached)
-    return isWrite(plan) ? plan : undefined
+    return cached !== undefined && seemsCurrent(cached) ? this.planFromCache(entry, cached) : undefined
   }
 
-  private async read(entries: readonly BatchEntry[]): Promise<[BatchEntry, CachedRow][]> {
+  private planFromCache(entry: BatchEntry, cached: CachedRow): PlannedWrite | undefined {
+    if (!entry.firstLineOnly && cached.queue === undefined) return undefined
+    const plan = this.plan(entry, cached)
+    if (!isWrite(plan)) return undefined
+    // A message may be a grant, and only a read tells whether its waiter is still connected.
+    return plan.messages.length > 0 && this.connections.keys.needsCheck(cached.queue ?? null) ? undefined : plan
+  }
+
+  private read(entries: readonly BatchEntry[]): Promise<[BatchEntry, CachedRow][]> {
+    const requests = entries.map(({ key, firstLineOnly }) => [key, firstLineOnly ? '' : 'all'])
+    return this.fetchRows(entries, 'read', requests)
+  }
+
+  /** Reserves and reads rows. Omits the entries whose reservation is refused. */
+  private async reserve(entries: readonly BatchEntry[]): Promise<[BatchEntry, CachedRow][]> {
+    const requests = entries.map(({ key, firstLineOnly, contender }) => ({
+      name: key,
+      firstLineOnly,
+      ...contender.createRequest(systemClock.now(), this.serverClock.estimate()),
+    }))
+    const rows = await this.fetchRows(entries, 'reserve', requests)
+    for (const entry of entries) entry.obstacle = 'reservation refused'
+    for (const [entry, { version }] of rows) {
+      entry.obstacle = undefined
+      entry.contender.recordReservation()
+      // Nothing but this reservation has changed the row.
+      if (entry.guardedAtVersion === version - 1) entry.guardedAtVersion = version
+    }
+    return rows
+  }
+
+  private async fetchRows(
+    entries: readonly BatchEntry[],
+    statement: 'read' | 'reserve',
+    requests: readonly object[],
+  ): Promise<[BatchEntry, CachedRow][]> {
     let sentMs = 0
     const sql = () => {
       // Taken here, so that the time to connect does not count as part of the round trip.
       sentMs = systemClock.now()
-      return this.settings.table.current[this.connections.keys.isEnabled ? 'readAndCheckSql' : 'readSql']
+      return this.settings.table.current[`${statement}${this.connections.keys.isEnabled ? 'AndCheck' : ''}Sql`]
     }
-    const parameter = JSON.stringify(entries.map(({ key, firstLineOnly }) => [key, firstLineOnly ? '' : 'all']))
+    const parameter = JSON.stringify(requests)
     const [timeRow, ...rows] = await this.connections
       .query(sql, parameter)
       .catch((error) => (this.connections.keys.disableIfRefused(error) ? this.connections.query(sql, parameter) : Promise.reject(error)))
-    this.serverClock.recordSample(Number(getColumn(timeRow, 'number')), sentMs)
+    const nowMs = Number(getColumn(timeRow, 'number'))
+    this.serverClock.recordSample(nowMs, sentMs)
     const rowsByKey = new Map(rows.map((row) => [getColumn(row, 'name'), row]))
-    return entries.map((entry) => {
+    const served = entries.filter(({ key }) => rowsByKey.get(key)?.number !== null)
+    return served.map((entry) => {
       const { key, firstLineOnly } = entry
       const previous = this.cache.get(key)
       const version = Number(getColumn(rowsByKey.get(key), 'number'))
-      const { state, queue = null, checked } = rowsByKey.get(key) ?? {}
+      const { state: stored, queue = null, checked } = rowsByKey.get(key) ?? {}
       entry.checkedKeys = checked
-      const isContended = previous !== undefined && previous.version !== version
-      const row = { version, state: state ?? undefined, queue: firstLineOnly ? undefined : queue, isContended, expiresAtMs: undefined }
+      const [state, reservedUntilMs] = splitReservation(stored)
+      const isReserved = isReservationActive(reservedUntilMs, nowMs)
+      const isContended = isReserved || (previous !== undefined && previous.version !== version)
+      const row = { version, state, queue: firstLineOnly ? undefined : queue, isContended, expiresAtMs: undefined, isReserved }
       this.cache.set(key, row)
       return [entry, row]
     })
@@ -330,8 +418,8 @@ export class PostgresBackend implements DocumentBackend {
     }
   }
 
-  /** Returns the entries that must be retried. The statement is safe to repeat, because it depends on the version or expiry of each row. */
-  private async write(planned: readonly PlannedWrite[]): Promise<BatchEntry[]> {
+  /** Settles the entries that were written. The statement is safe to repeat, because it depends on the version or expiry of each row. */
+  private async write(planned: readonly PlannedWrite[]): Promise<void> {
     const versionStep = Math.ceil(Math.random() * 1_000)
     let lostAttempt: StoreFailure | undefined
     const onRetry = (failure: StoreFailure) => {
@@ -345,7 +433,7 @@ export class PostgresBackend implements DocumentBackend {
     }
     const [row] = await this.connections.query(sql, parameters, onRetry).catch((error) => {
       for (const { key } of planned) this.invalidate(key)
-      if (isTransactionConflict(error) && lostAttempt === undefined) return []
+      if (lostAttempt === undefined) return this.ignoreConflict(error)
       throw error
     })
     const { nowMs, versions, guarded } = decodeWriteResult(planned, row)
@@ -355,20 +443,20 @@ export class PostgresBackend implements DocumentBackend {
       const { entry, key, base } = write
       const version = versions.get(key)
       if (version !== undefined) {
-        this.cache.set(key, toCachedRow(write, version))
+        this.cache.set(key, toCachedRow(write, version, sentMs))
         resolveJobs(entry, write.results)
         continue
       }
       this.invalidate(key)
+      if (guarded.has(key) && !entry.isGuarded && (entry.guardedAtVersion ?? base.version) === base.version) entry.obstacle = 'guard'
       entry.isGuarded = guarded.has(key) && entry.guardedAtVersion === base.version
       entry.guardedAtVersion = guarded.has(key) ? base.version : undefined
-      entry.isUrgent = entry.firstLineOnly || write.newToken !== undefined
+      this.recordPurpose(write)
       skipped.push(write)
     }
     this.pruner.onWrite(planned.filter(({ key, expectedVersion }) => versions.get(key) === expectedVersion).length)
     const inDoubt = lostAttempt === undefined ? [] : skipped.filter(({ freeAtMs }) => freeAtMs === undefined)
     if (lostAttempt !== undefined && inDoubt.length > 0) await this.settleInDoubt(inDoubt, versionStep, lostAttempt)
-    return skipped.map(({ entry }) => entry).filter(({ isSettled }) => !isSettled)
   }
 
   /**
@@ -384,10 +472,17 @@ export class PostgresBackend implements DocumentBackend {
     }
   }
 
+  /** Treats a serialization failure or a deadlock as a reply without rows. */
+  private ignoreConflict(error: unknown): never[] {
+    if (!isTransactionConflict(error)) throw error
+    this.lastConflictAtMs = systemClock.now()
+    return []
+  }
+
   /** Forces a read of the row before its next update. */
   private invalidate(key: string): void {
     const cached = this.cache.get(key)
-    if (cached !== undefined) this.cache.set(key, { ...cached, isContended: true, expiresAtMs: undefined })
+    if (cached !== undefined) this.cache.set(key, { ...cached, isContended: true, expiresAtMs: undefined, recentUntilMs: undefined })
   }
 
   private onConnectionLost(): void {
@@ -398,46 +493,20 @@ export class PostgresBackend implements DocumentBackend {
   }
 }
 
-function createEntry(key: string, jobs: readonly UpdateJob[]): BatchEntry {
-  return { key, jobs, firstLineOnly: jobs.every((job) => job.firstLineOnly), isGuarded: false, isUrgent: false, isSettled: false }
-}
-
-/**
- * Only one of the processes that update a row at the same time succeeds. The delay grows with the time already spent, or hundreds of waiters
- * would do little but invalidate each other's reads.
- */
-function waitToRetry(entries: readonly BatchEntry[], round: number, elapsedMs: number): Promise<void> {
-  const maxDelayMs = entries.some(({ isUrgent }) => isUrgent) ? 2 * round : Math.min(elapsedMs, MAX_RETRY_DELAY_MS)
-  // The caller awaits the update, and nothing else may be keeping the process alive.
-  return withProcessAlive(() => sleep(systemClock, Math.random() * maxDelayMs))
+function seemsCurrent({ isContended, recentUntilMs }: CachedRow): boolean {
+  return !isContended || (recentUntilMs !== undefined && systemClock.now() < recentUntilMs)
 }
 
 function isWrite(plan: Plan | undefined): plan is PlannedWrite {
   return plan?.state !== undefined
 }
 
-function toCachedRow({ base, state, queue, expiresAtMs }: PlannedWrite, version: number): CachedRow {
+function toCachedRow({ base, state, queue, expiresAtMs }: PlannedWrite, version: number, sentMs: number): CachedRow {
   const { isContended } = base
-  if (queue === undefined) return { version, state: state ?? undefined, queue: base.queue, isContended, expiresAtMs: undefined }
-  return { version, state: state ?? undefined, queue, isContended, expiresAtMs }
-}
-
-/** Halves a batch, to find the job whose value the server rejects. Returns undefined if there is only one job. */
-function splitBatch(entries: readonly BatchEntry[]): BatchEntry[][] | undefined {
-  const halve = <T>(items: readonly T[]) => [items.slice(0, items.length >> 1), items.slice(items.length >> 1)]
-  if (entries.length > 1) return halve(entries)
-  const [entry] = entries
-  return entry !== undefined && entry.jobs.length > 1 ? halve(entry.jobs).map((jobs) => [createEntry(entry.key, jobs)]) : undefined
-}
-
-function resolveJobs(entry: BatchEntry, results: readonly unknown[]): void {
-  entry.isSettled = true
-  for (const [i, { resolve }] of entry.jobs.entries()) resolve(results[i])
-}
-
-function rejectJobs(entry: BatchEntry, error: unknown): void {
-  entry.isSettled = true
-  for (const { reject } of entry.jobs) reject(error)
+  const recentUntilMs = isContended ? systemClock.now() + Math.max(RECENT_WRITE_MS, systemClock.now() - sentMs) : undefined
+  if (queue === undefined)
+    return { version, state: state ?? undefined, queue: base.queue, isContended, expiresAtMs: undefined, recentUntilMs }
+  return { version, state: state ?? undefined, queue, isContended, expiresAtMs, recentUntilMs }
 }
 
 function joinDocument(firstLine: string, queue: string | null | undefined): string {

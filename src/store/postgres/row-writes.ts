@@ -13,7 +13,7 @@ const QUEUE_UNCHANGED = ''
  * Every write evaluates this. It makes the commit wait until the primary and its synchronous standbys have flushed it, so that a grant or
  * release survives a crash or a failover. `synchronous_commit` values `off`, `local` and `remote_write` do not ensure that.
  */
-const COMMIT_DURABLY =
+export const COMMIT_DURABLY =
   "CASE WHEN current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN set_config('synchronous_commit', 'on', true) END"
 
 const NO_KEYS: ReadonlySet<string> = new Set()

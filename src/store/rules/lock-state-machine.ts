@@ -113,6 +113,7 @@ export class LockStateMachine {
     if (limit !== undefined) return { status: 'conflict', limit }
     if (!isQueued && (request.queue || this.fits(claim))) this.assertCapacity()
 
+    const { lastTicket } = this.state
     // Even a free lock is granted through the queue, because a waiter with a higher priority or an older ticket goes first.
     const waiter = (isQueued ? this.findWaiter(id) : undefined) ?? this.enqueue(claim, request.ticket, nowMs)
     const grant = this.grantWaiters(nowMs, id)
@@ -132,6 +133,8 @@ export class LockStateMachine {
       }
     }
     this.dequeue(id)
+    // The ticket was never reported. Without it, the state is unchanged and need not be written.
+    this.state.lastTicket = lastTicket
     // While this single attempt was in the queue, it may have blocked the waiters behind it.
     this.grantWaiters(nowMs)
     return { status: 'busy' }
