@@ -7,6 +7,7 @@ import { ExitRule } from './rules/exit.js'
 import { FairnessRule } from './rules/fairness.js'
 import { FencingRule } from './rules/fence.js'
 import { InitialLeaseRule } from './rules/initial-lease.js'
+import { ProgressRule } from './rules/progress.js'
 import { RecoveryRule } from './rules/recovery.js'
 import { TokenOrderRule } from './rules/token-order.js'
 
@@ -21,6 +22,7 @@ export class HistoryChecker {
   readonly #initialLease = new InitialLeaseRule()
   readonly #tokenOrder: TokenOrderRule
   readonly #calls: CallRule
+  readonly #progress: ProgressRule
   readonly #fairness: FairnessRule
   readonly #fence: FencingRule
   readonly #recovery = new RecoveryRule()
@@ -33,6 +35,7 @@ export class HistoryChecker {
     this.#exclusion = new ExclusionRule(run.exclusive, run.revokedNames)
     this.#tokenOrder = new TokenOrderRule(run.tokenGapMs)
     this.#calls = new CallRule(run.timeoutFactor)
+    this.#progress = new ProgressRule(run.servedWithinMs !== undefined)
     this.#fairness = new FairnessRule(run)
     this.#fence = new FencingRule(this.#exclusion)
     this.#exits = new ExitRule(run.warnings)
@@ -81,6 +84,7 @@ export class HistoryChecker {
       this.#initialLease,
       this.#tokenOrder,
       this.#calls,
+      this.#progress,
       this.#fairness,
       this.#recovery,
       this.#exits,

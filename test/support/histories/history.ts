@@ -99,6 +99,8 @@ export interface RunRecord extends Timestamped {
   readonly revokedNames?: readonly string[] | undefined
   /** Tokens are ordered between grants that are at least this far apart. Undefined: no guarantee of token order. */
   readonly tokenGapMs?: number | undefined
+  /** Every waiter is served within this time, and no lock is lost. Undefined: no guarantee of progress. */
+  readonly servedWithinMs?: number | undefined
   /** Multiplies the time after which a call counts as hung. Default: 1. */
   readonly timeoutFactor?: number | undefined
   /** The maximum number of later claims from other processes that may overtake a waiter. Undefined: no fairness guarantee. */

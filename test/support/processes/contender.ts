@@ -44,6 +44,8 @@ export interface ContenderArgs {
   readonly module: string | undefined
   /** Whether the process blocks its event loop briefly at random. */
   readonly blocks: boolean
+  /** The `waitMs` of every claim that waits. Undefined: random and short. */
+  readonly servedWithinMs: number | undefined
   readonly source: ConnectionSpec
   /** Identifies the process in the history. */
   readonly label: string

@@ -325,3 +325,13 @@ test('a pause extends the time limits of the paused process only', () => {
   expect(check('a')).toEqual([])
   expect(check('b')).toEqual([expect.stringContaining('took 20000 ms')])
 })
+
+test.each([
+  ['acquire', 'timed out'],
+  ['attempt', 'unavailable'],
+  ['release', 'lost'],
+] as const)('progress: %s must not end with "%s" on a healthy store', (call, result) => {
+  const events = [request('p1.0', 0, { call }), settled('p1.0', result, 10)]
+  expect(checkHistory([run({ servedWithinMs: 1_000 }), ...events]).violations).toEqual([expect.stringContaining('no progress')])
+  expect(checkHistory([run(), ...events]).violations).toEqual([])
+})

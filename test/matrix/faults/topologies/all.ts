@@ -3,7 +3,18 @@ import { POSTGRES } from './postgres.js'
 import { QUORUM } from './quorum.js'
 import { PROMOTED_BY_CLIENTS, WITH_MIN_REPLICAS, WITH_SENTINELS, WITHOUT_SENTINELS } from './replicas.js'
 import { SINGLE_IN_ORDER, SINGLE_PERSISTENT, SINGLE_VOLATILE } from './single.js'
-import { CLUSTER_SLOW, POSTGRES_DATA_LOSS, POSTGRES_SLOW, QUORUM_SLOW, SINGLE_DATA_LOSS, SINGLE_SLOW, SQLITE_SLOW } from './slow.js'
+import {
+  CLUSTER_SLOW,
+  POSTGRES_DATA_LOSS,
+  POSTGRES_PROGRESS,
+  POSTGRES_SLOW,
+  QUORUM_SLOW,
+  SINGLE_DATA_LOSS,
+  SINGLE_PROGRESS,
+  SINGLE_SLOW,
+  SQLITE_PROGRESS,
+  SQLITE_SLOW,
+} from './slow.js'
 import { SQLITE } from './sqlite.js'
 import type { Topology } from './topology.js'
 
@@ -29,6 +40,9 @@ export const TOPOLOGIES: Readonly<Record<string, Topology<any>>> = {
   'quorum-slow': QUORUM_SLOW,
   'postgres-data-loss': POSTGRES_DATA_LOSS,
   'single-data-loss': SINGLE_DATA_LOSS,
+  'sqlite-progress': SQLITE_PROGRESS,
+  'postgres-progress': POSTGRES_PROGRESS,
+  'single-progress': SINGLE_PROGRESS,
 }
 
 /** @throws Error if the name is unknown; the message lists the valid names */

@@ -30,7 +30,7 @@ export class ContenderPool {
   #started = 0
 
   constructor(
-    private readonly topology: Pick<Topology, 'ttlMs' | 'blocks'>,
+    private readonly topology: Pick<Topology, 'ttlMs' | 'blocks' | 'guarantees'>,
     private readonly deployment: Deployment,
     private readonly options: ContenderPoolOptions,
     readonly history: HistoryFile,
@@ -51,6 +51,7 @@ export class ContenderPool {
     const { source, slowSource = source } = this.deployment
     const args = {
       module,
+      servedWithinMs: this.topology.guarantees.servedWithinMs,
       // Of four processes, one is fast, one blocks, one has a delayed connection, and one is slow in both ways.
       source: this.#started % 4 >= 2 ? slowSource : source,
       blocks: this.topology.blocks === true && this.#started % 2 === 0,

@@ -150,9 +150,9 @@ class Run<S extends Deployment> {
     const { name, guarantees, warnings = [] } = this.topology
     const { handOverLimit = HAND_OVER_LIMIT } = withModeOptions(this.deployment.source.options) as { handOverLimit?: number }
     const overtaken = guarantees.strictOrder ? { overtaken: getOvertakeLimit(PROCESSES, handOverLimit) } : {}
-    const { exclusive, revokedNames, tokenGapMs = exclusive ? 0 : undefined } = guarantees
+    const { exclusive, revokedNames, servedWithinMs, tokenGapMs = exclusive ? 0 : undefined } = guarantees
     const { seed, timeoutFactor } = this.options
-    return { topology: name, seed, exclusive, revokedNames, tokenGapMs, timeoutFactor, warnings, ...overtaken }
+    return { topology: name, seed, exclusive, revokedNames, tokenGapMs, servedWithinMs, timeoutFactor, warnings, ...overtaken }
   }
 
   /** Injects faults one at a time. Every kind occurs once before any kind repeats. */

@@ -11,3 +11,9 @@ test.for(['sqlite', 'postgres-data-loss', 'cluster-slow', 'quorum-slow'])(
   { timeout: HISTORY_TEST_TIMEOUT_MS },
   (name, context) => runHistoryTest(getTopology(name), context, { everyFault: true }),
 )
+
+test.for(['sqlite-progress', 'postgres-progress', 'single-progress'])(
+  'slow processes keep their locks and are served on %s',
+  { timeout: HISTORY_TEST_TIMEOUT_MS },
+  (name, context) => runHistoryTest(getTopology(name), context, { durationMs: 25_000, thinkMs: [0, 10] }),
+)

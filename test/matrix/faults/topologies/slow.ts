@@ -15,6 +15,8 @@ const TTL_MS = 9_000
 const DELAY_MS = 15
 /** With the default of 50 ms, a slow process would rarely hand off a lock that it has lost. */
 const HAND_OVER_MS = 5_000
+/** Allows for a few blocked holders in a row. A run must last longer to find a waiter that starves. */
+const SERVED_WITHIN_MS = 15_000
 const LOSS_INTERVAL_MS = 60
 /** The other names keep their guarantee of mutual exclusion. */
 const REVOKED_NAMES = ['stock', 'page', 'seats']
@@ -92,6 +94,20 @@ function withDataLoss<S extends Deployment>(topology: Topology<S>, fault: Fault<
   }
 }
 
+/** Nothing fails. The fast processes keep a semaphore busy, so that its state changes all the time. */
+function withProgress<S extends Deployment>(topology: Topology<S>): Topology<S> {
+  return {
+    ...topology,
+    name: `${topology.name}, with slow processes and no failure`,
+    faults: [],
+    guarantees: { exclusive: true, reason: 'nothing fails', servedWithinMs: SERVED_WITHIN_MS },
+    extraContended: [{ names: ['pool'], recipe: { kind: 'semaphore', limit: 16 }, holdMs: [1, 5], weight: 1_000 }],
+    blocks: true,
+    ttlMs: TTL_MS,
+    recoverMs: SERVED_WITHIN_MS,
+  }
+}
+
 async function deployRedis(): Promise<SingleDeployment> {
   const deployment = await SINGLE_VOLATILE.start()
   const { server, proxy } = deployment.proxied
@@ -112,3 +128,6 @@ export const CLUSTER_SLOW = withSlowProcesses(CLUSTER_BUILTIN)
 export const QUORUM_SLOW = withSlowProcesses(QUORUM)
 export const POSTGRES_DATA_LOSS = withDataLoss(POSTGRES_SLOW, ROWS_DELETED, 100)
 export const SINGLE_DATA_LOSS = withDataLoss(SINGLE_SLOW, KEYS_DELETED, 1)
+export const SQLITE_PROGRESS = withProgress(SQLITE)
+export const POSTGRES_PROGRESS = withProgress({ ...POSTGRES, start: deployPostgres })
+export const SINGLE_PROGRESS = withProgress({ ...SINGLE_VOLATILE, name: 'one Redis server', start: deployRedis })

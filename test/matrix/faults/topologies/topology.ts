@@ -36,6 +36,8 @@ export interface Guarantees {
   readonly revokedNames?: readonly string[]
   /** The time between two grants that token order needs after data loss. Default: 0 if `exclusive`, and otherwise no token order. */
   readonly tokenGapMs?: number
+  /** Every waiter is served within this time, and no lock is lost. Default: no such guarantee, and claims wait only briefly. */
+  readonly servedWithinMs?: number
   /**
    * Claims of different processes are granted in arrival order, within the bound for local handoff. Requires one queue on one persistent
    * server.

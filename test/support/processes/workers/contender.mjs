@@ -36,7 +36,7 @@ const ABORT_MS = /** @type {const} */ ([0, 50])
 /** @typedef {import('../contender.js').ContendedLock} Contended */
 
 /** @type {import('../contender.js').ContenderArgs} */
-const { source, label, seed, contended, claims, ttlMs, thinkMs, historyFile, sampled, blocks } = args
+const { source, label, seed, contended, claims, ttlMs, thinkMs, historyFile, sampled, blocks, servedWithinMs } = args
 // Start sampling first, so that all resources are tracked.
 const sample = sampled ? startSampling() : undefined
 const history = new HistoryWriter(historyFile)
@@ -104,7 +104,7 @@ function createPlan(random) {
   const choice = /** @type {Contended} */ (random.pick(choices))
   const chance = random.next()
   const [attempts, aborts] = [chance < 0.2, chance > 0.85]
-  const waitMs = random.intInRange(WAIT_MS)
+  const waitMs = servedWithinMs ?? random.intInRange(WAIT_MS)
   const abortMs = random.intInRange(ABORT_MS)
   const method = random.pick(choice.methods ?? /** @type {const} */ (['acquire', 'using']))
   return {
