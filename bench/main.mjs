@@ -33,10 +33,14 @@ const WORKLOADS = [
   'handoff',
   'idle-waiters',
   'queue',
+  'crowd',
+  'statements',
   'killed',
   'capacity',
   'growth',
   'startup',
+  'first-lock',
+  'round-trips',
   'dashboard',
   'summary',
 ]
@@ -61,8 +65,8 @@ for (const name of options.workloads) {
 async function run(name, workload, storeName) {
   const store = await startStore(storeName, { fsync: !options['no-fsync'] })
   const profileOptions = options.profile === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${options.profile}`]
-  // Several workloads keep requests waiting on purpose.
-  const nodeOptions = ['--disable-warning=HALOCKSMITH_WAITING', ...profileOptions]
+  // Several workloads keep requests waiting on purpose, and one uses a pooler that does not deliver notifications.
+  const nodeOptions = ['--disable-warning=HALOCKSMITH_WAITING', '--disable-warning=HALOCKSMITH_NO_WAKE_UP', ...profileOptions]
   /** @type {Worker[]} */
   const started = []
   /** @type {Bench['startWorkers']} */

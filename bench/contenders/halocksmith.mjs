@@ -26,28 +26,6 @@ export async function connectWithoutHandoff(url) {
 }
 
 /**
- * Creates a locksmith per request, so that each request has its own queue slot, as a separate process would.
- *
- * @param {string} url
- * @returns {Promise<Locker>}
- */
-export async function connectSessions(url) {
-  const first = await connect(url)
-  const lockers = [first]
-  return {
-    ...first,
-    acquire(name, options) {
-      const session = createLocker(createLocksmith({ url }))
-      lockers.push(session)
-      return session.acquire(name, options)
-    },
-    async close() {
-      await Promise.all(lockers.map((locker) => locker.close()))
-    },
-  }
-}
-
-/**
  * @param {Locksmith} locksmith
  * @param {() => void} [disconnect] closes the external client
  * @returns {Locker}

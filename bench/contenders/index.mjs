@@ -94,3 +94,17 @@ export function getHalocksmith({ contenders }) {
 export function getBlockingContenders({ contenders }) {
   return contenders.filter(({ cannotWait }) => !cannotWait)
 }
+
+let emptyStores = 0
+
+/**
+ * Returns a copy of a contender with a new id, and with a new directory or PostgreSQL database.
+ *
+ * @param {import('../main.mjs').Bench} bench
+ * @param {Contender} contender
+ * @returns {Promise<Contender>}
+ */
+export async function withEmptyStore({ store }, contender) {
+  const id = `${contender.id}-${++emptyStores}`
+  return { ...contender, id, url: await store.createUrl(id) }
+}

@@ -1,6 +1,6 @@
 // @ts-check
 /**
- * proper-lockfile: the lock is a directory, created atomically, whose mtime shows that the holder is alive. This adapter polls every 1 to
+ * proper-lockfile: the lock is a directory, created atomically, whose mtime shows that the holder is alive. `connect` polls every 1 to
  * 10 ms with separate calls, because the library's own retries cannot be canceled.
  */
 import { mkdir } from 'node:fs/promises'
@@ -41,5 +41,19 @@ export async function connect(url) {
     async close() {
       generation++
     },
+  }
+}
+
+/**
+ * Waits with the library's own retries, which back off from 10 to 100 ms. The directory must exist.
+ *
+ * @param {string} url
+ * @returns {Promise<import('./index.mjs').Locker>}
+ */
+export async function connectWithRetries(url) {
+  const options = { realpath: false, retries: { forever: true, minTimeout: 10, maxTimeout: 100, randomize: true } }
+  return {
+    acquire: async (name) => ({ release: await lock(join(url.slice('file:'.length), encodeURIComponent(name)), options) }),
+    async close() {},
   }
 }

@@ -1,7 +1,7 @@
 // @ts-check
 /** Repeated acquisitions of one contended lock: per-process sampling, and statistics over all processes. */
 import { setTimeout as delay } from 'node:timers/promises'
-import { sharedNowMs } from './clock.mjs'
+import { sharedNowMs, waitAtMost } from './clock.mjs'
 import { jainIndex, percentile } from './stats.mjs'
 
 /**
@@ -115,19 +115,6 @@ async function acquireWithRetry(acquire, endMs, recordError) {
 }
 
 /**
- * @param {number} ms
- * @param {Promise<unknown>} work
- * @returns {Promise<boolean>} whether `work` finished in time
- */
-async function waitAtMost(ms, work) {
-  const controller = new AbortController()
-  const timeout = delay(ms, false, { signal: controller.signal }).catch(() => false)
-  const done = await Promise.race([work.then(() => true), timeout])
-  controller.abort()
-  return done
-}
-
-/**
  * @param {readonly Pick<ProcessResult, 'samples'>[]} processResults
  * @returns {Acquisition[]} in chronological order
  */
@@ -157,7 +144,7 @@ export function checkExclusion(id, acquisitions) {
     if (previous === undefined) return
     if (acquisition.acquiredAtMs < previous.releasedAtMs) {
       throw new Error(
-        `${id}: ${acquisition.claimant} acquired the lock ${(previous.releasedAtMs - acquisition.acquiredAtMs).toFixed(3)} ms previous ${previous.claimant} released it`,
+        `${id}: ${acquisition.claimant} acquired the lock ${(previous.releasedAtMs - acquisition.acquiredAtMs).toFixed(3)} ms before ${previous.claimant} released it`,
       )
     }
     if (acquisition.fencingToken !== 0 && acquisition.fencingToken <= previous.fencingToken) {

@@ -1,6 +1,6 @@
 // @ts-check
 /** A TCP proxy that adds network latency between a client and a server on the same machine. */
-import { connect, createServer } from 'node:net'
+import { startProxy } from './proxy.mjs'
 
 /** How long to keep polling after the last chunk, because a sleeping process would wake up late for the next one. */
 const LINGER_MS = 5
@@ -13,17 +13,12 @@ const LINGER_MS = 5
  * @param {number} delayMs
  * @returns {Promise<{ port: number, close: () => Promise<void> }>} the proxy's port
  */
-export async function startDelayProxy(port, delayMs) {
-  /** @type {Set<import('node:net').Socket>} */
-  const sockets = new Set()
-  const listener = await listen(port, createDelayQueue(delayMs), sockets)
-  return {
-    port: /** @type {import('node:net').AddressInfo} */ (listener.address()).port,
-    async close() {
-      listener.close()
-      for (const socket of sockets) socket.destroy()
-    },
-  }
+export function startDelayProxy(port, delayMs) {
+  const send = createDelayQueue(delayMs)
+  return startProxy(port, (client, upstream) => {
+    client.on('data', (chunk) => send(upstream, chunk))
+    upstream.on('data', (chunk) => send(client, chunk))
+  })
 }
 
 /** @typedef {(to: import('node:net').Socket, chunk: Buffer) => void} Send */
@@ -54,35 +49,4 @@ function createDelayQueue(delayMs) {
     pollUntilMs = dueMs + LINGER_MS
     if (!isPolling) poll()
   }
-}
-
-/**
- * @param {number} port
- * @param {Send} send
- * @param {Set<import('node:net').Socket>} sockets
- * @returns {Promise<import('node:net').Server>}
- */
-function listen(port, send, sockets) {
-  const listener = createServer((client) => {
-    const upstream = connect({ port, host: '127.0.0.1', noDelay: true })
-    client.setNoDelay(true)
-    forward(client, upstream, send)
-    forward(upstream, client, send)
-    for (const socket of [client, upstream]) sockets.add(socket)
-  })
-  return new Promise((resolve, reject) => {
-    listener.once('error', reject)
-    listener.listen(0, '127.0.0.1', () => resolve(listener))
-  })
-}
-
-/**
- * @param {import('node:net').Socket} from
- * @param {import('node:net').Socket} to
- * @param {Send} send
- */
-function forward(from, to, send) {
-  from.on('data', (chunk) => send(to, chunk))
-  from.on('error', () => {})
-  from.on('close', () => to.destroy())
 }

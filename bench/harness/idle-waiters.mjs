@@ -20,20 +20,18 @@ export const DRAIN_MS = 4_000
 /**
  * @param {import('../main.mjs').Bench} bench
  * @param {import('../contenders/index.mjs').Contender} contender
- * @param {{ processes: number, waiters: number, queued: number, windowMs: number }} params `queued`: the expected queue length in the
- *   store; the waiters of one locksmith share a queue slot
+ * @param {{ processes: number, waiters: number, windowMs: number }} params
  */
-export async function measureIdleWaiters({ store, startWorkers }, contender, { processes, waiters, queued, windowMs }) {
+export async function measureIdleWaiters({ store, startWorkers }, contender, { processes, waiters, windowMs }) {
   const workers = await startWorkers(new Array(processes + 1).fill({ contender, name: `${waiters} waiters of ${contender.id}` }))
   const [holder, ...waiterProcesses] = /** @type {[typeof workers[0], ...typeof workers]} */ (workers)
   const meter = await store.meter(async () => {
-    // With `connectSessions`, each request creates a locksmith, so a probe would add to the measured load.
-    if (queued < waiters) await callAll(waiterProcesses, 'probe')
+    await callAll(waiterProcesses, 'probe')
     await holder.call('hold')
     await callAll(waiterProcesses, 'wait', waiters / processes)
-    await waitUntilQueued(holder, queued)
+    // The waiters of one locksmith share a queue slot.
+    await waitUntilQueued(holder, processes)
   })
-  const waiting = await holder.call('countWaiters')
   const { requests, elapsedMs, cpuMs } = await metered(meter, async () => {
     const sumCpuMs = async () => (await callAll(waiterProcesses, 'cpuMs')).reduce((sum, ms) => sum + ms, 0)
     const [cpuBeforeMs, startedMs] = [await sumCpuMs(), sharedNowMs()]
@@ -46,10 +44,8 @@ export async function measureIdleWaiters({ store, startWorkers }, contender, { p
   if (Math.min(...acquiredAtMs) < releasedAtMs) throw new Error(`${contender.id}: a waiter acquired the lock while it was held`)
   await stopAll(workers)
   return {
-    waiting,
     requestsPerSecond: (requests / elapsedMs) * 1_000,
     clientCpuPercent: (cpuMs / elapsedMs) * 100,
-    acquired: acquiredAtMs.length,
     drainedMs: acquiredAtMs.length === waiters ? Math.max(...acquiredAtMs) - releasedAtMs : undefined,
   }
 }

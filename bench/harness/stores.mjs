@@ -1,5 +1,5 @@
 // @ts-check
-/** The three stores behind match interface. Servers are started on loopback. */
+/** The three stores behind one interface. Servers are started on loopback. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
@@ -19,6 +19,7 @@ import { startRedis } from '../../scripts/redis-server.mjs'
  * @property {string} name
  * @property {string} version
  * @property {readonly number[]} pids the server's processes
+ * @property {Postgres} [postgres] the server, if the store is PostgreSQL
  * @property {(id: string) => Promise<string>} createUrl prepares the store for a contender; call it once per contender
  * @property {(exercise: () => Promise<unknown>) => Promise<Meter>} meter creates a meter; `exercise` runs the workload once to calibrate it
  * @property {() => Promise<void>} stop
@@ -71,8 +72,8 @@ async function startFileStore() {
  * @returns {Promise<Store>}
  */
 async function startPostgresStore(fsync) {
-  // The `queue` workload has 1,000 locksmiths, each with a connection.
-  const settings = { fsync: fsync ? 'on' : 'off', max_connections: 1_100, shared_preload_libraries: 'pg_stat_statements' }
+  // The `statements` workload has 100 locksmiths, each with a connection.
+  const settings = { fsync: fsync ? 'on' : 'off', max_connections: 300, shared_preload_libraries: 'pg_stat_statements' }
   const server = await new Postgres(settings).create()
   const admin = await server.connect()
   await admin.query('CREATE EXTENSION pg_stat_statements')
@@ -82,6 +83,7 @@ async function startPostgresStore(fsync) {
     name: 'postgres',
     version: `PostgreSQL ${(await admin.query('SHOW server_version')).rows[0].server_version}, fsync ${settings.fsync}`,
     pids: [/** @type {number} */ (server.pid)],
+    postgres: server,
     async createUrl(id) {
       await admin.query(`CREATE DATABASE "${id}"`)
       return server.url({ database: id })

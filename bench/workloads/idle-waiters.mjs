@@ -18,7 +18,7 @@ export async function run(bench) {
   const rows = []
   for (const contender of getBlockingContenders(bench)) {
     const windowMs = LOW_TRAFFIC_CONTENDERS.includes(contender.id) ? lowTrafficMs : pollingMs
-    const idle = await measureIdleWaiters(bench, contender, { processes, waiters, queued: processes, windowMs })
+    const idle = await measureIdleWaiters(bench, contender, { processes, waiters, windowMs })
     rows.push([contender.title, idle.requestsPerSecond, idle.clientCpuPercent, idle.drainedMs ?? Number.NaN])
   }
   const title = `${waiters} waiters in ${processes} processes. \`-\`: the queue did not drain within ${DRAIN_MS} ms.`

@@ -1,36 +1,44 @@
 // @ts-check
-/** Measures how handoff time grows with queue length. Each waiter is a locksmith, because few machines can run 1,000 processes. */
-import { getHalocksmith } from '../contenders/index.mjs'
-import { DRAIN_MS, measureIdleWaiters } from '../harness/idle-waiters.mjs'
+/** Measures how handoff time grows with the length of a steady queue. */
+import { setTimeout as delay } from 'node:timers/promises'
+import { countCycles, fillQueue, withQueueWorkers } from '../harness/queue-cycles.mjs'
+import { median } from '../harness/stats.mjs'
 
-export { createWorker } from '../harness/idle-waiters.mjs'
+export { createWorker } from '../harness/queue-cycles.mjs'
 
+const TIMEOUT_MS = 30_000
 const PARAMS = {
-  full: { processes: 8, sizes: [8, 104, 1_000], windowMs: 3_000 },
-  tiny: { processes: 2, sizes: [8], windowMs: 50 },
+  full: { processes: 4, short: 100, long: 1_000, warmUpMs: 700, rounds: 3, roundMs: 700 },
+  tiny: { processes: 2, short: 2, long: 8, warmUpMs: 0, rounds: 1, roundMs: 700 },
 }
 
 /** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
-  const { processes, sizes } = PARAMS[bench.scale]
-  const rows = []
-  for (const waiters of sizes) {
-    const { waiting, clientCpuPercent, acquired, cycleMs } = await measureQueue(bench, waiters)
-    rows.push([waiters, waiting, clientCpuPercent, acquired, cycleMs])
-  }
-  const title = `Locksmiths in ${processes} processes wait for a held lock. After its release, each acquires it once.`
-  const columns = ['locksmiths', 'queue length', 'client CPU % while held', `acquired within ${DRAIN_MS} ms`, 'ms/cycle']
-  return [{ title, columns, rows }]
+  const { processes, short, long } = PARAMS[bench.scale]
+  const shortMs = await measureHandoffMs(bench, short)
+  const longMs = await measureHandoffMs(bench, long)
+  const rows = [
+    [short, shortMs, 1],
+    [long, longMs, longMs / shortMs],
+  ]
+  const title = `A steady queue of claims from ${processes} processes.`
+  return [{ title, columns: ['queue length', 'ms/handoff', `÷ with ${short}`], rows }]
 }
 
 /**
  * @param {import('../main.mjs').Bench} bench
- * @param {number} waiters a multiple of the number of processes
- * @param {'connectSessions' | 'connectWithoutHandoff'} factory whether each waiter is a locksmith, or a request of its process's locksmith
+ * @param {number} claims
  */
-export async function measureQueue(bench, waiters, factory = 'connectSessions') {
-  const { processes, windowMs } = PARAMS[bench.scale]
-  const contender = { ...getHalocksmith(bench), factory }
-  const idle = await measureIdleWaiters(bench, contender, { processes, waiters, queued: waiters, windowMs })
-  return { ...idle, cycleMs: (idle.drainedMs ?? DRAIN_MS) / idle.acquired }
+async function measureHandoffMs(bench, claims) {
+  const { processes, warmUpMs, rounds, roundMs } = PARAMS[bench.scale]
+  const handoffMs = await withQueueWorkers(bench, { processes, claims, sharesLocksmith: true, timeoutMs: TIMEOUT_MS }, async (workers) => {
+    await fillQueue(workers, claims, warmUpMs)
+    const roundsMs = []
+    for (let round = 0; round < rounds; round++) {
+      const { cycles, elapsedMs } = await countCycles(workers, () => delay(roundMs))
+      roundsMs.push(cycles === 0 ? Number.NaN : elapsedMs / cycles)
+    }
+    return median(roundsMs)
+  })
+  return handoffMs ?? Number.NaN
 }

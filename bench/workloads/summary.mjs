@@ -3,7 +3,6 @@
 import { compareSequentialCycles } from '../harness/sequential-cycles.mjs'
 import { stopAll } from '../harness/workers.mjs'
 import { measureCapacity } from './capacity.mjs'
-import { measureQueue } from './queue.mjs'
 import { run as runThroughput } from './throughput.mjs'
 
 /** @typedef {import('../main.mjs').Bench} Bench */
@@ -11,14 +10,16 @@ import { run as runThroughput } from './throughput.mjs'
 
 export const stores = ['file', 'postgres']
 
+/** The workloads whose tables are included unchanged. */
+const INCLUDED_WORKLOADS = ['first-lock', 'round-trips', 'queue', 'crowd', 'statements']
 const PARAMS = {
-  full: { latency: { rounds: 5, cycles: 300, warmUpMs: 1_500 }, shortQueue: 104, longQueue: 1_000 },
-  tiny: { latency: { rounds: 1, cycles: 10, warmUpMs: 0 }, shortQueue: 2, longQueue: 4 },
+  full: { latency: { rounds: 5, cycles: 300, warmUpMs: 1_500 } },
+  tiny: { latency: { rounds: 1, cycles: 10, warmUpMs: 0 } },
 }
 
 /** @param {Bench} bench */
 export async function run(bench) {
-  const { latency, shortQueue, longQueue } = PARAMS[bench.scale]
+  const { latency } = PARAMS[bench.scale]
   const isPostgres = bench.store.name === 'postgres'
   /** @type {(title: string, names: number) => Promise<Table>} */
   const measureLatency = (title, names) =>
@@ -29,16 +30,17 @@ export async function run(bench) {
   if (isPostgres) comparisons.push(await measureLatency('uncontended cycle, new names', Number.POSITIVE_INFINITY))
   comparisons.push(...(await runPart(bench, 'throughput', runThroughput)))
   const { locks, heldPercent, waiters, waitingPercent } = await runPart(bench, 'capacity', measureCapacity)
-  const short = await runPart(bench, 'queue', (part) => measureQueue(part, shortQueue, 'connectWithoutHandoff'))
-  const long = await runPart(bench, 'queue', (part) => measureQueue(part, longQueue, 'connectWithoutHandoff'))
-  const sessions = isPostgres ? undefined : await runPart(bench, 'queue', (part) => measureQueue(part, longQueue))
   const rows = [
     ...(isPostgres ? [[`${locks} held locks: % of a core`, heldPercent]] : []),
     [`${waiters} idle waiters: % of a core`, waitingPercent],
-    [`one handoff with ${longQueue} in the queue ÷ with ${shortQueue}`, long.cycleMs / short.cycleMs],
-    ...(sessions === undefined ? [] : [[`${longQueue} locksmiths on one name: handoffs/s`, 1_000 / sessions.cycleMs]]),
   ]
-  return [mergeComparisons(bench, comparisons), { columns: ['', 'halocksmith'], rows }]
+  const tables = [mergeComparisons(bench, comparisons), { columns: ['', 'halocksmith'], rows }]
+  for (const name of INCLUDED_WORKLOADS) {
+    /** @type {import('../main.mjs').Workload} */
+    const workload = await import(`./${name}.mjs`)
+    if (workload.stores?.includes(bench.store.name) ?? true) tables.push(...(await runPart(bench, name, workload.run)))
+  }
+  return tables
 }
 
 /**
