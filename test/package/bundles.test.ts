@@ -42,7 +42,7 @@ describe.each([
       poolWithListenUrl: 'done',
       sql: 'done',
       sql3: 'done',
-      sqlWithListenUrl: expect.stringMatching(/^LOCK_UNAVAILABLE: .*listenUrl .*bundle.*pass a pg Pool as client/),
+      sqlWithListenUrl: expect.stringMatching(/^NO_WAKE_UP(,NO_WAKE_UP)?$/),
       url: expect.stringMatching(/^LOCK_UNAVAILABLE: .*bundle.*as client instead of url/),
     })
   })

@@ -135,6 +135,12 @@ export function isValueError(error: unknown): boolean {
   return getScope(error) === 'value'
 }
 
+/** Whether a driver's error means that the server rejected a statement, so that another may succeed on the same connection. */
+export function isStatementError(error: unknown): boolean {
+  const code = String(Object(error).code ?? '')
+  return SQLSTATE.test(code) && classify(code).scope !== 'connection'
+}
+
 export function isReadOnlyError(error: Error): boolean {
   return error instanceof StoreFailure && error.replyCode === READ_ONLY
 }

@@ -6,9 +6,9 @@
 import { connect as connectSocket, type Socket } from 'node:net'
 import { optionalRequire } from '../../util/process/optional-require.js'
 import { CONNECT_TIMEOUT_MS, type ConnectAttempt, withConnectTimeout } from './connect-timeout.js'
-import { BACKEND_PID_SQL, type DriverConnectionEvents, type PostgresDriver, serializeQueries, toValues } from './driver-connection.js'
+import { BACKEND_PID_SQL, type DriverConnectionEvents, type PostgresDriver, serializeQueries } from './driver-connection.js'
 import { toLoginFailure } from './failures.js'
-import { createSharedConnection, type PostgresJsClient } from './shared-connection.js'
+import { createSharedConnection, type PostgresJsClient, toTypedValues } from './shared-connection.js'
 
 /** Error codes with which postgres.js itself aborts authentication. */
 const LOGIN_ERRORS = /^(SASL_|AUTH_|AUTHENTICATION_|CHANNEL_BINDING_)/
@@ -133,7 +133,7 @@ async function openDedicated(
   const isDirect = rows[0]?.pid === `${rows.state?.pid}`
   // Behind a pooler, a prepared statement would stay on a server connection that other clients use.
   const prepare = isDirect && options.prepare === true
-  return { isDirect, query: serializeQueries((text, parameters) => sql.unsafe(text, toValues(text, parameters), { prepare })) }
+  return { isDirect, query: serializeQueries((text, parameters) => sql.unsafe(text, toTypedValues(sql, text, parameters), { prepare })) }
 }
 
 /**

@@ -29,6 +29,8 @@ export interface ReconnectingConnectionEvents {
 }
 
 export class ReconnectingConnection {
+  /** When the server last completed a statement or a step of the login. */
+  lastReplyAtMs: number | undefined
   private connectionPromise: Promise<DriverConnection> | undefined
   private current: DriverConnection | undefined
   /** Why each connection was dropped. The driver fails the remaining statements with errors that do not say so. */
@@ -97,7 +99,7 @@ export class ReconnectingConnection {
       this.connectionPromise = this.establish()
         .catch((error) => {
           this.connectionPromise = undefined
-          throw error
+          throw this.translateError(error)
         })
         .finally(() => this.addInFlight(-1))
     }
@@ -113,7 +115,9 @@ export class ReconnectingConnection {
 
   private async runOn<T>(connection: DriverConnection, task: Task<T>): Promise<T> {
     try {
-      return await withReplyTimeout(STATEMENT_TIMEOUT_MS, task(connection))
+      const result = await withReplyTimeout(STATEMENT_TIMEOUT_MS, task(connection))
+      this.onReply()
+      return result
     } catch (error) {
       const failure = this.translateError(error)
       if (needsNewConnection(failure)) this.drop(connection, failure)
@@ -153,18 +157,20 @@ export class ReconnectingConnection {
     let wasPasswordRequested = false
     const onPasswordRequest = () => {
       wasPasswordRequested = true
+      this.onReply()
     }
     const onAuthenticated = () => {
       this.hasLoggedIn = true
+      this.onReply()
     }
     const events = { onNotification, onClosed, onPasswordRequest, onAuthenticated }
     connection = await this.connect(events, this.closeController.signal).catch((error) => {
       throw this.translateLoginError(error, wasPasswordRequested)
     })
-    this.hasLoggedIn = true
+    onAuthenticated()
     this.current = connection
     try {
-      await withReplyTimeout(SETUP_TIMEOUT_MS, this.events.onConnected(connection))
+      await withReplyTimeout(SETUP_TIMEOUT_MS, this.events.onConnected(this.trackReplies(connection)))
     } catch (error) {
       this.current = undefined
       connection.close()
@@ -172,6 +178,20 @@ export class ReconnectingConnection {
     }
     if (this.closed) connection.close()
     return connection
+  }
+
+  private trackReplies(connection: DriverConnection): DriverConnection {
+    const query: DriverConnection['query'] = async (sql, parameters) => {
+      const rows = await connection.query(sql, parameters)
+      this.onReply()
+      return rows
+    }
+    return { ...connection, query }
+  }
+
+  private onReply(): void {
+    this.lastProgressMs = systemClock.now()
+    this.lastReplyAtMs = this.lastProgressMs
   }
 
   private drop(connection: DriverConnection, failure: StoreFailure): void {

@@ -1,6 +1,15 @@
 /** A connection that shares the application's postgres.js instance: statements use its pool, and notifications use `sql.listen`. */
 
-import { type DriverConnection, type DriverConnectionEvents, type PostgresRow, serializeQueries, toValues } from './driver-connection.js'
+import {
+  type DriverConnection,
+  type DriverConnectionEvents,
+  type PostgresRow,
+  type SqlParameters,
+  serializeQueries,
+  toValues,
+} from './driver-connection.js'
+
+const TEXT_OID = 25
 
 interface PostgresJsSubscription {
   unlisten(): Promise<void>
@@ -13,7 +22,14 @@ type RawResult = (Buffer | null)[][] & { readonly columns?: readonly { readonly 
 export interface PostgresJsClient {
   readonly options: Readonly<Record<string, unknown>>
   unsafe(text: string, values: unknown[], options?: object): Promise<Result> & { raw(): Promise<RawResult> }
+  /** A wrapper around an instance may lack it. */
+  typed?(value: unknown, oid: number): unknown
   listen(channel: string, onNotify: (payload: string) => void, onListen: () => void): Promise<PostgresJsSubscription>
+}
+
+/** Declares the types of the parameters, which saves postgres.js 4 a round trip to ask the server for them. */
+export function toTypedValues(sql: PostgresJsClient, text: string, parameters: SqlParameters): unknown[] {
+  return toValues(text, parameters).map((value) => sql.typed?.(value, TEXT_OID) ?? value)
 }
 
 export function createSharedConnection(sql: PostgresJsClient, events: DriverConnectionEvents): DriverConnection {
@@ -45,7 +61,7 @@ export function createSharedConnection(sql: PostgresJsClient, events: DriverConn
   return {
     isDirect: false,
     query: serializeQueries(async (text, parameters) =>
-      toRows(await sql.unsafe(text, toValues(text, parameters), { prepare: sql.options.prepare === true }).raw()),
+      toRows(await sql.unsafe(text, toTypedValues(sql, text, parameters), { prepare: sql.options.prepare === true }).raw()),
     ),
     channels: { listen, unlisten: async (channel) => unlisten(channel) },
     close: () => {

@@ -1,13 +1,12 @@
 /** The connections of one PostgreSQL store: sets them up, runs statements, receives notifications, and tracks the server's health. */
 
-import { systemClock } from '../../util/time/clock.js'
 import type { BackendListener } from '../documents/backend.js'
 import { StoreFailure } from '../store.js'
 import { ConnectionKeys } from './connection-keys.js'
 import type { DriverConnection, PostgresDriver, PostgresRow, SqlParameters } from './driver-connection.js'
 import { translatePostgresError } from './failures.js'
 import { NotificationListener } from './notification-listener.js'
-import { ReconnectingConnection } from './reconnecting-connection.js'
+import { ReconnectingConnection, type ReconnectingConnectionEvents } from './reconnecting-connection.js'
 import { setUpSession } from './session-settings.js'
 import type { TableSetup } from './table-setup.js'
 
@@ -24,10 +23,9 @@ export interface PostgresSettings {
 }
 
 export class StoreConnections {
-  readonly canAcquireBeforeSubscribe: boolean = false
+  readonly canAcquireBeforeSubscribe = true
   readonly keys = new ConnectionKeys()
   readonly connection: ReconnectingConnection
-  lastReplyAtMs: number | undefined
   private readonly notifications: NotificationListener
   private failure: StoreFailure | undefined
   private closed = false
@@ -36,16 +34,14 @@ export class StoreConnections {
     private readonly settings: PostgresSettings,
     private readonly onLost: () => void,
   ) {
-    const { driver, listenDriver, table } = settings
-    const translateError = (error: unknown) => this.translateError(error)
-    const events = {
-      onConnected: (connection: DriverConnection) => this.onConnected(connection),
-      onNotification: (channel: string, payload: string) => this.notifications.onNotification(channel, payload, this.connection),
-      onConnectionLost: (error: Error) => this.onConnectionLost(error),
-    }
-    this.connection = new ReconnectingConnection(driver.connect, events, translateError)
-    const { connect } = listenDriver ?? driver
-    this.notifications = new NotificationListener(this.connection, connect, listenDriver !== undefined, translateError)
+    const { driver, listenDriver } = settings
+    this.connection = this.createConnection(driver, (connection) => this.setUp(connection))
+    const createSecond = () => this.createConnection(listenDriver ?? driver, async () => {})
+    this.notifications = new NotificationListener(this.connection, createSecond, listenDriver !== undefined)
+  }
+
+  get lastReplyAtMs(): number | undefined {
+    return this.connection.lastReplyAtMs
   }
 
   get lastError(): StoreFailure | undefined {
@@ -55,7 +51,7 @@ export class StoreConnections {
   }
 
   get canNotify(): boolean {
-    return this.notifications.receivesNotifications !== false
+    return this.notifications.canNotify
   }
 
   async listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
@@ -82,7 +78,6 @@ export class StoreConnections {
         return isTableMissing ? this.connection.query(sql, parameters, onRetry) : Promise.reject(error)
       })
       this.failure = undefined
-      this.lastReplyAtMs = systemClock.now()
       return rows
     } catch (error) {
       if (error instanceof StoreFailure && error.kind === 'unreachable' && !this.closed) this.failure = error
@@ -90,19 +85,27 @@ export class StoreConnections {
     }
   }
 
-  private async onConnected(connection: DriverConnection): Promise<void> {
-    await this.settings.table.prepare(connection, this.settings.create)
-    this.keys.onConnected(await setUpSession(connection))
-    await this.notifications.onConnected(connection, this.connection)
+  private createConnection(driver: PostgresDriver, onConnected: (connection: DriverConnection) => Promise<void>): ReconnectingConnection {
+    const events: ReconnectingConnectionEvents = {
+      onConnected,
+      onNotification: (channel, payload) => this.notifications.onNotification(channel, payload, connection),
+      onConnectionLost: (error) => {
+        if (connection === this.connection) this.onLost()
+        this.notifications.onConnectionLost(error, connection)
+      },
+    }
+    const connection = new ReconnectingConnection(driver.connect, events, (error) => this.translateError(error, driver))
+    return connection
   }
 
-  private onConnectionLost(error: Error): void {
-    this.onLost()
-    this.notifications.onConnectionLost(error, this.connection)
+  private async setUp(connection: DriverConnection): Promise<void> {
+    const { table, create } = this.settings
+    const { key, rows } = await setUpSession(connection, table.locateSql)
+    await table.prepare(connection, create, rows)
+    this.keys.onConnected(key)
   }
 
-  private translateError(error: unknown): StoreFailure {
-    const { driver, table } = this.settings
-    return translatePostgresError(error, driver.address, table.current)
+  private translateError(error: unknown, driver = this.settings.driver): StoreFailure {
+    return translatePostgresError(error, driver.address, this.settings.table.current)
   }
 }

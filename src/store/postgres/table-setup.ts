@@ -50,13 +50,22 @@ export class TableSetup {
     this.current = new LockTable(this.location)
   }
 
-  /** Sets {@link current} without changing the database. Resolves to a row for each table that exists, the selected one first. */
-  async locate(connection: DriverConnection): Promise<readonly PostgresRow[]> {
+  /** Returns a row for each table that exists. */
+  get locateSql(): string {
     const selects = this.locations.map(
       (location, i) => `SELECT '${i}' AS rank, obj_description(oid, 'pg_class') AS comment, row_security_active(oid)::text AS secured,
         quote_ident(current_user) AS role, ${MAY_USE_PUBLIC_SQL}::text AS may_use_public FROM (${buildOidSql(location)}) AS t`,
     )
-    const tables = await connection.query(`${selects.join(' UNION ALL ')} ORDER BY rank`, '')
+    return selects.join(' UNION ALL ')
+  }
+
+  /** Sets {@link current} without changing the database. Resolves to a row for each table that exists, the selected one first. */
+  async locate(connection: DriverConnection): Promise<readonly PostgresRow[]> {
+    return this.select(await connection.query(this.locateSql, ''))
+  }
+
+  private select(located: readonly PostgresRow[]): readonly PostgresRow[] {
+    const tables = [...located].sort((a, b) => Number(a.rank) - Number(b.rank))
     if (tables.length > 0) this.location = this.locations[Number(getColumn(tables[0], 'rank'))] as TableLocation
     this.current = new LockTable(this.location)
     return tables
@@ -65,10 +74,11 @@ export class TableSetup {
   /**
    * Selects the table, and creates it if there is none. Runs on every new main connection.
    *
+   * @param located the result of {@link locateSql} on this connection
    * @throws StoreFailure if the table has another format, or if row-level security can hide its rows
    */
-  async prepare(connection: DriverConnection, create: boolean): Promise<void> {
-    let tables = await this.locate(connection)
+  async prepare(connection: DriverConnection, create: boolean, located: readonly PostgresRow[]): Promise<void> {
+    let tables = this.select(located)
     if (tables.length === 0 && create) {
       await this.create(connection)
       tables = await this.locate(connection)

@@ -73,7 +73,8 @@ test('leaves no setting and no LISTEN on the pooled connections', async () => {
   const database = await postgres.createDatabase()
   await database.query(`ALTER DATABASE "${database.name}" SET idle_session_timeout = '10min'`)
   const locksmith = createLocksmith({ url: database.url({ port: bouncer.port }) })
-  await locksmith.using('k', () => {})
+  // Unlike a free lock, once() subscribes.
+  await locksmith.once('k', () => {})
   await locksmith.close()
   // Two open transactions occupy all server connections of the pool.
   const clients = await Promise.all([0, 1].map(() => database.connect({ port: bouncer.port })))

@@ -13,13 +13,15 @@ export const NO_PGBOUNCER = "PgBouncer is not installed: it is in Debian's pgbou
 export interface PgBouncerOptions {
   /** Server connections per database and user. Default: 20, as in PgBouncer. */
   readonly poolSize?: number
+  /** Default: `transaction`. */
+  readonly mode?: 'transaction' | 'session'
   /** Default: a free port. */
   readonly port?: number
   /** Requires TLS from clients, with the server's certificate. The server must have TLS enabled. Default: false. */
   readonly tls?: boolean
 }
 
-/** A PgBouncer in transaction pooling mode, in which each transaction may use a different server connection. */
+/** A PgBouncer. In transaction pooling mode, each transaction may use a different server connection. */
 export interface PgBouncer {
   /** Pass it to {@link PostgresServer.url}. */
   readonly port: number
@@ -34,7 +36,7 @@ export function findPgBouncer(): string | undefined {
 /** @throws Error if PgBouncer is not installed */
 export async function startPgBouncer(
   server: PostgresServer,
-  { poolSize = 20, port: requestedPort, tls = false }: PgBouncerOptions = {},
+  { poolSize = 20, mode = 'transaction', port: requestedPort, tls = false }: PgBouncerOptions = {},
 ): Promise<PgBouncer> {
   const program = findPgBouncer()
   if (program === undefined) throw new Error(NO_PGBOUNCER)
@@ -52,7 +54,7 @@ listen_port = ${port}
 unix_socket_dir =
 auth_type = scram-sha-256
 auth_file = ${users}
-pool_mode = transaction
+pool_mode = ${mode}
 default_pool_size = ${poolSize}
 max_client_conn = 1000
 server_login_retry = 1

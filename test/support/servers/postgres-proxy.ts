@@ -21,6 +21,8 @@ export class PostgresProxy {
   #delayMs = 0
   /** Total number of connections accepted. */
   acceptedCount = 0
+  /** How many times the server has started to reply to a client, on all connections. */
+  roundTripCount = 0
 
   private constructor(
     private target: number,
@@ -129,8 +131,14 @@ export class PostgresProxy {
     }
     this.#openConnections.add(connection)
     if (this.#silent) for (const pipe of [toServer, toClient]) pipe.hold()
-    client.on('data', (bytes) => toServer.push(bytes))
+    let awaitsReply = false
+    client.on('data', (bytes) => {
+      awaitsReply = true
+      toServer.push(bytes)
+    })
     server.on('data', (bytes) => {
+      if (awaitsReply) this.roundTripCount += 1
+      awaitsReply = false
       if (this.#repliesToLose === 0) return toClient.push(bytes)
       this.#repliesToLose -= 1
       connection.cut()
