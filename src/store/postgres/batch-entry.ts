@@ -33,6 +33,8 @@ export interface BatchEntry {
   guardedAtVersion?: number | undefined
   /** What the last read found out about the waiters' connections. It is not cached, because no write verifies it. */
   checkedKeys?: string | null | undefined
+  /** The outcome of the jobs depends on whether a waiter of another process is still connected. */
+  needsCheckedKeys?: boolean
 }
 
 export function createEntry(key: string, jobs: readonly UpdateJob[]): BatchEntry {

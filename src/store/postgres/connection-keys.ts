@@ -9,7 +9,7 @@ import type { Connections } from '../rules/lock-state.js'
 import { StoreFailure } from '../store.js'
 
 /** A key is a negative number of 15 digits at the end of a waiter's entry. A match in metadata only causes a needless check. */
-const KEY_PATTERN = /-[0-9]{15}]/g
+const KEY_PATTERN = '-[0-9]{15}]'
 /** How many characters at the start of a queue are searched for keys: about 80 waiters. */
 const SEARCH_LENGTH = 16_000
 /** What ended this process's connection, such as a restart, may have ended all. The waiters have this long to reconnect and keep their turn. */
@@ -19,7 +19,7 @@ const REFUSAL_CODES = new Set(['42501', '42883', '0A000', '53200'])
 
 /** A JSON object that tells for each key in the column `queue` whether its connection is open. Shared locks keep checks from conflicting. */
 export const CHECK_KEYS_SQL = `(SELECT json_object_agg(key, NOT pg_try_advisory_xact_lock_shared(key::bigint))::text
-  FROM regexp_matches(left(queue, ${SEARCH_LENGTH}), '${KEY_PATTERN.source}', 'g') AS m, rtrim(m[1], ']') AS key)`
+  FROM regexp_matches(left(queue, ${SEARCH_LENGTH}), '${KEY_PATTERN}', 'g') AS m, rtrim(m[1], ']') AS key)`
 
 /** Returns an expression that locks a new key, and evaluates to it or to NULL. It fails unless the role may also check keys. */
 export function buildLockKeySql(): string {
@@ -48,18 +48,16 @@ export class ConnectionKeys {
     return true
   }
 
-  /** Whether a read would check the connection of another process. */
-  needsCheck(queue: string | null): boolean {
-    const matches = this.isEnabled ? queue?.slice(0, SEARCH_LENGTH).match(KEY_PATTERN) : undefined
-    return matches?.some((match) => match !== `${this.ownKey}]`) === true
-  }
-
-  /** @param checked the value of {@link CHECK_KEYS_SQL}, if the row has just been read */
-  toConnections(checked?: string | null): Connections | undefined {
+  /**
+   * @param checked the value of {@link CHECK_KEYS_SQL}, if the row has just been read
+   * @param onOtherKey called when the state of another connection is requested, which only a read provides
+   */
+  toConnections(checked: string | null | undefined, onOtherKey: () => void): Connections | undefined {
     const { ownKey, graceEndMs = 0 } = this
     if (ownKey === undefined) return undefined
     const states: Record<number, boolean> | undefined = checked ? JSON.parse(checked) : undefined
     const isOpen = (key: number) => {
+      if (key !== ownKey) onOtherKey()
       // A session can always take its own lock, so the check reports it as closed.
       if (key === ownKey || states?.[key]) return true
       return systemClock.now() < graceEndMs ? undefined : states?.[key]

@@ -296,9 +296,7 @@ export class PostgresBackend implements DocumentBackend {
   private planFromCache(entry: BatchEntry, cached: CachedRow): PlannedWrite | undefined {
     if (!entry.firstLineOnly && cached.queue === undefined) return undefined
     const plan = this.plan(entry, cached)
-    if (!isWrite(plan)) return undefined
-    // A message may be a grant, and only a read tells whether its waiter is still connected.
-    return plan.messages.length > 0 && this.connections.keys.needsCheck(cached.queue ?? null) ? undefined : plan
+    return isWrite(plan) && !entry.needsCheckedKeys ? plan : undefined
   }
 
   private read(entries: readonly BatchEntry[]): Promise<[BatchEntry, CachedRow][]> {
@@ -358,13 +356,15 @@ export class PostgresBackend implements DocumentBackend {
     })
   }
 
-  private createSnapshot({ isGuarded, checkedKeys }: BatchEntry, document: string | undefined, nowMs: number): DocumentSnapshot {
+  private createSnapshot(entry: BatchEntry, document: string | undefined, nowMs: number): DocumentSnapshot {
     const clockLagMs = this.serverClock.getMaxLagMs(nowMs)
     const estimateMs = document === undefined ? this.serverClock.estimate() : 0
     // While the reply to the read was waiting to be processed, the name may have been granted and its rows deleted.
     const minTokenMs = estimateMs - nowMs < CLOCK_LAG_TOLERANCE_MS ? 0 : estimateMs
-    const connections = this.connections.keys.toConnections(checkedKeys)
-    return { document, nowMs, clockLagMs, minTokenMs, isListening: () => true, isGuarded, connections }
+    const connections = this.connections.keys.toConnections(entry.checkedKeys, () => {
+      entry.needsCheckedKeys = true
+    })
+    return { document, nowMs, clockLagMs, minTokenMs, isListening: () => true, isGuarded: entry.isGuarded, connections }
   }
 
   /** Applies the entry's jobs to the row's document. If one throws, rejects all of them and returns undefined. */

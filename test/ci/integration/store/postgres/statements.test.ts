@@ -6,6 +6,7 @@ import { systemClock } from '../../../../../src/util/time/clock.js'
 import { type TestDatabase, usePostgres } from '../../../../support/servers/postgres.js'
 import { usePostgresLocksmiths } from '../../../../support/servers/postgres-locks.js'
 import { PostgresProxy } from '../../../../support/servers/postgres-proxy.js'
+import { createRequest, expectGrant, openPostgres } from '../../../../support/store/claims.js'
 import { until } from '../../../../support/util/until.js'
 
 /** How much work a lock causes on the server, and the checks that make it safe to grant a name without reading it. */
@@ -52,6 +53,16 @@ test.each([1, 100])('acquiring and releasing %i free names takes two statements'
     await cycle(locksmith, ['first'])
     expect(await countStatements(() => cycle(locksmith, createNames(count)))).toBe(2)
   }
+})
+
+test('a handoff to a waiter on the same connection needs no read, even if others wait behind it', async () => {
+  const database = await postgres.createDatabase()
+  const [store, other] = [openPostgres(database.url()), openPostgres(database.url())]
+  await expectGrant(other, 'b.1')
+  await other.acquire(createRequest('b.2'))
+  await store.acquire(createRequest('a.1', { priority: 1 }))
+  expect(await countStatements(() => store.release('k', 'b.1'))).toBe(1)
+  expect((await store.query({})).held).toMatchObject([{ id: 'a.1' }])
 })
 
 test('no statement scans the table after it was analyzed while it was small', async () => {
