@@ -7,7 +7,12 @@
  */
 
 import type { LockStore } from '../store/store.js'
+import { waitAtMost } from '../util/async/timeout.js'
+import { systemClock } from '../util/time/clock.js'
 import type { QueueSlot } from './wait-queue.js'
+
+/** How often {@link SubscriptionGate.whenFlushed} checks whether the store is failing. */
+const HEALTH_CHECK_MS = 1_000
 
 /** The session's subscription to the store's notifications. */
 export interface NotificationSource {
@@ -28,7 +33,7 @@ export class SubscriptionGate {
   private readonly byName = new Map<string, DeferredRequests>()
 
   constructor(
-    private readonly store: Pick<LockStore, 'canAcquireBeforeSubscribe'>,
+    private readonly store: Pick<LockStore, 'canAcquireBeforeSubscribe' | 'clock' | 'lastError'>,
     private readonly notifications: NotificationSource,
     private readonly request: (slot: QueueSlot, isProbe: boolean) => void,
     private readonly onFailure: (slot: QueueSlot, error: unknown) => void,
@@ -55,11 +60,21 @@ export class SubscriptionGate {
     else this.flushWhenReady(name)
   }
 
-  /** Resolves when the deferred requests for a name, or for all names, have been sent or have failed. Undefined if there are none. */
+  /**
+   * Resolves when the deferred requests for a name, or for all names, have been sent or have failed. Undefined if there are none. Resolves
+   * early if the store is failing, so that the caller does not wait for their timeout and then for its own.
+   */
   whenFlushed(name: string | undefined): Promise<unknown> | undefined {
     const all = name === undefined ? [...this.byName.values()] : [this.byName.get(name)].filter((deferred) => deferred !== undefined)
     if (all.length === 0) return undefined
-    return Promise.all(all.map(({ listeners }) => new Promise<void>((resolve) => listeners.push(resolve))))
+    return this.waitWhileHealthy(Promise.all(all.map(({ listeners }) => new Promise<void>((resolve) => listeners.push(resolve)))))
+  }
+
+  private async waitWhileHealthy(flushing: Promise<unknown>): Promise<void> {
+    let isPending = true
+    const flushed = flushing.then(() => (isPending = false))
+    do await waitAtMost(HEALTH_CHECK_MS, this.store.clock ?? systemClock, flushed)
+    while (isPending && this.store.lastError === undefined)
   }
 
   /**
