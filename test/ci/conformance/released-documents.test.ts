@@ -47,7 +47,7 @@ describe.each(ON_ALL_STORES)('$commit alternating with the current version', (re
     alternate(
       release === THIRD_RELEASE
         ? openReleasedStore(Older, open, clock, times)
-        : new (Older as unknown as typeof DocumentStore)(open, clock, times),
+        : new (Older as unknown as typeof DocumentStore)((onExit) => Object.assign(open(onExit), { maxClockLagMs: 0 }), clock, times),
       new DocumentStore(open, clock, times),
     ),
   )
