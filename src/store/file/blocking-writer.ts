@@ -3,7 +3,7 @@
 import { readFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { hrtimeMs } from '../../util/time/native-timers.js'
-import type { StoreFailure } from '../store.js'
+import { ContentionFailure, type StoreFailure } from '../store.js'
 import { createDirectoryFailure } from './failures.js'
 
 /** How long a lookup is reused. It takes milliseconds if the system has many file locks, and many callers time out together. */
@@ -21,7 +21,7 @@ export function getLastWriteMs(dir: string): number | undefined {
 }
 
 export function createOverloadedError(dir: string): StoreFailure {
-  return createDirectoryFailure('unreachable', dir, 'other processes keep the database locked. Use fewer processes, PostgreSQL or Redis')
+  return new ContentionFailure(`SQLite store at ${dir}: other processes keep the database locked. Use fewer processes, PostgreSQL or Redis`)
 }
 
 export function createBlockedError(dir: string): StoreFailure {

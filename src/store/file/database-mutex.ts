@@ -27,10 +27,11 @@ const NEWLINE = 0x0a
 const RECORD = /\[([\w. -]*)>([\w.-]+ \d+)\]/g
 
 let buffer = Buffer.allocUnsafe(2 * MAX_LOG_BYTES)
+/** Shared by all instances, because several may have the same id. */
+let claimCount = 0
 
 export class DatabaseMutex {
   private readonly fd: number
-  private claimCount = 0
   private logBytes = 0
   /** If set, the next attempt reads before it appends, so that retries do not grow the log. */
   private mayBeOwned = true
@@ -67,7 +68,7 @@ export class DatabaseMutex {
 
   /** Locks the mutex if `owner` still owns it. */
   tryTakeOver(owner: string): boolean {
-    const claim = `${this.id} ${this.claimCount++}`
+    const claim = `${this.id} ${claimCount++}`
     const record = `[${owner}>${claim}]`
     this.mayBeOwned = true
     writeSync(this.fd, record)
@@ -105,6 +106,25 @@ export class DatabaseMutex {
       this.logBytes = bytes
       return bytes === 0 ? '' : buffer.toString('latin1', buffer.lastIndexOf(NEWLINE, bytes - 1) + 1, bytes)
     }
+  }
+}
+
+/** Calls `work` with the mutex of a directory whose database need not be open. */
+export function withMutex<Result>(dir: string, id: string, work: (mutex: DatabaseMutex) => Result): Result {
+  const mutex = new DatabaseMutex(dir, id)
+  try {
+    return work(mutex)
+  } finally {
+    mutex.close()
+  }
+}
+
+/** Returns the claim that owns the mutex, or an empty string if it is free or unreadable. An attempt to lock it reports the error. */
+export function readMutexOwner(dir: string): string {
+  try {
+    return USES_MUTEX ? withMutex(dir, '', (mutex) => mutex.readOwner()) : ''
+  } catch {
+    return ''
   }
 }
 

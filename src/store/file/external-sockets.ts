@@ -31,6 +31,8 @@ const INITIAL_MOUNT_NAMESPACES = ['mnt:[4026531832]', 'mnt:[4026531840]', 'mnt:[
 
 export class ExternalSockets {
   private readonly directoryId: string
+  /** Cached, because each health check needs it. */
+  private readonly ownPath: string
 
   constructor(
     private readonly dir: string,
@@ -39,6 +41,7 @@ export class ExternalSockets {
   ) {
     const { dev, ino } = statSync(dir, { bigint: true })
     this.directoryId = `${dev}:${ino}`
+    this.ownPath = this.derivePath(id)
   }
 
   /** Creates the socket of this process and its link. Returns false if the socket belongs in the directory. @param bind is synchronous */
@@ -103,8 +106,12 @@ export class ExternalSockets {
     tryRemoveFile(join(this.dir, getRequestFileName(id)))
   }
 
-  /** The name depends on the directory, so that a copy of the directory neither uses nor deletes the sockets of the original. */
   private getPath(id: string): string {
+    return id === this.id ? this.ownPath : this.derivePath(id)
+  }
+
+  /** The name depends on the directory, so that a copy of the directory neither uses nor deletes the sockets of the original. */
+  private derivePath(id: string): string {
     return `${SOCKET_DIR}/halocksmith-${createHash('sha256').update(`${this.directoryId}:${id}`).digest('hex').slice(0, 32)}.sock`
   }
 

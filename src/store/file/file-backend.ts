@@ -20,10 +20,11 @@ import type {
 } from '../documents/backend.js'
 import { fromKey, toKey } from '../documents/keys.js'
 import { closedFailure, StoreFailure, type StoreFilter } from '../store.js'
-import { openSharedDatabase, syncWal } from './database-files.js'
+import { syncWal } from './database-files.js'
 import { type DirectoryKind, prepareDirectory } from './directory.js'
+import { DirectoryOpener, type OpenDirectory } from './directory-opener.js'
 import { translateFileError } from './failures.js'
-import { BUSY, LockDatabase } from './lock-database.js'
+import { BUSY } from './lock-database.js'
 import { decodeMessage, encodeMessage } from './message-codec.js'
 import { MoveDetector } from './move-detector.js'
 import { MutexRecovery } from './mutex-recovery.js'
@@ -37,11 +38,8 @@ const HEALTH_CHECK_MS = 500
 /** The delay before checking again on a process that has closed its connection but not yet exited. */
 const exitRecheckDelayMs = backoff({ baseMs: 5 })
 const MAX_EXIT_RECHECKS = 5
-
-interface OpenDirectory {
-  readonly database: LockDatabase
-  readonly peers: PeerMonitor
-}
+/** The search for the files of killed processes ends at this many live ones, which suggest that there is little to clean up. */
+const MAX_LIVE_SAMPLES = 2
 
 interface Transaction extends OpenDirectory {
   readonly tables: Tables
@@ -66,6 +64,7 @@ export class FileBackend implements DocumentBackend {
   private readonly sessionsByProcess = new Map<string, Set<string>>()
   private readonly queue: TransactionQueue<Transaction>
   private readonly mutexRecovery: MutexRecovery
+  private readonly opener: DirectoryOpener
   private readonly moveDetector: MoveDetector
   private readonly exitChecks = new Map<string, Promise<boolean>>()
   /** Why locally held locks may have been lost. Set until the listeners have been notified. */
@@ -81,13 +80,23 @@ export class FileBackend implements DocumentBackend {
     private readonly dir: string,
     private readonly prefix: string,
     private readonly onSessionsEnded: SessionExitHandler,
-    private readonly prepare: (dir: string) => DirectoryKind = prepareDirectory,
+    prepare: (dir: string) => DirectoryKind = prepareDirectory,
   ) {
-    const shared = schedulers.get(dir) ?? { queue: new TransactionQueue(dir, hrtimeClock), mutexRecovery: new MutexRecovery(dir) }
+    const shared = schedulers.get(dir) ?? {
+      queue: new TransactionQueue(dir, hrtimeClock),
+      mutexRecovery: new MutexRecovery(dir, hrtimeClock),
+    }
     schedulers.set(dir, shared)
     this.moveDetector = new MoveDetector(dir)
     this.queue = shared.queue
     this.mutexRecovery = shared.mutexRecovery
+    const onDisconnect = (process: string) => void this.onPeerDisconnected(process)
+    const createPeers = () => new PeerMonitor(dir, (line) => this.onLine(line), onDisconnect)
+    this.opener = new DirectoryOpener(dir, prepare, createPeers, (error) => this.onListenError(error))
+  }
+
+  get lastReplyAtMs(): number | undefined {
+    return this.queue.lastCommitAtMs
   }
 
   get lastError(): StoreFailure | undefined {
@@ -182,6 +191,7 @@ export class FileBackend implements DocumentBackend {
     if (this.closed) return
     this.queue.flush()
     this.closed = true
+    this.opener.cancel()
     this.healthTimer?.cancel()
     this.moveDetector.close()
     this.listeners.clear()
@@ -199,52 +209,35 @@ export class FileBackend implements DocumentBackend {
   private readonly attempt = (work: (transaction: Transaction) => void, spin: boolean): typeof BUSY | undefined => {
     if (this.closed) throw closedFailure()
     try {
-      const { database, peers } = this.opened?.database.isIntact ? this.opened : this.open()
-      if (database.tryTransaction((tables) => work({ tables, database, peers }), spin) !== BUSY) return undefined
+      const opened = this.opened?.database.isIntact ? this.opened : this.open()
+      if (opened !== BUSY) {
+        const { database, peers } = opened
+        if (database.tryTransaction((tables) => work({ tables, database, peers }), spin) !== BUSY) return undefined
+      }
     } catch (error) {
       if (!isBusyError(error)) throw translateFileError(this.dir, error)
     }
-    this.mutexRecovery.check()
+    const { peers } = this.opened ?? this.opener
+    if (peers !== undefined) void this.mutexRecovery.check(peers)
     return BUSY
   }
 
   /** Opens the directory. If it was already open, it has been deleted or replaced, and all its locks are lost. */
-  private open(): OpenDirectory {
+  private open(): OpenDirectory | typeof BUSY {
     // A moved directory stays open, so that its holders keep their locks.
     this.moveDetector.assertNotMoved()
     if (this.opened !== undefined) {
       this.closeDirectory(this.opened)
       this.pendingLoss = new StoreFailure('unreachable', `the lock directory ${this.dir} was deleted, emptied or replaced`)
     }
-    const kind = this.prepare(this.dir)
-    const peers = new PeerMonitor(
-      this.dir,
-      (line) => this.onLine(line),
-      (process) => void this.onPeerDisconnected(process),
-    )
-    const opened = { database: this.openDatabase(kind, peers), peers }
+    const opened = this.opener.tryOpen([...this.listeners.keys()])
+    if (opened === BUSY) return BUSY
     this.opened = opened
     this.moveDetector.track()
     atExit(this.onProcessExit, true)
     void Promise.resolve().then(() => this.reportLoss())
     void this.reapSampledPeers(opened)
     return opened
-  }
-
-  /** Opens the database, and registers this process and its sessions. */
-  private openDatabase(kind: DirectoryKind, peers: PeerMonitor): LockDatabase {
-    let isAnnounced = false
-    const register = (tables: Tables): void => {
-      isAnnounced = true
-      peers.announce((error) => this.onListenError(error))
-      for (const session of this.listeners.keys()) tables.insertSession(session, peers.id)
-    }
-    try {
-      return openSharedDatabase(this.dir, kind, () => LockDatabase.open(this.dir, kind, peers.id, register))
-    } catch (error) {
-      if (isAnnounced) peers.close(true)
-      throw error
-    }
   }
 
   /** Notifies all listeners that their locks may have been lost and, once the directory is open again, that they should resynchronize. */
@@ -305,7 +298,8 @@ export class FileBackend implements DocumentBackend {
   /** Reaps processes that were killed while no other process was waiting for their locks. */
   private async reapSampledPeers({ peers }: OpenDirectory): Promise<void> {
     try {
-      for (const process of peers.samplePeers()) await this.reapIfExited(process)
+      let liveCount = 0
+      for (const process of peers.samplePeers()) if (!(await this.reapIfExited(process)) && ++liveCount === MAX_LIVE_SAMPLES) return
     } catch {
       // The next process that opens the directory tries again.
     }

@@ -10,15 +10,22 @@ export const FILE_PATTERNS = [`${DATABASE_FILE}*`, '*.life', '*.sock']
 export const MARKER_FILE = `${DATABASE_FILE}-sockets`
 /** An id is a prefix and 11 characters, or 12 characters for a legacy process (see `legacy-compat.ts`). */
 const PROCESS_FILE = /^(2\.[\w-]{11}|[\w-]{12})\.(life|sock)$/
+/** Except for a legacy process, the socket is created before the liveness file. */
+const EARLY_SOCKET_FILE = /^2\.[\w-]{11}\.sock$/
 
 export function getSocketFileName(id: string): string {
   return `${id}.sock`
 }
 
-/** Selects the liveness files and their sockets from the entries of a directory. */
+/** Selects the liveness files and the sockets from the entries of a directory. */
 export function filterProcessFiles(names: readonly string[]): string[] {
   const all = new Set(names)
-  return names.filter((name) => PROCESS_FILE.test(name) && all.has(name.replace(/sock$/, 'life')))
+  return names.filter((name) => PROCESS_FILE.test(name) && (EARLY_SOCKET_FILE.test(name) || all.has(name.replace(/sock$/, 'life'))))
+}
+
+/** Returns the id of the process that an entry of a directory shows to exist, if any. */
+export function getProcessId(name: string): string | undefined {
+  return name.endsWith('.life') || EARLY_SOCKET_FILE.test(name) ? name.slice(0, name.lastIndexOf('.')) : undefined
 }
 
 /** Whether the entries of a directory all belong to the store. */

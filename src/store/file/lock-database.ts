@@ -64,8 +64,7 @@ export class LockDatabase {
     let db: SqliteConnection | undefined
     let hasEntered = false
     try {
-      // The connections of a process share one WAL index, so a new one would inherit an index that has been deleted.
-      for (const other of openDatabases) if (other.guard.path === guard.path && !other.guard.checkFiles()) other.close()
+      LockDatabase.closeStale(guard.path)
       hasEntered = guard.tryEnter(hrtimeMs() + SPIN_MS)
       if (!hasEntered) throw createBusyError()
       const isNew = !existsSync(guard.path)
@@ -84,6 +83,16 @@ export class LockDatabase {
       if (db !== undefined) rollBack(db)
       guard.close(db, hasEntered)
       throw error
+    }
+  }
+
+  /** The connections of a process share one WAL index, so a new one would inherit an index that has been deleted. */
+  private static closeStale(path: string): void {
+    for (const other of openDatabases) {
+      if (other.guard.path !== path) continue
+      // If the files of the oldest connection are still in place, all later ones have opened the same files.
+      if (other.guard.checkFiles()) return
+      other.close()
     }
   }
 

@@ -1,59 +1,65 @@
 /** Releases the database's mutex if its owner was killed. Unlike a file lock, it is not released by the kernel. */
 
-import { sleep } from '../../util/async/timeout.js'
-import { hrtimeClock } from '../../util/time/clock.js'
-import { DatabaseMutex, getClaimant, USES_MUTEX } from './database-mutex.js'
-import { PeerMonitor } from './peer-monitor.js'
+import type { Clock } from '../../util/time/clock.js'
+import { getClaimant, readMutexOwner, withMutex } from './database-mutex.js'
+import type { PeerMonitor } from './peer-monitor.js'
 
-/** Almost every live owner releases the mutex within this time, and is then never checked. */
-const CHECK_AFTER_MS = 2
 /**
- * How long to wait for an owner of unknown status. It may have no liveness file because it is still opening the database. If it is only
- * slow, SQLite's own locks still protect it after the takeover. Its socket may also be inaccessible, as it is after a reboot.
+ * An owner is checked when it has kept the mutex for this long, and then at doubling intervals. An owner is usually slow because it lacks
+ * CPU time, and checks by all other processes would leave it even less.
+ */
+const CHECK_AFTER_MS = 25
+const MAX_CHECK_INTERVAL_MS = 250
+/**
+ * How long to wait for an owner of unknown status. It was killed before it had a liveness file, or its socket is inaccessible, as it is
+ * after a reboot. If it is alive and has no usable socket, SQLite's own locks still protect it after the takeover.
  */
 const UNKNOWN_OWNER_GRACE_MS = 500
 
-export class MutexRecovery {
-  private isChecking = false
-  private unknownOwner: { readonly owner: string; readonly sinceMs: number } | undefined
-
-  constructor(private readonly dir: string) {}
-
-  /** Checks the owner in the background. Call it whenever the database is busy. */
-  check(): void {
-    if (this.isChecking || !USES_MUTEX) return
-    this.isChecking = true
-    void this.releaseIfAbandoned()
-      // The blocked transaction reports any problem with the directory.
-      .catch(ignore)
-      .then(() => (this.isChecking = false))
-  }
-
-  private async releaseIfAbandoned(): Promise<void> {
-    const peers = new PeerMonitor(this.dir, ignore, ignore)
-    const readOwner = () => this.withMutex(peers.id, (mutex) => mutex.readOwner())
-    const owner = readOwner()
-    await sleep(hrtimeClock, CHECK_AFTER_MS)
-    if (owner === '' || readOwner() !== owner) return
-    const status = await peers.getStatus(getClaimant(owner)).finally(() => peers.close(false))
-    if (status === 'alive') return
-    if (status === 'unknown') {
-      const sinceMs = this.unknownOwner?.owner === owner ? this.unknownOwner.sinceMs : hrtimeClock.now()
-      this.unknownOwner = { owner, sinceMs }
-      if (hrtimeClock.now() - sinceMs < UNKNOWN_OWNER_GRACE_MS) return
-    }
-    this.withMutex(peers.id, (mutex) => mutex.tryTakeOver(owner) && mutex.unlock())
-  }
-
-  /** The store may not be open yet, or may be closed during a check. */
-  private withMutex<Result>(id: string, work: (mutex: DatabaseMutex) => Result): Result {
-    const mutex = new DatabaseMutex(this.dir, id)
-    try {
-      return work(mutex)
-    } finally {
-      mutex.close()
-    }
-  }
+interface Owner {
+  readonly claim: string
+  readonly sinceMs: number
+  checkAtMs: number
+  unknownSinceMs?: number | undefined
 }
 
-function ignore(): void {}
+type Peers = Pick<PeerMonitor, 'id' | 'isClosed' | 'getStatus'>
+
+export class MutexRecovery {
+  private owner: Owner | undefined
+
+  constructor(
+    private readonly dir: string,
+    private readonly clock: Pick<Clock, 'now'>,
+  ) {}
+
+  /**
+   * Checks the owner if that is due. Call it whenever the database is busy. Never rejects.
+   *
+   * @param peers of the caller. It owns the mutex during a takeover, so other processes must be able to see that it is alive
+   */
+  async check(peers: Peers): Promise<void> {
+    const nowMs = this.clock.now()
+    const claim = readMutexOwner(this.dir)
+    if (this.owner?.claim !== claim) this.owner = { claim, sinceMs: nowMs, checkAtMs: nowMs + CHECK_AFTER_MS }
+    const { owner } = this
+    if (claim === '' || nowMs < owner.checkAtMs) return
+    owner.checkAtMs = Number.POSITIVE_INFINITY
+    try {
+      if ((await this.isAbandoned(owner, peers)) && !peers.isClosed) {
+        withMutex(this.dir, peers.id, (mutex) => mutex.tryTakeOver(claim) && mutex.unlock())
+      }
+    } catch {
+      // The blocked transaction reports any problem with the directory.
+    }
+    const graceEndMs = (owner.unknownSinceMs ?? nowMs) + UNKNOWN_OWNER_GRACE_MS
+    owner.checkAtMs = Math.min(nowMs + Math.min(nowMs - owner.sinceMs, MAX_CHECK_INTERVAL_MS), graceEndMs)
+  }
+
+  private async isAbandoned(owner: Owner, peers: Peers): Promise<boolean> {
+    const status = await peers.getStatus(getClaimant(owner.claim))
+    const nowMs = this.clock.now()
+    owner.unknownSinceMs = status === 'unknown' ? (owner.unknownSinceMs ?? nowMs) : undefined
+    return status === 'ended' || nowMs - (owner.unknownSinceMs ?? nowMs) >= UNKNOWN_OWNER_GRACE_MS
+  }
+}

@@ -34,6 +34,8 @@ export class PeerSockets {
   private readonly paths: SocketPaths
   private readonly external: ExternalSockets | undefined
   private isExternal = false
+  /** Of the socket or its link in the directory. Undefined if there is none. */
+  private inode: number | undefined
   /** The connection to each peer, by process id. */
   private readonly connections = new Map<string, Socket>()
   private readonly sockets = new Set<Socket>()
@@ -60,6 +62,12 @@ export class PeerSockets {
       if (this.paths.usesFiles) copyDirectoryPermissions(this.dir, path)
     }
     this.paths.linkLegacyPath()
+    this.inode = this.paths.readOwnInode()
+  }
+
+  /** Whether the socket or its link has been deleted from the directory, or replaced by a copy. */
+  get isDeleted(): boolean {
+    return this.inode !== this.paths.readOwnInode()
   }
 
   /** Whether {@link listen} must be called again, because the external socket was deleted or a peer cannot reach it. */

@@ -1,6 +1,6 @@
 /** The addresses of the sockets that are in a lock directory itself, however long its path is. See also `external-sockets.ts`. */
 
-import { closeSync, existsSync, openSync, readlinkSync, symlinkSync } from 'node:fs'
+import { closeSync, existsSync, lstatSync, openSync, readlinkSync, symlinkSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { getSocketRoute, type Platform, type SocketRoute } from '../../util/platform.js'
@@ -39,6 +39,11 @@ export class SocketPaths {
         return isInDirectory && ensureLink(link, this.dir) ? join(link, getSocketFileName(id)) : getLegacyPath(id)
       }
     }
+  }
+
+  /** Returns the inode of this process's socket or link in the directory, if there is one. */
+  readOwnInode(): number | undefined {
+    return lstatSync(this.getFile(this.id), { throwIfNoEntry: false })?.ino
   }
 
   /** Lets legacy processes (see `legacy-compat.ts`) find the socket of this process. */

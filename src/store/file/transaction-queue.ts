@@ -3,6 +3,7 @@
  * costs more than the work itself. While another process has locked the database, the work is retried without blocking the event loop.
  */
 
+import { performance } from 'node:perf_hooks'
 import { sleep } from '../../util/async/timeout.js'
 import { yieldToEventLoop } from '../../util/async/yielding.js'
 import { withProcessAlive } from '../../util/process/keep-alive.js'
@@ -22,6 +23,13 @@ const REPORT_AFTER_MS = 200
 /** The random part of the retry delay grows with the wait, within these limits. Many processes would otherwise do nothing but retry. */
 const MIN_JITTER_MS = 2
 const MAX_JITTER_MS = 100
+/**
+ * A thread whose event loop was busy for this long between two retries gets far fewer of them than the processes that it competes with. It
+ * makes up for that by busy-waiting for a fraction of that time.
+ */
+const SLOW_LOOP_MS = 20
+const CATCH_UP_FRACTION = 0.1
+const MAX_CATCH_UP_MS = 25
 
 /** Runs `work` in a transaction, or returns {@link BUSY}. @param spin whether to busy-wait briefly for another transaction */
 export type TryTransaction<Context> = (work: (context: Context) => void, spin: boolean) => unknown
@@ -51,15 +59,27 @@ export class TransactionQueue<Context> {
   private blocked: Blocked | undefined
   /** How many entries at the front shared a transaction that failed. Each now gets its own, and thus its own result or error. */
   private soloCount = 0
+  /** The last argument of {@link retry}. */
+  private previousActiveMs = 0
+  private committedAtMs: number | undefined
 
   constructor(
     private readonly dir: string,
     private readonly clock: Clock,
+    private readonly getActiveMs = getEventLoopActiveMs,
   ) {}
 
   /** Why work is blocked, or undefined if it is not. */
   get lastError(): StoreFailure | undefined {
+    // The last attempt may be long ago, if the event loop was blocked.
+    if (this.stalledMs > REPORT_AFTER_MS) this.observeWrites()
     return this.stalledMs > REPORT_AFTER_MS ? createBlockedError(this.dir) : undefined
+  }
+
+  /** When this thread last committed, or noticed while it was blocked that another process had. */
+  get lastCommitAtMs(): number | undefined {
+    if (this.blocked !== undefined) this.observeWrites()
+    return this.committedAtMs
   }
 
   /**
@@ -103,14 +123,30 @@ export class TransactionQueue<Context> {
     await Promise.resolve()
     if (this.blocked === undefined) this.runBatch(true)
     while (this.queue.length > 0) {
-      const isBlocked = this.blocked !== undefined
-      await (isBlocked ? this.waitToRetry() : yieldToEventLoop())
-      this.runBatch(!isBlocked)
+      if (this.blocked === undefined) {
+        await yieldToEventLoop()
+        this.runBatch(true)
+      } else {
+        const activeMs = this.getActiveMs()
+        await this.waitToRetry()
+        this.retry(this.getActiveMs() - activeMs)
+      }
       if (this.stalledMs >= STALL_TIMEOUT_MS) this.rejectExpired(STALL_TIMEOUT_MS, createBlockedError)
       else if (this.blockedMs >= OVERLOAD_TIMEOUT_MS) this.rejectExpired(OVERLOAD_TIMEOUT_MS, createOverloadedError)
     }
     this.blocked = undefined
     this.isDraining = false
+  }
+
+  /** @param activeMs how long the event loop has been busy since the last attempt */
+  private retry(activeMs: number): void {
+    this.runBatch(false)
+    // A single long interval may only mean that the thread was starting, or was preempted.
+    const isSlow = Math.min(activeMs, this.previousActiveMs) >= SLOW_LOOP_MS
+    this.previousActiveMs = activeMs
+    if (!isSlow || this.stalledMs > REPORT_AFTER_MS) return
+    const untilMs = this.clock.now() + Math.min(activeMs * CATCH_UP_FRACTION, MAX_CATCH_UP_MS)
+    while (this.blocked !== undefined && this.clock.now() < untilMs) this.runBatch(true)
   }
 
   /** Runs the work at the front of the queue in one transaction. */
@@ -127,7 +163,8 @@ export class TransactionQueue<Context> {
       while (count < maxCount && queue[count]?.tryTransaction === tryTransaction && clock.now() < untilMs)
     }
     try {
-      if (tryTransaction(runEntries, spin) === BUSY) return this.onBusy()
+      if (tryTransaction(runEntries, spin) === BUSY) return this.observeWrites()
+      this.committedAtMs = clock.now()
       for (const result of results) this.dequeue()?.resolve(result)
     } catch (error) {
       if (count > 1) this.soloCount = count
@@ -136,10 +173,12 @@ export class TransactionQueue<Context> {
     this.blocked = undefined
   }
 
-  private onBusy(): void {
+  /** Records that the database is locked, and whether another process has committed since the last call. */
+  private observeWrites(): void {
     const lastWriteMs = getLastWriteMs(this.dir)
     if (this.blocked !== undefined && this.blocked.lastWriteMs === lastWriteMs) return
     const nowMs = this.clock.now()
+    if (this.blocked !== undefined) this.committedAtMs = nowMs
     this.blocked = { sinceMs: this.blocked?.sinceMs ?? nowMs, lastWriteMs, stalledSinceMs: nowMs }
   }
 
@@ -161,5 +200,15 @@ export class TransactionQueue<Context> {
   private dequeue(): Entry<Context> | undefined {
     if (this.soloCount > 0) this.soloCount -= 1
     return this.queue.shift()
+  }
+}
+
+/** Unlike the delay of a timer, this excludes the time for which an idle thread waits for a CPU. Busy-waiting would prolong that. */
+function getEventLoopActiveMs(): number {
+  try {
+    return performance.eventLoopUtilization().active
+  } catch {
+    // The runtime does not implement it.
+    return 0
   }
 }

@@ -29,7 +29,7 @@ test('delivers a message if the sender flushes and then closes immediately', asy
   const dir = createTempDir()
   const received = new Promise<string>((resolve) => createSockets(dir, 'waiter', resolve).listen(noop))
   const holder = createSockets(dir, 'holder')
-  holder.send('waiter', 'it is free')
+  void holder.send('waiter', 'it is free')
   await holder.flush()
   holder.close(true)
   expect(await received).toBe('it is free')
@@ -41,7 +41,7 @@ test('delivers a message if the sender stalls for longer than the timeout before
   const holder = createSockets(dir, 'holder')
   // Continue in the check phase, so that the event loop polls for I/O before it runs another immediate.
   await new Promise((resolve) => setImmediate(resolve))
-  holder.send('waiter', 'it is free')
+  void holder.send('waiter', 'it is free')
   const flushed = holder.flush()
   vi.runOnlyPendingTimers()
   await flushed
@@ -55,8 +55,8 @@ test('does not wait indefinitely for a peer that has exited or does not read', a
   onTestFinished(() => void silent.close())
   await once(silent, 'listening')
   const holder = createSockets(dir, 'holder')
-  holder.send('ended', 'it is free')
-  for (let i = 0; i < 10; i++) holder.send('silent', 'x'.repeat(100_000))
+  void holder.send('ended', 'it is free')
+  for (let i = 0; i < 10; i++) void holder.send('silent', 'x'.repeat(100_000))
   const sent = holder.flush()
   vi.runOnlyPendingTimers()
   await sent

@@ -3,21 +3,23 @@ import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { BUSY } from '../../../../src/store/file/lock-database.js'
 import { TransactionQueue, type TryTransaction } from '../../../../src/store/file/transaction-queue.js'
+import { ContentionFailure } from '../../../../src/store/store.js'
 import type { Clock } from '../../../../src/util/time/clock.js'
 import { createTempDir } from '../../../support/file/temp-dir.js'
 
-/** A queue whose work appends to a list. Time passes only when work takes time, or when the queue sleeps. */
+/** A queue whose work appends to a list. Time passes only when work takes time, or when the queue sleeps, which adds `blockMs`. */
 function setUp(dir = 'locks', onAttempt = (_count: number) => {}) {
-  const state = { nowMs: 0, busyUntilMs: 0, attempts: 0, committed: [] as string[][] }
+  const state = { nowMs: 0, busyUntilMs: 0, attempts: 0, sleeps: 0, blockMs: 0, committed: [] as string[][] }
   const clock: Clock = {
     now: () => state.nowMs,
     after(delayMs, fire) {
-      state.nowMs += delayMs
+      state.nowMs += delayMs + state.blockMs
+      state.sleeps += 1
       const immediate = setImmediate(fire)
       return { cancel: () => clearImmediate(immediate) }
     },
   }
-  const queue = new TransactionQueue<string[]>(dir, clock)
+  const queue = new TransactionQueue<string[]>(dir, clock, () => state.sleeps * state.blockMs)
   const connect = (): TryTransaction<string[]> => (work) => {
     onAttempt(++state.attempts)
     if (state.nowMs < state.busyUntilMs) return BUSY
@@ -91,7 +93,39 @@ test('waits longer while other processes commit, and does not call that a stall'
   state.busyUntilMs = 5_000
   expect(await write('a')).toBe('a')
   state.busyUntilMs = Number.POSITIVE_INFINITY
-  await expect(write('b')).rejects.toThrow(/other processes keep the database locked/)
+  const failed = write('b')
+  await expect(failed).rejects.toThrow(/other processes keep the database locked/)
+  await expect(failed).rejects.toBeInstanceOf(ContentionFailure)
+  expect(queue.lastCommitAtMs).toBe(state.nowMs)
+})
+
+test('does not mistake its own blocked event loop for a stalled writer', async () => {
+  const dir = createTempDir()
+  const { state, queue, write } = setUp(dir)
+  state.busyUntilMs = 500
+  const written = write('a')
+  state.nowMs = 1_000
+  expect(queue.lastCommitAtMs).toBeUndefined()
+  writeFileSync(join(dir, 'locks.db-wal'), '')
+  expect(queue.lastError).toBeUndefined()
+  await written
+})
+
+test.each([
+  { loop: 'busy', blockMs: 300, sleeps: 2 },
+  { loop: 'idle', blockMs: 0, sleeps: 49 },
+])('makes 50 attempts with $sleeps sleeps if its event loop is $loop', async ({ blockMs, sleeps }) => {
+  const dir = createTempDir()
+  const wal = join(dir, 'locks.db-wal')
+  writeFileSync(wal, '')
+  const { state, write } = setUp(dir, (count) => {
+    utimesSync(wal, count, count)
+    state.nowMs += 0.3
+    state.busyUntilMs = count < 50 ? Number.POSITIVE_INFINITY : 0
+  })
+  state.blockMs = blockMs
+  await write('a')
+  expect(state.sleeps).toBe(sleeps)
 })
 
 test('gives each connection its own transactions, and lets only one of them retry', async () => {
