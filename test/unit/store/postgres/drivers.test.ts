@@ -4,7 +4,7 @@ import { createDriverForClient } from '../../../../src/store/postgres/drivers.js
 test('closes the connection if the server rejects its first statement', async () => {
   const destroy = vi.fn()
   class Client {
-    readonly connection = { stream: { destroy } }
+    readonly connection = { stream: { on() {}, destroy } }
     readonly processID = 1
     readonly on = () => this
     readonly unref = () => {}
