@@ -1,6 +1,6 @@
 // @ts-check
 /**
- * Checks the protocol's models with Spin: every run in every `*.runs.mjs` in this directory, two at a time. Exits with 1 if a run has an unexpected
+ * Checks the protocol's models with Spin: every run in every `*.runs.mjs` in this directory, up to two at a time. Exits with 1 if a run has an unexpected
  * result, or if its search was not exhaustive.
  *
  *   node model/check.mjs [<part of a run's name> …]     checks only the matching runs
@@ -9,7 +9,7 @@
  */
 import { execFile } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { availableParallelism, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 
@@ -36,7 +36,7 @@ import { fileURLToPath } from 'node:url'
  */
 
 const MODEL_DIR = fileURLToPath(new URL('.', import.meta.url))
-const CONCURRENCY = 2
+const CONCURRENCY = Math.min(2, availableParallelism())
 const MAX_DEPTH = 5_000_000
 const MAX_MEMORY_MB = 3_000
 const RUN_TIMEOUT_MS = 600_000

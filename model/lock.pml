@@ -5,8 +5,9 @@
 #include "reached.pml"
 #include "bounds.pml"
 
-/* The state of a claim. The server knows that a CRASHED claim has no subscriber; a CRASHED_UNDETECTED claim's connection stays open. */
-mtype:phases = { IDLE, WAITING, HOLDING, RELEASING, DONE, CRASHED, CRASHED_UNDETECTED };
+/* The state of a claim. A STARTING claim has the lock, but its caller does not run yet.
+   The server knows that a CRASHED claim has no subscriber; a CRASHED_UNDETECTED claim's connection stays open. */
+mtype:phases = { IDLE, WAITING, STARTING, HOLDING, RELEASING, DONE, CRASHED, CRASHED_UNDETECTED };
 /* The message in flight between a claim and the server. Replies that do not change the claim's state are not modeled. */
 mtype:messages = { NO_MESSAGE, ACQUIRE, GRANTED, RENEW, RENEWED };
 
@@ -18,29 +19,34 @@ byte pushed[CLAIMS];          /* a pushed grant in flight, encoded like server_l
 bool late_request[CLAIMS];           /* a failed request that may still reach the server */
 bool in_doubt[CLAIMS];          /* the claim knows that it may have a late request */
 byte pending_releases[CLAIMS];         /* releases or cancellations that the server has not acknowledged */
+bool will_retry[CLAIMS];         /* the renewal before the start failed, so the claim acquires again after its release */
 byte unfinished = CLAIMS;
 byte clock_rollbacks = CLOCK_ROLLBACKS;
 byte restarts = RESTARTS;
 byte slow_ticks = SLOW_TICKS;
 byte losses = LOSSES;
 byte crashes = CRASHES;
+byte forced_releases = FORCED_RELEASES;
 
 #include "tokens.pml"
 #include "server.pml"
 
 #define IS_FINISHED(id) (phase[id] == DONE || phase[id] == CRASHED || phase[id] == CRASHED_UNDETECTED)
 #define IS_VALID(id) (phase[id] == HOLDING && lease[id] > 0)
+#define HAS_LOCK(id) (phase[id] == STARTING || phase[id] == HOLDING)
+#define HAS_TWO_THIRDS(ticks) (3 * (ticks) >= 2 * LEASE)
+#define CAN_START(id) (HAS_TWO_THIRDS(lease[id]) && IS_TOKEN_CONFIRMED(id))
 
 /* Symmetry reduction: claims of the same kind are interchangeable, so they start in a fixed order. */
 #define IS_NEXT(id) (id == 0 || REPEAT || phase[(id + CLAIMS - 1) % CLAIMS] != IDLE || KIND(id) != KIND((id + CLAIMS - 1) % CLAIMS))
-#define KIND(id) (IS_EXCLUSIVE(id) + 2 * PERMITS(id) + 8 * (SLOW_TICKS && id == 0))
+#define KIND(id) (IS_EXCLUSIVE(id) + 2 * PERMITS(id) + 8 * (SLOW_TICKS && id == 0) + 16 * (HANDOFF && !IS_EXCLUSIVE(id) && id < 2))
 
-hidden byte holders, exclusives, permits;
+hidden byte holders, exclusives, permits, has_initial_lease;
 
-/* At most LIMIT permits are valid at once, and an exclusive holder is the only holder, unless the server has lost its data. */
+/* At most LIMIT permits are valid at once, and an exclusive holder is the only holder, except after data loss or a forced release. */
 inline check_holders() {
   skip;
-#if !RESTARTS
+#if !RESTARTS && !FORCED_RELEASES
   holders = 0;
   exclusives = 0;
   permits = 0;
@@ -63,18 +69,38 @@ inline send_acquire(id) {
   validity[id] = LEASE - MARGIN
 }
 
-inline start_holding(id, ticks) {
+/* The caller's code starts, with at least two thirds of the lease: by its own clock, and on the server unless the lock was taken away. */
+inline start_holding(id) {
   phase[id] = HOLDING;
+  printf("claim %d acquires the lock for %d ticks\n", id, lease[id]);
+  use_token(id);
+  check_holders();
+#if CHECK_INITIAL_LEASE
+  has_initial_lease = HAS_TWO_THIRDS(lease[id]) && (RESTARTS || FORCED_RELEASES || HAS_TWO_THIRDS(server_lease[id] - EXPIRED));
+  assert(has_initial_lease)
+#endif
+}
+
+/* A pause between a message and this check is equivalent to a later message, so both are one step. */
+inline try_start(id) {
+  if
+  :: phase[id] == STARTING && CAN_START(id) -> start_holding(id)
+  :: else
+  fi
+}
+
+inline receive_grant(id, ticks) {
+  phase[id] = STARTING;
   lease[id] = ticks;
   validity[id] = 0;
   pushed[id] = NONE;
   clear_ticket(id);
-  printf("claim %d acquires the lock for %d ticks\n", id, lease[id]);
-  check_holders()
+  printf("claim %d receives its grant\n", id)
 }
 
 /* If a request is in doubt, the claim releases twice: one of the releases finds nothing, and leaves a tombstone. */
 inline start_release(id) {
+  will_retry[id] = !ABORT && phase[id] == STARTING; /* with ABORT, another claim models the retry */
   phase[id] = RELEASING;
   in_flight[id] = (in_flight[id] == ACQUIRE -> ACQUIRE : NO_MESSAGE);
   lease[id] = 0;
@@ -113,13 +139,16 @@ end: /* a valid end state: the run stops at its token bound */
     }
 
   /* The server receives the request. A claim that is no longer waiting ignores the reply. */
-  :: d_step { in_flight[i] == ACQUIRE ->
+  :: atomic { in_flight[i] == ACQUIRE -> CHOOSE_PUSHED_LEASE; d_step {
       acquire(i);
       if
-      :: phase[i] == WAITING && caller_granted -> in_flight[i] = GRANTED; printf("the server grants the lock to claim %d\n", i)
+      :: phase[i] == WAITING && caller_granted ->
+        in_flight[i] = GRANTED;
+        FENCE_ONLY(reply_grant[i] = server_grant[i]);
+        printf("the server grants the lock to claim %d\n", i)
       :: else -> in_flight[i] = NO_MESSAGE; validity[i] = 0; printf("the server receives the request of claim %d\n", i)
       fi
-    }
+    } }
   :: d_step { in_flight[i] == GRANTED ->
       in_flight[i] = NO_MESSAGE;
       if
@@ -127,10 +156,16 @@ end: /* a valid end state: the run stops at its token bound */
 #ifdef COUNT_FROM_REPLY
         validity[i] = LEASE - MARGIN;
 #endif
-        start_holding(i, validity[i]);
+        receive_token(i, reply_grant[i]);
+        receive_grant(i, validity[i]);
+#ifdef START_LATE_REPLY
+        start_holding(i);
+#endif
+        try_start(i);
         REACHED("acquired by a reply")
       :: else -> validity[i] = 0 /* the grant is stale, or the claim is no longer waiting */
-      fi
+      fi;
+      FENCE_ONLY(reply_grant[i] = 0)
     }
 
   /* The periodic poll, and any other reason to repeat the request. */
@@ -143,47 +178,58 @@ end: /* a valid end state: the run stops at its token bound */
   :: d_step { phase[i] == WAITING && pushed[i] != NONE ->
       if
 #ifdef TRUST_STALE_GRANTS
-      :: pushed[i] != NONE -> start_holding(i, WINDOW - MARGIN)
+      :: pushed[i] != NONE -> receive_grant(i, LEASE - MARGIN); try_start(i)
 #endif
       :: pushed[i] > EXPIRED ->
-        start_holding(i, pushed[i] - EXPIRED);
-        REACHED("acquired by a pushed grant")
+        receive_token(i, pushed_grant[i]);
+        receive_grant(i, pushed[i] - EXPIRED);
+#ifdef START_SHORT_PUSH
+        start_holding(i);
+#endif
+        try_start(i);
+        if
+        :: phase[i] == HOLDING -> REACHED("acquired by a pushed grant")
+        :: else -> REACHED("a pushed grant is too short to start")
+        fi
       :: else ->
 #if LEASES_EXPIRE && !TIMELY_DELIVERY
         REACHED("a pushed grant is stale");
 #endif
+        FENCE_ONLY(pushed_grant[i] = 0);
         pushed[i] = NONE
       fi
     }
 
-#if RENEW_LEASES
   /* A renewal waits for any earlier request, because both use the same connection. */
-  :: d_step { IS_VALID(i) && in_flight[i] == NO_MESSAGE ->
+  :: d_step { (phase[i] == STARTING -> !CAN_START(i) : RENEW_LEASES && IS_VALID(i)) && in_flight[i] == NO_MESSAGE ->
+      FENCE_ONLY(is_confirming[i] = is_unconfirmed[i]);
+      printf("claim %d renews\n", i);
       in_flight[i] = RENEW;
       validity[i] = LEASE - MARGIN
     }
   :: d_step { in_flight[i] == RENEW ->
       renew(i);
       if
-      :: phase[i] == HOLDING && was_held -> in_flight[i] = RENEWED
-      :: phase[i] == HOLDING && !was_held -> in_flight[i] = NO_MESSAGE; start_release(i); printf("claim %d learns that it lost the lock\n", i)
+      :: HAS_LOCK(i) && was_held -> in_flight[i] = RENEWED
+      :: HAS_LOCK(i) && !was_held -> in_flight[i] = NO_MESSAGE; start_release(i); printf("claim %d learns that it lost the lock\n", i)
       :: else -> in_flight[i] = NO_MESSAGE; validity[i] = 0
       fi
     }
   :: d_step { in_flight[i] == RENEWED ->
       in_flight[i] = NO_MESSAGE;
       if
-      :: phase[i] == HOLDING ->
+      :: HAS_LOCK(i) ->
         lease[i] = (validity[i] > lease[i] -> validity[i] : lease[i]);
+        confirm_token(i);
+        try_start(i);
         check_holders();
         REACHED("a renewal")
       :: else
       fi;
       validity[i] = 0
     }
-#endif
 
-#if FENCE
+#if WRITES
   /* A process checks its lock and writes, possibly with an arbitrarily long pause in between. */
   :: d_step { IS_VALID(i) -> write(token[i], sequence[i]) }
   :: d_step { IS_VALID(i) && delayed_token == 0 ->
@@ -191,9 +237,38 @@ end: /* a valid end state: the run stops at its token bound */
       delayed_sequence = sequence[i];
       printf("claim %d pauses before writing with token %d\n", i, token[i])
     }
-  :: d_step { HANDOFF && IS_VALID(i) && token_is_time[i] && WITHIN_TOKEN_BOUND ->
+#endif
+#if HANDOFF
+  :: d_step { IS_VALID(i) && HAS_TWO_THIRDS(lease[i]) && HAS_HANDOFF_TOKEN(i) && WITHIN_TOKEN_BOUND ->
       hand_off(i);
+      phase[i] = STARTING;
       printf("claim %d hands the lock off within its process, with token %d\n", i, token[i])
+    }
+#ifdef HANDOFF_SHORT_LEASE
+  :: d_step { IS_VALID(i) && HAS_HANDOFF_TOKEN(i) && WITHIN_TOKEN_BOUND -> hand_off(i); start_holding(i) }
+#endif
+  /* Time can pass between a handoff and the start of the next holder. */
+  :: d_step { phase[i] == STARTING && CAN_START(i) -> start_holding(i) }
+#ifdef CHECK_ONLY_AT_HANDOFF
+  :: d_step { phase[i] == STARTING && lease[i] > 0 && token[i] > first_token[own_grant[i]] -> start_holding(i) }
+#endif
+#endif
+
+#if FORCED_RELEASES
+  :: atomic { forced_releases > 0 && server_lease[i] > EXPIRED -> CHOOSE_PUSHED_LEASE; d_step {
+      forced_releases--;
+      printf("the lock of claim %d is force-released\n", i);
+      remove_holders(1 << i);
+      grant_waiters(NO_CLAIM);
+      skip /* a d_step cannot end with a loop */
+    } }
+  :: d_step { forced_releases > 0 && IS_EXCLUSIVE(i) && in_flight[i] == ACQUIRE && phase[i] == WAITING && ticket[i] == 0 && server_lease[i] == NONE ->
+      forced_releases--;
+      printf("claim %d steals the lock\n", i);
+      remove_holders(255);
+      grant(i, LEASE);
+      FENCE_ONLY(reply_grant[i] = server_grant[i]);
+      in_flight[i] = GRANTED
     }
 #endif
 
@@ -202,19 +277,30 @@ end: /* a valid end state: the run stops at its token bound */
       start_release(i);
       printf("claim %d releases the lock\n", i)
     }
-  :: d_step { ABORT && phase[i] == WAITING ->
+  :: d_step { ABORT && (phase[i] == WAITING || phase[i] == STARTING) ->
       start_release(i);
       printf("claim %d aborts\n", i)
     }
-  :: d_step { phase[i] == RELEASING && in_flight[i] != ACQUIRE ->
+  :: atomic { phase[i] == RELEASING && in_flight[i] != ACQUIRE -> CHOOSE_PUSHED_LEASE; d_step {
       release(i);
       pending_releases[i]--;
       printf("the server processes a release of claim %d\n", i);
       if
-      :: pending_releases[i] == 0 -> finish(i, DONE)
+      :: pending_releases[i] == 0 && !will_retry[i] -> finish(i, DONE)
+      :: pending_releases[i] == 0 && will_retry[i] ->
+        /* The retry has a new id, and the tombstone rejects a late request with the old one. */
+        late_request[i] = late_request[i] && !tombstone[i];
+        tombstone[i] = false;
+        will_retry[i] = false;
+        clear_token(i);
+        phase[i] = WAITING;
+#if !ABORT && RESTARTS
+        REACHED("a lock that was lost before the start is requested again");
+#endif
+        send_acquire(i)
       :: else
       fi
-    }
+    } }
 
   /* The connection breaks, or a reply times out. The request in flight may have been executed, may be executed later, or may be lost. */
   :: d_step { in_flight[i] != NO_MESSAGE && losses > 0 ->
@@ -228,22 +314,22 @@ end: /* a valid end state: the run stops at its token bound */
       validity[i] = 0;
       printf("claim %d loses its connection\n", i)
     }
-  :: d_step { phase[i] == RELEASING && in_flight[i] != ACQUIRE && losses > 0 ->
+  :: atomic { phase[i] == RELEASING && in_flight[i] != ACQUIRE && losses > 0 -> CHOOSE_PUSHED_LEASE; d_step {
       losses--;
       release(i);
       printf("the server processes a release of claim %d, and the reply is lost\n", i)
-    }
+    } }
   /* Only needed with TIMELY_DELIVERY: otherwise a late notification is equivalent to a lost one. */
   :: d_step { TIMELY_DELIVERY && pushed[i] != NONE && losses > 0 ->
       losses--;
       pushed[i] = NONE;
       printf("the notification to claim %d is lost\n", i)
     }
-  :: d_step { late_request[i] ->
+  :: atomic { late_request[i] -> CHOOSE_PUSHED_LEASE; d_step {
       late_request[i] = false;
       printf("a late request of claim %d arrives\n", i);
       acquire(i)
-    }
+    } }
 
   /* A process crashes, and the server may or may not detect it immediately. A paused process simply takes no steps. */
   :: d_step { phase[i] != IDLE && !IS_FINISHED(i) && crashes > 0 ->
@@ -265,7 +351,7 @@ end: /* a valid end state: the run stops at its token bound */
 }
 
 /* Supports at most four claims. */
-#define IS_LATE(id) (validity[id] == 1 || (phase[id] == WAITING && pushed[id] == EXPIRED + 1))
+#define IS_LATE(id) (validity[id] == 1 || phase[id] == STARTING || (phase[id] == WAITING && pushed[id] == EXPIRED + 1))
 #define NONE_IS_LATE \
   !(IS_LATE(0) || (CLAIMS > 1 && IS_LATE(1 % CLAIMS)) || (CLAIMS > 2 && IS_LATE(2 % CLAIMS)) || (CLAIMS > 3 && IS_LATE(3 % CLAIMS)))
 #define MAY_TICK (LEASES_EXPIRE && (!TIMELY_DELIVERY || NONE_IS_LATE))
@@ -303,13 +389,15 @@ end:
       printf("tick, except for claim 0\n")
     }
 #endif
-#if FENCE
+#if WRITES
   :: d_step { delayed_token > 0 ->
       write(delayed_token, delayed_sequence);
       delayed_token = 0;
       delayed_sequence = 0;
       printf("the delayed write arrives\n")
     }
+#endif
+#if FENCE
   :: d_step { clock_rollbacks > 0 && micros > 2 ->
       clock_rollbacks--;
       micros = micros - 2;

@@ -7,6 +7,8 @@
 const MUTUAL_EXCLUSION = /exclusives==0/
 const NO_PERMIT_LEAK = /used_permits==leased_permits/
 const NO_GRANT_AFTER_RELEASE = /was_released/
+const INITIAL_LEASE = /has_initial_lease/
+const TOKEN_ORDER = /tokens_ordered/
 const NO_STALE_WRITE = /writer_sequence>=written_sequence|delayed_sequence>=written_sequence|sequence\[i\]>=written_sequence/
 
 const MUTEX = {}
@@ -15,10 +17,19 @@ const THREE_CLAIMS = { CLAIMS: 3 }
 const SEMAPHORE = { CLAIMS: 3, EXCLUSIVE: 0, LIMIT: 2 }
 /** Holders subtract a margin of one tick from a lease of three. */
 const SLOW_CLOCK = { LEASE: 3, WINDOW: 2, SLOW_TICKS: 1, MARGIN: 1 }
-const FENCE = { FENCE: 1, HANDOFF: 1, RENEW_LEASES: 0 }
-const ROLLBACK = { FENCE: 1, CLOCK_ROLLBACKS: 1 }
-/** No lease expires here, because the protocol does not cover a last token that was never reported to the server. */
-const HANDOFF_AND_ROLLBACK = { FENCE: 1, HANDOFF: 1, CLOCK_ROLLBACKS: 1, LEASES_EXPIRE: 0, TOKENS: 6 }
+const HANDOFF = { FENCE: 1, HANDOFF: 1, RENEW_LEASES: 0 }
+/** A holder needs two of three ticks, and the claim window has one. */
+const START = { CHECK_INITIAL_LEASE: 1, LEASE: 3 }
+const START_AFTER_HANDOFF = { ...START, ...HANDOFF, RENEW_LEASES: 1 }
+const FENCE = { ...HANDOFF, WRITES: 1 }
+const FORCED_RELEASE = { ...HANDOFF, FORCED_RELEASES: 1, TOKENS: 5 }
+const DATA_LOSS = { ...HANDOFF, RESTARTS: 1, TOKENS: 5 }
+/** No lease expires here, because a tick does not advance the clock of tokens, and only a forced release should put tokens ahead of it. */
+const FORCED_RELEASE_AND_DATA_LOSS = { ...THREE_CLAIMS, FENCE: 1, RENEW_LEASES: 0, FORCED_RELEASES: 2, RESTARTS: 1, LEASES_EXPIRE: 0 }
+const COUNTED = { ...FORCED_RELEASE, ...SEMAPHORE, RESTARTS: 1, LEASES_EXPIRE: 0, TOKENS: 4 }
+const NO_SKIP = { ...FENCE, SKIP_TOKENS: 0 }
+const ROLLBACK = { FENCE: 1, WRITES: 1, CLOCK_ROLLBACKS: 1 }
+const HANDOFF_AND_ROLLBACK = { FENCE: 1, HANDOFF: 1, CLOCK_ROLLBACKS: 1, TOKENS: 6 }
 /** Every holder releases, and no waiter aborts. */
 const COOPERATIVE = { ABORT: 0, RENEW_LEASES: 0, TIMELY_DELIVERY: 1 }
 const NOTIFICATIONS_ONLY = { ...COOPERATIVE, ...THREE_CLAIMS, POLL: 0 }
@@ -63,7 +74,17 @@ export default [
   holds('tokens: local handoffs and a delayed write', FENCE),
   holds('tokens: server clock rollback', ROLLBACK),
   holds('tokens: local handoffs and server clock rollback', HANDOFF_AND_ROLLBACK),
-  holds('tokens: server restart with data loss', { FENCE: 1, RESTARTS: 1 }),
+  holds('tokens: server restart with data loss', { FENCE: 1, WRITES: 1, RESTARTS: 1 }),
+  holds('tokens: local handoffs and a forced release', FORCED_RELEASE),
+  holds('tokens: local handoffs and data loss', DATA_LOSS),
+  holds('tokens: two forced releases and data loss', FORCED_RELEASE_AND_DATA_LOSS),
+  holds('tokens: semaphore handoffs, a forced release and data loss', COUNTED),
+  holds('tokens: two readers, a writer and a forced release', { ...FORCED_RELEASE, CLAIMS: 3, EXCLUSIVE: 4, LIMIT: 9, LEASES_EXPIRE: 0 }),
+  holds('tokens: expiry on a server that skips no tokens', NO_SKIP),
+  holds('initial lease: replies and pushed grants', START),
+  holds('initial lease: local handoffs', START_AFTER_HANDOFF),
+  holds('initial lease: a slow clock, a lost connection', { ...START, ...SLOW_CLOCK, ...LOSSES }),
+  holds('initial lease: semaphore', { ...START, EXCLUSIVE: 0, LIMIT: 2, TWO_PERMITS: 1 }),
   holds('progress: notifications only, none lost', NOTIFICATIONS_ONLY, 'all_claims_finish'),
   holds(
     'progress: notifications only, semaphore with different limits',
@@ -84,10 +105,27 @@ export default [
   caught('a canceled id is granted', LOSSES, { IGNORE_TOMBSTONES: 1 }, NO_GRANT_AFTER_RELEASE),
   caught('a claim with an in-doubt request is canceled only once', LOSSES, { CANCEL_ONCE: 1 }, NO_GRANT_AFTER_RELEASE),
   caught('a request that fails after its claim has settled is ignored', LOSSES, { IGNORE_LATE_FAILURE: 1 }, NO_GRANT_AFTER_RELEASE),
-  caught("a token is the server's time", ROLLBACK, { TOKEN_IS_TIME: 1 }, NO_STALE_WRITE),
+  caught("a token is the server's time", ROLLBACK, { TOKEN_IS_TIME: 1 }, TOKEN_ORDER),
   caught('a handoff reuses the token', FENCE, { HANDOFF_SAME_TOKEN: 1 }, NO_STALE_WRITE),
-  caught("local tokens increase faster than the server's time", FENCE, { HANDOFF_TOO_FAST: 1 }, NO_STALE_WRITE),
-  caught('a release does not report the last token', HANDOFF_AND_ROLLBACK, { NO_TOKEN_REPORT: 1 }, NO_STALE_WRITE),
+  caught("local tokens increase faster than the server's time", NO_SKIP, { HANDOFF_TOO_FAST: 1 }, TOKEN_ORDER),
+  caught('a release does not report the last token', HANDOFF_AND_ROLLBACK, { NO_TOKEN_REPORT: 1 }, TOKEN_ORDER),
+  caught('handoff tokens follow the clock', DATA_LOSS, { HANDOFF_FOLLOWS_CLOCK: 1 }, TOKEN_ORDER),
+  caught('handoff tokens have no upper bound', FORCED_RELEASE, { UNLIMITED_HANDOFFS: 1 }, TOKEN_ORDER),
+  caught('a forced release skips no tokens', FORCED_RELEASE, { SKIP_TOKENS: 0 }, TOKEN_ORDER),
+  caught('an expiry skips no tokens', HANDOFF_AND_ROLLBACK, { SKIP_TOKENS: 0 }, TOKEN_ORDER),
+  caught("a newer grant's tokens are used without confirmation", COUNTED, { BORROW_UNCONFIRMED: 1 }, TOKEN_ORDER),
+  caught('(assumption) the clock has not passed the lost tokens', DATA_LOSS, { RESTART_TOO_SOON: 1 }, TOKEN_ORDER),
+  caught(
+    '(assumption) the lost tokens were ahead of the clock',
+    FORCED_RELEASE_AND_DATA_LOSS,
+    { RESTART_AFTER_GRANT_TIME: 1 },
+    TOKEN_ORDER,
+  ),
+  caught('(known gap) a renewal extends a later grant of its id', FENCE, { RENEW_LATER_GRANT: 1 }, TOKEN_ORDER),
+  caught('a holder starts with the claim window', START, { START_SHORT_PUSH: 1 }, INITIAL_LEASE),
+  caught('a holder starts after a late reply', START, { START_LATE_REPLY: 1 }, INITIAL_LEASE),
+  caught('a holder starts with any lease that is handed off', START_AFTER_HANDOFF, { HANDOFF_SHORT_LEASE: 1 }, INITIAL_LEASE),
+  caught('a holder starts without a check after its handoff', START_AFTER_HANDOFF, { CHECK_ONLY_AT_HANDOFF: 1 }, INITIAL_LEASE),
   caught(
     'a release does not grant to the next waiter',
     NOTIFICATIONS_ONLY,

@@ -8,10 +8,6 @@
 #define EXPIRED 1
 #define NO_CLAIM CLAIMS
 
-#define IS_EXCLUSIVE(id) ((EXCLUSIVE >> (id)) & 1)
-#define PERMITS(id) (1 + ((TWO_PERMITS >> (id)) & 1))
-#define LIMIT_OF(id) (LIMIT - ((LOWER_LIMIT >> (id)) & 1))
-
 byte server_lease[CLAIMS];          /* the holder's lease */
 bool queued[CLAIMS];
 byte ticket[CLAIMS];           /* queue order, which a claim keeps when it leaves the queue; 0: no ticket */
@@ -21,7 +17,10 @@ bool held_exclusively;
 byte next_expiry;
 
 /* Scratch variables, not part of the state: every step writes them before reading them. */
-hidden byte other, first, last, leased_permits, was_released, caller_granted, was_held;
+hidden byte other, first, last, leased_permits, was_released, caller_granted, was_held, pushed_lease;
+
+/* includes/queue.lua, push_grant: a connected waiter with a recent request gets the full lease. The model allows either lease at any time. */
+#define CHOOSE_PUSHED_LEASE if :: pushed_lease = WINDOW :: pushed_lease = LEASE fi
 
 /* includes/state.lua, fits */
 #define FITS(id) (used_permits == 0 || (!IS_EXCLUSIVE(id) && !held_exclusively && used_permits + PERMITS(id) <= LIMIT_OF(id)))
@@ -34,7 +33,7 @@ inline remove_expired() {
     next_expiry = NONE;
     for (other : 0 .. CLAIMS - 1) {
       if
-      :: server_lease[other] == EXPIRED -> server_lease[other] = NONE
+      :: server_lease[other] == EXPIRED -> server_lease[other] = NONE; revoke(other)
       :: server_lease[other] > EXPIRED ->
         used_permits = used_permits + PERMITS(other);
         next_expiry = (next_expiry == NONE || server_lease[other] < next_expiry -> server_lease[other] : next_expiry)
@@ -129,10 +128,12 @@ inline grant_waiters(caller) {
         caller_granted = true;
         grant(first, LEASE)
       :: else ->
-        grant(first, WINDOW);
+        grant(first, pushed_lease);
         printf("  the server grants the lock to claim %d, and notifies it\n", first);
         if
-        :: phase[first] == WAITING -> pushed[first] = server_lease[first] - MARGIN
+        :: phase[first] == WAITING ->
+          pushed[first] = server_lease[first] - MARGIN;
+          FENCE_ONLY(pushed_grant[first] = server_grant[first])
         :: else /* the claim is no longer waiting */
         fi
       fi
@@ -177,6 +178,14 @@ inline acquire(id) {
 /* ops/renew.lua */
 inline renew(id) {
   was_held = server_lease[id] > EXPIRED;
+#if FENCE
+  /* The id may have been granted again. See "Known gaps" in README.md. */
+#ifdef RENEW_LATER_GRANT
+  replaced_token[id] = (was_held && server_grant[id] != own_grant[id] -> max_used_token : 0);
+#else
+  was_held = was_held && server_grant[id] == own_grant[id];
+#endif
+#endif
   if
 #ifdef RENEW_RECREATES
   :: !was_held ->
@@ -184,9 +193,7 @@ inline renew(id) {
     was_held = true;
     grant(id, LEASE)
 #endif
-  :: was_held ->
-    record_token(id);
-    extend(id)
+  :: was_held -> extend(id)
 #ifdef RENEW_WITHOUT_OWNER_CHECK
   :: !was_held && used_permits > 0 -> was_held = true
 #endif
@@ -221,10 +228,20 @@ inline release(id) {
 #endif
 }
 
-/* A restart with data loss. The server's clock keeps running. */
+/* ops/force-release.lua, remove_holders: `ids` is a bit mask. The holders are not notified, because that message can be lost. */
+inline remove_holders(ids) {
+  for (other : 0 .. CLAIMS - 1) {
+    server_lease[other] = (server_lease[other] != NONE && ((ids) >> other) & 1 -> EXPIRED : server_lease[other])
+  }
+  next_expiry = EXPIRED;
+  remove_expired()
+}
+
+/* A restart with data loss. By assumption, the server's clock is then more than HANDOFF_TOKENS past the token of the last grant. */
 inline restart() {
   for (other : 0 .. CLAIMS - 1) {
     server_lease[other] = NONE;
+    revoke(other);
     queued[other] = false;
     tombstone[other] = false
   }
@@ -232,6 +249,7 @@ inline restart() {
   held_exclusively = false;
   next_expiry = NONE;
 #if FENCE
+  micros = MAX(micros, min_restart_micros);
   last_token = 0
 #endif
 }
