@@ -121,7 +121,7 @@ export default [
     { RESTART_AFTER_GRANT_TIME: 1 },
     TOKEN_ORDER,
   ),
-  caught('(known gap) a renewal extends a later grant of its id', FENCE, { RENEW_LATER_GRANT: 1 }, TOKEN_ORDER),
+  caught('(assumption) a renewal extends a later grant of its id', FENCE, { RENEW_LATER_GRANT: 1 }, TOKEN_ORDER),
   caught('a holder starts with the claim window', START, { START_SHORT_PUSH: 1 }, INITIAL_LEASE),
   caught('a holder starts after a late reply', START, { START_LATE_REPLY: 1 }, INITIAL_LEASE),
   caught('a holder starts with any lease that is handed off', START_AFTER_HANDOFF, { HANDOFF_SHORT_LEASE: 1 }, INITIAL_LEASE),

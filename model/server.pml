@@ -179,7 +179,7 @@ inline acquire(id) {
 inline renew(id) {
   was_held = server_lease[id] > EXPIRED;
 #if FENCE
-  /* The id may have been granted again. See "Known gaps" in README.md. */
+  /* The id may have been granted again. See "Assumptions about tokens" in README.md. */
 #ifdef RENEW_LATER_GRANT
   replaced_token[id] = (was_held && server_grant[id] != own_grant[id] -> max_used_token : 0);
 #else

@@ -164,6 +164,8 @@ export class AcquireRequester {
     // A pushed grant may lack replica acknowledgment, a check for a cached result, or proof that this process is alive. Resending the
     // request provides all three, and renews the grant.
     if (pushed && (request.minReplicas || request.acceptCachedResult || this.context.store.detectsProcessExit)) return this.resend(slot)
+    // A renewal compares only the id, so it would confirm the pushed token even if a later grant has replaced it.
+    if (pushed && slot.mayBeGrantedAgain) return this.resend(slot)
     const nowMs = this.context.clock.now()
     if (deadlineMs(grant.validUntilMs, claim.ttlMs) <= nowMs + missedMs(this.context.clock, grant.validUntilMs - claim.ttlMs)) {
       // The grant is too old to use. Resending the request renews it, or puts the claim back into the queue.

@@ -264,6 +264,7 @@ export class QueueSlot {
   private state: SlotState = 'idle'
   /** Something changed while a request was outstanding, so its reply may be stale. Survives a failure. */
   private needsResend = false
+  private hasReply = false
   /** When the last request was sent. Undefined if no request can have left state in the store. */
   sentAtMs: number | undefined
   /** The claim info (JSON that describes the caller, see `lock-info.ts`) that the last request sent to the store. */
@@ -334,6 +335,11 @@ export class QueueSlot {
     return this.state === 'closing'
   }
 
+  /** A repeated request may be on its way to the store. If the grant of this id is lost, that request obtains one with another token. */
+  get mayBeGrantedAgain(): boolean {
+    return this.inDoubt || (this.state === 'inFlight' && this.hasReply)
+  }
+
   /** Starts a request if the slot is idle, and returns whether it did. @param isResend otherwise, send one after the next reply */
   submit(isResend: boolean): boolean {
     const { isIdle } = this
@@ -357,6 +363,7 @@ export class QueueSlot {
 
   markReplied(): void {
     this.state = this.isClosed ? 'closed' : 'idle'
+    this.hasReply = true
     this.failureCount = 0
   }
 

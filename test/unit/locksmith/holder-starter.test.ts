@@ -30,6 +30,17 @@ async function replyLate(request: { reply(reply: never): Promise<void> }, reply:
   await request.reply(reply as never)
 }
 
+test('a grant that is pushed during a poll yields to the reply, which may have a later token', async () => {
+  const entry = startAcquire()
+  await flushPromises()
+  await store.take('acquire').reply(waitingReply())
+  await clock.advance(store.checkEveryMs * 1.5)
+  const poll = store.take('acquire')
+  store.listener?.granted(sharedGrantId(), { fencingToken: FIRST_TOKEN, validUntilMs: clock.now() + TTL_MS })
+  await poll.reply({ ...grantedReply(), fencingToken: 2 * FIRST_TOKEN })
+  expect(entry.lock?.fencingToken).toBe(2 * FIRST_TOKEN)
+})
+
 describe('a lock with a short lease', () => {
   test.each([{}, { autoExtend: false }, { maxHoldMs: TTL_MS }])('is renewed before the caller receives it: %o', async (options) => {
     const { entry, renewal } = await pushShortGrant(options)
