@@ -26,13 +26,18 @@ const START_TOLERANCE_MS = 2_000
 /** Returns a random lock name that no other process uses. */
 export const createTestLockName = (): string => `doctor:${randomBytes(8).toString('hex')}`
 
-/** Acquires and releases a lock. A failure suggests `remedy`. Library warnings become findings that refer to the documentation `page`. */
-export async function checkAcquire(locksmith: Locksmith, remedy: string, page: string): Promise<Finding[]> {
-  const findings: Finding[] = []
-  const unsubscribe = onLockEvent('halocksmith:warning', ({ code, message }) => {
+/** Adds library warnings to `findings`, with a reference to the documentation `page`, until the returned function is called. */
+export function collectWarnings(findings: Finding[], page: string): () => void {
+  return onLockEvent('halocksmith:warning', ({ code, message }) => {
     // `redis-settings.ts` reports the eviction policy, and an unreachable store makes the acquire fail.
     if (code !== 'EVICTION' && code !== 'UNREACHABLE') findings.push(warning(message, 'Locking works, but is degraded.', `See ${page}.`))
   })
+}
+
+/** Acquires and releases a lock. A failure suggests `remedy`. Library warnings become findings that refer to the documentation `page`. */
+export async function checkAcquire(locksmith: Locksmith, remedy: string, page: string): Promise<Finding[]> {
+  const findings: Finding[] = []
+  const unsubscribe = collectWarnings(findings, page)
   try {
     await locksmith.using(createTestLockName(), { waitMs: WAIT_MS, ttlMs: TTL_MS }, () => undefined)
     findings.push(note('acquired and released a test lock'))

@@ -9,7 +9,7 @@ import { TWO_TABLES } from '../../../store/postgres/table-setup.js'
 import { wallMs } from '../../../util/time/native-timers.js'
 import { type Finding, note, problem, unchecked, warning } from './finding.js'
 import { measureLatency } from './latency.js'
-import { checkAbandonedLocks, checkAcquire } from './locks.js'
+import { checkAbandonedLocks, checkAcquire, collectWarnings } from './locks.js'
 import { checkOtherRoles, checkPrivileges } from './postgres-table.js'
 import { checkClockSkew } from './redis-settings.js'
 
@@ -82,10 +82,14 @@ async function checkTable(connection: DriverConnection, { table }: PostgresSetti
 async function checkLocking(locksmith: Locksmith, options: LocksmithOptions): Promise<Finding[]> {
   const acquireFindings = await checkAcquire(locksmith, ACQUIRE_REMEDY, PAGE)
   if (hasProblem(acquireFindings)) return acquireFindings
-  const [acquireLatency, wakeupLatency] = (await measureLatency(locksmith, options, SLOW_WAKEUP)) as [Finding, Finding]
-  // If notifications do not work, the acquire check has already warned about that.
-  const latencies = acquireFindings.some(({ level }) => level === 'warning') ? [acquireLatency] : [acquireLatency, wakeupLatency]
-  return [...acquireFindings, ...latencies, ...(await checkAbandonedLocks(locksmith))]
+  // Only a waiter finds out whether notifications work. Each instance warns if they do not.
+  const warnings: Finding[] = []
+  const stopCollecting = collectWarnings(warnings, PAGE)
+  const latencies = await measureLatency(locksmith, options, SLOW_WAKEUP).finally(stopCollecting)
+  const findings = [...warnings.slice(0, 1), ...acquireFindings]
+  // After such a warning, the wake-up latency would only repeat it.
+  const hasWarned = findings.some(({ level }) => level === 'warning')
+  return [...findings, ...(hasWarned ? latencies.slice(0, 1) : latencies), ...(await checkAbandonedLocks(locksmith))]
 }
 
 /** Returns an error handler for an optional check, which may fail because the role cannot execute a function, for example. */
