@@ -23,10 +23,9 @@ const COMMAND_THREAD = 'cli/process/command-thread'
  * small chunks, which take Node longer to resolve than to run.
  */
 const CHUNKS = {
-  base: ['errors', 'events', 'util/time/native-timers'],
+  base: ['errors', 'events', 'util/lazy', 'util/time/native-timers'],
   'cli-start': ['cli/compile-cache', 'cli/process/inherited-files', 'cli/process/spawn'],
   core: ['locksmith/locksmith', 'util/process/at-exit'],
-  'once-options': ['options/once'],
   redis: ['store/redis/open'],
   nodes: ['store/redis/topology/discovering-store'],
   documents: ['store/documents/document-store', 'store/documents/backend', 'store/documents/keys', 'util/process/optional-require'],

@@ -21,6 +21,8 @@ const CONFIGS = [
   { module: 'node16', moduleResolution: 'node16', files: ['web-locks.ts'] },
   { module: 'nodenext', moduleResolution: 'nodenext', files: ALL_FILES },
   { module: 'esnext', moduleResolution: 'bundler', files: ['esm.mts', 'syntax.ts', 'api.ts'] },
+  // The oldest library that @types/node allows.
+  { module: 'node16', moduleResolution: 'node16', files: ['entry-points.ts'], lib: ['es2020'] },
   // Removed in TypeScript 7.0; 6.0 requires `ignoreDeprecations`.
   { module: 'commonjs', moduleResolution: 'node10', files: ['commonjs.cts', 'syntax.ts', 'api.ts'], before: 7 },
 ]
@@ -43,13 +45,18 @@ function checkWith(version) {
   const [command = '', ...args] =
     version === 'installed' ? installed : ['npx', '-y', '--prefer-offline', '-p', `typescript@${version}`, 'tsc']
   const major = Number.parseInt(version === 'installed' ? '7' : version, 10)
-  for (const { module, moduleResolution, files, before = 99 } of CONFIGS) {
+  for (const { module, moduleResolution, files, lib, before = 99 } of CONFIGS) {
     if (major >= before) continue
     const config = join(dir, `tsconfig.${moduleResolution}.json`)
     const deprecations = major === 6 ? { ignoreDeprecations: '6.0' } : {}
     writeFileSync(
       config,
-      JSON.stringify({ extends: './tsconfig.json', compilerOptions: { module, moduleResolution, ...deprecations }, include: [], files }),
+      JSON.stringify({
+        extends: './tsconfig.json',
+        compilerOptions: { module, moduleResolution, lib, ...deprecations },
+        include: [],
+        files,
+      }),
     )
     const { status } = spawnSync(command, [...args, '-p', config], { cwd: dir, stdio: 'inherit' })
     if (status !== 0) {

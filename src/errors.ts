@@ -160,7 +160,8 @@ export interface LockLostAbortError extends Error {
 interface ErrorsByCode {
   LOCK_TIMEOUT: LockTimeoutError
   LOCK_UNAVAILABLE: LockUnavailableError
-  LOCK_LOST: LockLostError | LockLostAbortError
+  // biome-ignore lint/suspicious/noExplicitAny: a match can be passed on as a LockError, although an AbortError has another code
+  LOCK_LOST: LockLostError | (LockLostAbortError & LockError & { readonly code: any })
   LOCK_CONFLICT: LockConflictError
   LOCK_CLOSED: LockClosedError
   LOCK_OPTION: LockOptionError

@@ -2,9 +2,7 @@
 
 import { type Channel, channel, subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { LockOptionError } from './errors.js'
-import { lazy } from './util/lazy.js'
-
-const claimIds = lazy((): typeof import('./util/claim-id.js') => require('./util/claim-id.js'))
+import { toPublicId } from './util/claim-id.js'
 
 interface ClaimEventFields {
   /** The lock's name. */
@@ -96,7 +94,7 @@ export function hasSubscribers(event: LockEventName): boolean {
 /** Publishes a message. The claim ID is secret and subscribers may log it, so it is replaced with the public ID. */
 export function publish<K extends LockEventName>(event: K, message: LockEvents[K]): void {
   if (!channels[event].hasSubscribers) return
-  channels[event].publish('id' in message ? { ...message, id: claimIds().toPublicId(message.id) } : message)
+  channels[event].publish('id' in message ? { ...message, id: toPublicId(message.id) } : message)
 }
 
 /**

@@ -42,6 +42,7 @@ export type { OnceOptions } from './options/once.js'
 export type { NodeAddress } from './store/redis/options/targets.js'
 export type { LockStore } from './store/store.js'
 export type { HalocksmithOptions, LockCallback, LockFunction, Release } from './v2/lock-function.js'
+export type { LockWarning } from './warnings.js'
 
 const core = lazy((): typeof import('./locksmith/locksmith.js') => require('./locksmith/locksmith.js'))
 const v2 = lazy((): typeof import('./v2/lock-function.js') => require('./v2/lock-function.js'))

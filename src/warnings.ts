@@ -1,21 +1,68 @@
-/** Emits warnings for operators, both as process warnings and on the `halocksmith:warning` channel. */
+/** Emits warnings for operators: on the `halocksmith:warning` channel, and to a locksmith's `onWarning` or else as process warnings. */
 
 import { publish } from './events.js'
 import { runOutsideContext } from './util/async/context.js'
 
-/** @param code a stable upper-case code, which the process warning prefixes with `HALOCKSMITH_` */
-export function warn(code: string, message: string, name = ''): void {
-  runOutsideContext(() => {
-    publish('halocksmith:warning', { name, code, message })
-    process.emitWarning(message, { type: 'HalocksmithWarning', code: `HALOCKSMITH_${code}` })
-  })
+/** The argument of the `onWarning` option. */
+export interface LockWarning {
+  /** Identifies the kind of warning, such as `UNREACHABLE`. Codes are stable across releases; messages are not. */
+  readonly code: string
+  /** What is wrong, and what to do about it. */
+  readonly message: string
 }
 
-const emittedMessages = new Set<string>()
+/** The destination of a locksmith's warnings. All locksmiths without `onWarning` share one. */
+export class Warnings {
+  private readonly emittedKeys = new Set<string>()
 
-/** Warns once per process about a mistake in the application's code or configuration. The message must not vary with the lock name. */
-export function warnOnce(code: string, message: string): void {
-  if (emittedMessages.has(message)) return
-  emittedMessages.add(message)
-  warn(code, message)
+  constructor(private readonly onWarning?: (warning: LockWarning) => unknown) {}
+
+  /** @param code a stable upper-case code, which the process warning prefixes with `HALOCKSMITH_` */
+  warn(code: string, message: string, name = ''): void {
+    runOutsideContext(() => {
+      this.publish(code, message, name)
+      if (this.onWarning === undefined) process.emitWarning(message, { type: 'HalocksmithWarning', code: `HALOCKSMITH_${code}` })
+    })
+  }
+
+  /** Warns only once for each `key`, which must not vary with the lock name. */
+  warnOnce(code: string, message: string, key = message, name = ''): void {
+    if (this.emittedKeys.has(key)) return
+    this.emittedKeys.add(key)
+    this.warn(code, message, name)
+  }
+
+  /** Reports a warning that is never printed. */
+  publish(code: string, message: string, name: string): void {
+    publish('halocksmith:warning', { name, code, message })
+    // A callback that throws or rejects must not affect a lock.
+    new Promise((resolve) => resolve(this.onWarning?.({ code, message }))).catch(() => undefined)
+  }
+
+  /** Makes this the {@link currentWarnings} while `work` runs synchronously. */
+  run<T>(work: () => T): T {
+    const outer = current
+    current = this
+    try {
+      return work()
+    } finally {
+      current = outer
+    }
+  }
+}
+
+export const processWarnings = new Warnings()
+let current = processWarnings
+
+/**
+ * Returns the warnings of the locksmith that is being created, or whose arguments are being validated. A component that warns later must
+ * call this in its constructor.
+ */
+export function currentWarnings(): Warnings {
+  return current
+}
+
+/** Warns about a mistake in options or arguments, during their validation. See {@link Warnings.warnOnce}. */
+export function warnOnce(code: string, message: string, key?: string): void {
+  current.warnOnce(code, message, key)
 }

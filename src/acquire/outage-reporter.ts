@@ -2,7 +2,7 @@
 
 import type { LockStore } from '../store/store.js'
 import { type Clock, STALL_THRESHOLD_MS, type Timer } from '../util/time/clock.js'
-import { warn } from '../warnings.js'
+import { currentWarnings } from '../warnings.js'
 import type { WaitQueue } from './wait-queue.js'
 import { isResponding } from './wait-timeouts.js'
 
@@ -15,6 +15,7 @@ const MAX_PROMPT_CAUSES = 10
 const LATER_CAUSE_INTERVAL_MS = 60_000
 
 export class OutageReporter {
+  private readonly warnings = currentWarnings()
   private readonly reportedCauses = new Set<string>()
   private timer: Timer | undefined
   private outageMs = 0
@@ -73,6 +74,10 @@ export class OutageReporter {
     this.reportedAtMs = this.clock.now()
     const otherCount = queues.reduce((count, { waiters }) => count + waiters.size, -1)
     const more = otherCount > 0 ? ` and ${otherCount} more` : ''
-    warn('UNREACHABLE', `The store is unreachable: ${cause}. Still waiting: a request for lock ${JSON.stringify(name)}${more}`, name)
+    this.warnings.warn(
+      'UNREACHABLE',
+      `The store is unreachable: ${cause}. Still waiting: a request for lock ${JSON.stringify(name)}${more}`,
+      name,
+    )
   }
 }

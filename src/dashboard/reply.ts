@@ -30,7 +30,7 @@ export interface LockListRow {
   /** The oldest holder. */
   readonly holder: LockInfo | undefined
   readonly holders: number
-  /** For a semaphore with holders, how many of its permits are in use. */
+  /** For a semaphore with holders, how many of its permits are in use. For readers, `read lock`. */
   readonly usage?: string | undefined
   readonly waiting: number
   /** The longest wait. */

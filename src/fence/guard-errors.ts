@@ -53,14 +53,6 @@ export function createLostError(lock: HeldLock, cause?: unknown): LockLostError 
   return createNotCoveredError(lock, `${reason}. Roll back and acquire the lock first`, cause)
 }
 
-export function createHandoffError(lock: HeldLock): LockLostError {
-  const reason = 'it was handed off within this process, possibly after the transaction took its snapshot'
-  return createNotCoveredError(
-    lock,
-    `${reason}. Roll back and retry. Local handoff is now disabled; set handOverLimit: 0 to start that way`,
-  )
-}
-
 export function createRowSecurityError(lock: HeldLock, table: string): LockUnavailableError {
   const policy = `CREATE POLICY guard ON ${table} TO <role> USING (part = 1) WITH CHECK (false)`
   const alternative = 'If the role has such a policy, the transaction took its snapshot before the lock was acquired'

@@ -2,7 +2,7 @@
 
 import { type HeldLock, LockOptionError } from '../index.js'
 import type { GuardRow } from '../store/index.js'
-import { createHandoffError, createLostError, createRowSecurityError, translateGuardError } from './guard-errors.js'
+import { createLostError, createRowSecurityError, translateGuardError } from './guard-errors.js'
 import { type SqlRow, type SqlStatement, type TransactionAdapter, toTransactionAdapter } from './transactions.js'
 
 /** The method that returns the {@link GuardedName} of a held lock. A registered symbol, so that all installed copies share it. */
@@ -12,7 +12,6 @@ const GUARDED = Symbol.for('halocksmith.guarded')
 interface GuardedName extends GuardRow {
   readonly fencingToken: number
   readonly isSealed?: true
-  readonly wasHandedOff?: boolean
   disableAllHandoffs?(): void
 }
 
@@ -82,9 +81,8 @@ const lastNestedXids = new WeakMap<GuardableLock, string>()
  * row has verified that. This function covers the holders that follow each other within the process, which do not update the row.
  */
 async function checkSnapshot(lock: HeldLock, names: readonly GuardedName[], run: TransactionAdapter['run']): Promise<void> {
-  // Nothing records whether the snapshot or a handoff came first, so reject this lock and have the database grant all later ones.
+  // A holder that calls guard() never hands off, so a predecessor's guarded writes precede this grant. From now on, unguarded ones do too.
   for (const name of names) name.disableAllHandoffs?.()
-  if (names.some((name) => name.wasHandedOff)) throw createHandoffError(lock)
   for (const { hold } of getParts(lock)) {
     const xid = hold && lastNestedXids.get(hold)
     if (xid !== undefined && (await run(createEndedAfterSnapshotStatement(xid))).length > 0) throw createLostError(lock)

@@ -9,6 +9,7 @@ import { openStore, resolveStoreOptions } from '../store/factory.js'
 import { systemClock } from '../util/time/clock.js'
 import { elapsedSinceMs, type Timestamp } from '../util/time/native-timers.js'
 import { WORKER_VERSION } from '../version.js'
+import { Warnings } from '../warnings.js'
 import { type RenewalReport, RenewalWorker, type TrackedLease } from './renewal-worker.js'
 
 export interface RenewalWorkerData {
@@ -25,7 +26,8 @@ export interface RenewalWorkerData {
 const { source, session, port, startedAt, startedAtMs, version } = workerData as RenewalWorkerData
 // A worker script from an earlier build may have been left next to a bundle.
 if (version !== WORKER_VERSION) throw new Error(`its script has version ${WORKER_VERSION} instead of ${version}. Rebuild the bundle`)
-const { store } = openStore('servers' in source ? source : resolveStoreOptions(source))
+// The main thread uses the same store, and reports its warnings.
+const { store } = new Warnings(() => {}).run(() => openStore('servers' in source ? source : resolveStoreOptions(source)))
 
 /** How far the worker's clock is behind the main thread's. The offset is constant, even if the machine is suspended. */
 const clockOffsetMs = startedAtMs + elapsedSinceMs(startedAt) - systemClock.now()

@@ -10,6 +10,7 @@ import { releaseWithRetry } from '../store/release-with-retry.js'
 import { type CachedResult, type LockStore, type ReleaseOptions, StoreFailure } from '../store/store.js'
 import { CompactingMap } from '../util/collections/compacting-map.js'
 import { type Clock, missedMs } from '../util/time/clock.js'
+import { currentWarnings } from '../warnings.js'
 import type { Lease } from './lease.js'
 import type { SharedGrant } from './shared-grant.js'
 import { toUnavailableError } from './store-errors.js'
@@ -21,6 +22,7 @@ const CANCEL: ReleaseOptions = { withdraw: true }
 type ReleaseResult = { released: true } | { released: false; reason: 'lost' }
 
 export class Releaser {
+  private readonly warnings = currentWarnings()
   /** The releases of held locks that are in flight. */
   readonly releases = new CompactingMap<Lease, Promise<ReleaseResult>>()
   /** The cancellations of abandoned requests that are in flight. They never reject. */
@@ -40,7 +42,8 @@ export class Releaser {
     const options = buildReleaseOptions(sharedGrant, keepMs, outcome)
     const endMs = lease.isDetached ? Number.POSITIVE_INFINITY : lease.deadlineMs
     const releasing = releaseWithRetry(store, clock, name, id, Math.min(endMs, nowMs + RELEASE_TIMEOUT_MS), options, true).then(
-      ({ status, isInDoubt }) => {
+      ({ status, isInDoubt, resultFailure }) => {
+        this.warnIfNotCached(name, resultFailure)
         this.releases.delete(lease)
         if (status === 'unanswered') void this.send(name, id, lease.deadlineMs, options)
         // If the lock is absent although its lease is certainly still valid, an earlier attempt released it and the reply was lost.
@@ -87,7 +90,16 @@ export class Releaser {
 
   /** Ignores failures: a grant then expires with its lease, and a queue entry expires because nothing polls for it. */
   private send(name: string, id: string, untilMs: number, options: ReleaseOptions | undefined): Promise<unknown> {
-    return releaseWithRetry(this.store, this.clock, name, id, untilMs, options).catch(() => undefined)
+    return releaseWithRetry(this.store, this.clock, name, id, untilMs, options).then(
+      ({ resultFailure }) => this.warnIfNotCached(name, resultFailure),
+      () => undefined,
+    )
+  }
+
+  private warnIfNotCached(name: string, failure: Error | undefined): void {
+    if (failure === undefined) return
+    const problem = `Failed to cache the result of once(${JSON.stringify(name)}), so other callers will run the callback again`
+    this.warnings.warn('ONCE_RESULT', `${problem}: ${failure.message}`, name)
   }
 }
 

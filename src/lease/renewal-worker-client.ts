@@ -13,7 +13,7 @@ import { CompactingMap, CompactingSet } from '../util/collections/compacting-map
 import type { Clock, Timer } from '../util/time/clock.js'
 import { timestamp } from '../util/time/native-timers.js'
 import { LIBRARY, WORKER_VERSION } from '../version.js'
-import { warn } from '../warnings.js'
+import { currentWarnings } from '../warnings.js'
 import type { RenewalWorkerData } from './halocksmith-thread.js'
 import type { Lease } from './lease.js'
 import type { RenewalReport, TrackedLease } from './renewal-worker.js'
@@ -37,9 +37,8 @@ interface RunningWorker {
   readonly startedAtMs: number
 }
 
-let hasWarned = false
-
 export class RenewalWorkerClient {
+  private readonly warnings = currentWarnings()
   private running: RunningWorker | undefined
   private readonly tracked = new CompactingMap<string, TrackedLease>()
   /** Recently released ids that the worker still tracks. After a handoff, the next holder uses the same id. */
@@ -147,9 +146,11 @@ export class RenewalWorkerClient {
 
   private disable(reason: string): void {
     this.isDisabled = true
-    if (hasWarned) return
-    hasWarned = true
-    warn('NO_THREAD', `renewInThread has no effect, so a blocked event loop can lose locks. The worker thread failed: ${reason}`)
+    this.warnings.warnOnce(
+      'NO_THREAD',
+      `renewInThread has no effect, so a blocked event loop can lose locks. The worker thread failed: ${reason}`,
+      'NO_THREAD',
+    )
   }
 
   private stopIfIdle(): void {

@@ -1,7 +1,7 @@
 /** The lock handle that a successful acquire returns. It delegates to its `Lease`, the `LeaseManager` and the `Releaser`. */
 
 import { isLockError, LockConflictError, LockLostError, LockOptionError, REDACTED, withCurrentStack } from '../errors.js'
-import type { Lease, LeaseState } from '../lease/lease.js'
+import type { Lease, LeaseState, LeaseTerms } from '../lease/lease.js'
 import type { LeaseManager } from '../lease/lease-manager.js'
 import type { SessionContext } from '../lease/session-context.js'
 import type { SharedGrant } from '../lease/shared-grant.js'
@@ -9,6 +9,7 @@ import { toLockError, toUnavailableError } from '../lease/store-errors.js'
 import { checkTtlMs } from '../options/acquire.js'
 import { type CachedResult, OptionFailure, VERIFY_TTL_MS } from '../store/store.js'
 import { missedMs } from '../util/time/clock.js'
+import type { Warnings } from '../warnings.js'
 import { type LossState, reportLossInBlock } from './loss-report.js'
 import { PrintableLock } from './printable-lock.js'
 import { serializeLock } from './serialization.js'
@@ -171,7 +172,7 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
 
   async extend(ttlMs: number = this.#lease.terms.ttlMs): Promise<void> {
     this.#services.assertSameRequest?.()
-    const checkedMs = checkTtlMs(ttlMs)
+    const checkedMs = this.warnings.run(() => checkTtlMs(ttlMs))
     this.assertNotLost()
     const { name, minReplicas } = this.#lease.terms
     const leaseMs = this.#lease.clampToMaxHold(checkedMs)
@@ -250,8 +251,17 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
     return { released: false, reason: 'already released' }
   }
 
+  get terms(): Pick<LeaseTerms, 'ttlMs' | 'maxHoldMs'> {
+    const { ttlMs, maxHoldMs } = this.#lease.terms
+    return { ttlMs, maxHoldMs }
+  }
+
   get throwIfLost(): boolean {
     return this.#lease.terms.throwIfLost === true
+  }
+
+  get warnings(): Warnings {
+    return this.#services.warnings
   }
 
   get isRevoked(): boolean {

@@ -8,6 +8,7 @@ import { LockOptionError } from '../errors.js'
 import type { AcquireOptions } from '../options/acquire.js'
 import { checkCallback, checkRequestOptions, createUnusedCallbackError, isPromise } from '../options/call-styles.js'
 import { createInspector, INSPECT } from '../util/inspect.js'
+import type { Warnings } from '../warnings.js'
 import type { HeldLock } from './held-lock.js'
 import type { SkippedResult } from './lock-info.js'
 
@@ -31,7 +32,11 @@ export interface LockMode {
 export type CriticalSection<T> = (lock: HeldLock) => T | Promise<T>
 
 /** The result of `tryUsing` and `tryOnce`: the callback's value, or `ran: false` if it was skipped. */
-export type TryResult<T> = { ran: true; value: T } | SkippedResult
+export type TryResult<T, Skipped = SkippedResult> = { ran: true; value: T } | Skipped
+
+/** What a stub of `tryUsing` or `tryOnce` must return for a skipped callback. Callers see a {@link SkippedResult}. */
+// biome-ignore lint/suspicious/noExplicitAny: only `any` lets a stub omit the holders, and other code read them without a check
+export type SkippedStub = { ran: false; value?: undefined; holders?: any }
 
 /** A named lock with default options. Creating one does not contact the store, and any number of them can share a name. */
 export interface LockDefinition<Options extends AcquireOptions = AcquireOptions> {
@@ -53,13 +58,18 @@ export interface LockDefinition<Options extends AcquireOptions = AcquireOptions>
   /** Acquires the lock, runs `fn`, then releases the lock, even if `fn` throws. `options` override the lock's defaults for this call. */
   using<T>(this: void, options: Options, fn: CriticalSection<T>): Promise<T>
   /** Runs `fn` under the lock if it is free, and skips `fn` otherwise. See {@link Locksmith.tryUsing}. */
-  tryUsing<T>(this: void, fn: CriticalSection<T>): Promise<TryResult<T>>
+  tryUsing<T, Skipped extends SkippedStub = SkippedResult>(this: void, fn: CriticalSection<T>): Promise<TryResult<T, Skipped>>
   /** Runs `fn` under the lock if it is free, and skips `fn` otherwise. `options` override the lock's defaults for this call. */
-  tryUsing<T>(this: void, options: Options, fn: CriticalSection<T>): Promise<TryResult<T>>
+  tryUsing<T, Skipped extends SkippedStub = SkippedResult>(
+    this: void,
+    options: Options,
+    fn: CriticalSection<T>,
+  ): Promise<TryResult<T, Skipped>>
 }
 
 /** Executes the acquire calls (claims) of a mutex, semaphore or read-write lock on its behalf. Implemented by `LockManager`. */
 export interface ClaimRunner {
+  readonly warnings: Warnings
   /** Like {@link Locksmith.acquire}, for any lock mode. */
   acquire(names: string | readonly string[], mode: LockMode, options: AcquireOptions | undefined, isTry?: false): Promise<HeldLock>
   /** Like {@link Locksmith.tryAcquire}, for any lock mode. */
@@ -116,19 +126,21 @@ export function createLockDefinition<Options extends AcquireOptions>(
       checkRequestOptions(defaults)
       return toClaim(options === undefined && !isTry ? (defaults as Options) : applyDefaults(defaults, options, isTry))
     })
+  const acquire = (options: Options | undefined, extra: unknown) => runner.acquire(name, ...merge(options, false, extra))
+  const tryAcquire = (options: Options | undefined, extra: unknown) => runner.acquire(name, ...merge(options, true, extra), true)
+  const run = <T>(first: Options | CriticalSection<T>, second: CriticalSection<T> | undefined, isTry: boolean) => {
+    const [options, fn] = parseSectionArgs(first, second)
+    return runner.run(name, ...merge(options, isTry), fn, isTry)
+  }
+  const { warnings } = runner
   // These are async, so that invalid options reject like all other failures.
   return Object.freeze({
     name,
     [INSPECT]: inspectMutex,
-    acquire: async (options?: Options, extra?: unknown) => runner.acquire(name, ...merge(options, false, extra)),
-    tryAcquire: async (options?: Options, extra?: unknown) => runner.acquire(name, ...merge(options, true, extra), true),
-    using: async <T>(first: Options | CriticalSection<T>, second?: CriticalSection<T>) => {
-      const [options, fn] = parseSectionArgs(first, second)
-      return (await runner.run(name, ...merge(options), fn)).value as T
-    },
-    tryUsing: async <T>(first: Options | CriticalSection<T>, second?: CriticalSection<T>) => {
-      const [options, fn] = parseSectionArgs(first, second)
-      return runner.run(name, ...merge(options, true), fn, true)
-    },
+    acquire: async (options?: Options, extra?: unknown) => warnings.run(() => acquire(options, extra)),
+    tryAcquire: async (options?: Options, extra?: unknown) => warnings.run(() => tryAcquire(options, extra)),
+    using: async <T>(first: Options | CriticalSection<T>, second?: CriticalSection<T>) =>
+      (await warnings.run(() => run(first, second, false))).value as T,
+    tryUsing: async <T>(first: Options | CriticalSection<T>, second?: CriticalSection<T>) => warnings.run(() => run(first, second, true)),
   })
 }

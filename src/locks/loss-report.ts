@@ -1,13 +1,14 @@
 /** Reports a lock that was lost inside a callback or an `await using` block: with a warning, or with an error if `throwIfLost` is set. */
 
 import { LockLostError } from '../errors.js'
-import { warn } from '../warnings.js'
+import type { Warnings } from '../warnings.js'
 
 /** The state of a lock that determines how its loss is reported. */
 export interface LossState {
   readonly name: string
   readonly signal: AbortSignal
   readonly throwIfLost: boolean
+  readonly warnings: Warnings
   /**
    * Whether the holder has been told: a method has thrown the loss, or `signal` was read after it had aborted. An earlier read proves
    * nothing, because the operation that received the signal may have finished before the loss.
@@ -35,7 +36,11 @@ export function warnOfLoss(lock: LossState): void {
   const reason = (signal.reason as Error | undefined)?.message ?? `Lock ${JSON.stringify(name)} was released while it was in use`
   const remedy = lock.throwIfLost ? '' : '. Use lock.signal to stop the work, and throwIfLost: true to get an error'
   const risk = `The work continued without the lock, so another holder may have run at the same time${remedy}`
-  warn('LOCK_LOST', `${reason}. ${lock.isReleaseUnconfirmed ? 'Its lease had not expired when the work finished' : risk}`, name)
+  lock.warnings.warn(
+    'LOCK_LOST',
+    `${reason}. ${lock.isReleaseUnconfirmed ? 'Its lease had not expired when the work finished' : risk}`,
+    name,
+  )
 }
 
 /**

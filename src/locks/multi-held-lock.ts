@@ -2,6 +2,7 @@
 
 import type { LeaseState } from '../lease/lease.js'
 import { AbortController } from '../util/time/native-timers.js'
+import type { Warnings } from '../warnings.js'
 import type { ManagedLock, ReleaseOutcome } from './held-lock.js'
 import { reportLossInBlock } from './loss-report.js'
 import { PrintableLock } from './printable-lock.js'
@@ -69,6 +70,10 @@ export class MultiHeldLock extends PrintableLock implements ManagedLock {
 
   set isLossKnown(isKnown: boolean) {
     for (const lock of this.locks) lock.isLossKnown = isKnown
+  }
+
+  get warnings(): Warnings {
+    return (this.locks[0] as ManagedLock).warnings
   }
 
   get isRevoked(): boolean {

@@ -28,8 +28,6 @@ export interface GuardTarget extends GuardRow {
   readonly fencingToken: number
   /** Signals to `guard()` that this lock has disabled local handoff, which locks of earlier versions do not. */
   readonly isSealed: true
-  /** Whether the previous holder was in this process and may have written. The row then does not show when this hold began. */
-  readonly wasHandedOff: boolean
   /** Makes the database grant every later lock of the store. */
   disableAllHandoffs(): void
 }
@@ -48,7 +46,7 @@ export function areHandoffsDisabled(store: LockStore): boolean {
  * @returns undefined if the store has no guard row
  * @throws LockOptionError if the lock is a semaphore with a limit above 1
  */
-export function prepareGuardTarget({ sharedGrant, terms, fencingToken }: Lease, store: LockStore): GuardTarget | undefined {
+export function prepareGuardTarget({ sharedGrant, terms }: Lease, store: LockStore): GuardTarget | undefined {
   const { mode, limit } = sharedGrant.request
   if (mode === 'counted' && limit > 1) {
     const reason = 'cannot guard a transaction: a semaphore with a limit above 1 has several concurrent holders'
@@ -57,13 +55,11 @@ export function prepareGuardTarget({ sharedGrant, terms, fencingToken }: Lease, 
   const row = store.guardRow?.(terms.name)
   if (row === undefined) return undefined
   sharedGrant.disableHandoff()
-  const isReader = mode === 'counted' && limit === 0
   return {
     table: row.table,
     key: row.key,
     fencingToken: sharedGrant.firstToken,
     isSealed: true,
-    wasHandedOff: !isReader && fencingToken !== sharedGrant.firstToken,
     disableAllHandoffs: () => void storesWithoutHandoff.add(store),
   }
 }

@@ -1,9 +1,8 @@
 /** Cleans up after garbage-collected locksmiths and locks, whose connections and leases would otherwise last until the process exits. */
 
 import type { Lease } from '../lease/lease.js'
-import type { LeaseManager } from '../lease/lease-manager.js'
+import type { LockServices } from '../locks/held-lock.js'
 import { systemClock } from '../util/time/clock.js'
-import { warn } from '../warnings.js'
 
 /** Finalizer state. Must not reference the public locksmith, or that is never collected. */
 export interface FinalizerState {
@@ -27,22 +26,21 @@ export function closeWhenCollected(handle: object, locksmith: FinalizerState): v
   locksmithRegistry.register(handle, locksmith)
 }
 
-let hasWarned = false
+const lockRegistry = new FinalizationRegistry<{ lease: Lease; services: LockServices }>(
+  ({ lease, services: { leaseManager, warnings } }) => {
+    if (!leaseManager.isTracking(lease)) return
+    leaseManager.untrack(lease)
+    // The caller may have kept only the signal, and still be working.
+    lease.requestStop('its lock object was garbage-collected, so it is no longer renewed', undefined)
+    lease.emit('halocksmith:dropped', {})
+    if (lease.isDetached) return
+    const message = `Lock ${JSON.stringify(lease.terms.name)} was garbage-collected without release(). It is no longer renewed and will expire. Keep a reference until you release it`
+    warnings.warnOnce('FORGOTTEN', message, 'FORGOTTEN', lease.terms.name)
+  },
+)
 
-const lockRegistry = new FinalizationRegistry<{ lease: Lease; leaseManager: LeaseManager }>(({ lease, leaseManager }) => {
-  if (!leaseManager.isTracking(lease)) return
-  leaseManager.untrack(lease)
-  // The caller may have kept only the signal, and still be working.
-  lease.requestStop('its lock object was garbage-collected, so it is no longer renewed', undefined)
-  lease.emit('halocksmith:dropped', {})
-  if (hasWarned || lease.isDetached) return
-  hasWarned = true
-  const message = `Lock ${JSON.stringify(lease.terms.name)} was garbage-collected without release(). It is no longer renewed and will expire. Keep a reference until you release it`
-  warn('FORGOTTEN', message, lease.terms.name)
-})
-
-/** Stops renewing a lease once its public `handle` is collected, because it can no longer be released. Warns once per process. */
-export function untrackWhenCollected(handle: object, lease: Lease, leaseManager: LeaseManager): void {
+/** Stops renewing a lease once its public `handle` is collected, because it can no longer be released. */
+export function untrackWhenCollected(handle: object, lease: Lease, services: LockServices): void {
   // Registration is slow, and most locks are released before their first renewal.
-  lease.deferFinalizer(handle, (target) => lockRegistry.register(target, { lease, leaseManager }))
+  lease.deferFinalizer(handle, (target) => lockRegistry.register(target, { lease, services }))
 }

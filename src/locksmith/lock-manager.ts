@@ -32,6 +32,7 @@ import { withProcessAlive } from '../util/process/keep-alive.js'
 import { IS_WORKERD } from '../util/runtime.js'
 import { nextSequenceNumber } from '../util/sequence.js'
 import type { Clock } from '../util/time/clock.js'
+import { currentWarnings } from '../warnings.js'
 import { acquireAll } from './acquire-all.js'
 import { DeadlockDetector } from './diagnostics/deadlock-detector.js'
 import { HolderLookup } from './diagnostics/holder-lookup.js'
@@ -73,6 +74,7 @@ interface LockManagerOptions extends Pick<LockServices, 'assertSameRequest'> {
 }
 
 export class LockManager implements ClaimRunner {
+  readonly warnings = currentWarnings()
   readonly clock: Clock
   /** Every lock must reach its caller through this. */
   readonly starter: HolderStarter
@@ -91,7 +93,7 @@ export class LockManager implements ClaimRunner {
     const { store, clock, defaults, identity, handoffLimits, createWorker, stallHint, assertSameRequest } = options
     // 128 random bits. The session must stay secret, because it allows releasing this locksmith's locks.
     const session = randomBytes(16).toString('base64url')
-    const context = { store, clock, session, releaser: new Releaser(store, clock) }
+    const context = { store, clock, session, releaser: new Releaser(store, clock), warnings: this.warnings }
     this.store = store
     this.clock = clock
     this.starter = new HolderStarter(clock, () => this.isClosed)
@@ -281,6 +283,8 @@ export class LockManager implements ClaimRunner {
       signal: options.signal,
       isSection: options.isSection === true,
       throwIfLost: options.throwIfLost,
+      ttlMs: options.ttlMs === this.options.defaults.ttlMs ? undefined : options.ttlMs,
+      maxHoldMs: options.maxHoldMs,
       sequenceNumber: nextSequenceNumber(),
     }
     // Claims that are made together are siblings, so all of them must have their sequence numbers before one is granted.
@@ -359,7 +363,7 @@ export class LockManager implements ClaimRunner {
     // No finalizer for a section, which may still be running (on a timer, for example) although nothing references its lock.
     // None either if the store detects process exit: an application may then hold a lock for its lifetime without a reference.
     if ((lease.terms.isSection !== true || this.options.defaults.policies?.finalizeSections) && this.store.detectsProcessExit !== true)
-      untrackWhenCollected(lock, lease, this.leaseManager)
+      untrackWhenCollected(lock, lease, this.services)
     return lock
   }
 

@@ -6,14 +6,14 @@ import { checkDuration, checkObject, readOption, rejectUnknownOptions } from '..
 import { LockClosedError, LockOptionError, REDACTED } from '../errors.js'
 import { toLockError } from '../lease/store-errors.js'
 import type { HeldLock } from '../locks/held-lock.js'
-import { type ClaimRunner, type CriticalSection, parseSectionArgs, type TryResult } from '../locks/lock-definition.js'
-import { type LockInfo, type QueryResult, toHolderInfo, toWaiterInfo } from '../locks/lock-info.js'
+import { type ClaimRunner, type CriticalSection, parseSectionArgs, type SkippedStub, type TryResult } from '../locks/lock-definition.js'
+import { type LockInfo, type QueryResult, type SkippedResult, toHolderInfo, toWaiterInfo } from '../locks/lock-info.js'
 import { createMutex, EXCLUSIVE, type Mutex } from '../locks/mutex.js'
 import { createReadWriteLock, type ReadWriteLock } from '../locks/read-write-lock.js'
 import { createSemaphore, type Semaphore } from '../locks/semaphore.js'
 import type { AcquireOptions, ResolvedAcquireOptions } from '../options/acquire.js'
-import { createUnusedCallbackError, warnIfWaitIgnored } from '../options/call-styles.js'
-import { type LocksmithOptions, type LocksmithSettings, resolveLocksmithOptions } from '../options/locksmith.js'
+import { createUnusedCallbackError } from '../options/call-styles.js'
+import { type LocksmithOptions, type LocksmithSettings, resolveLocksmithOptions, resolveWarnings } from '../options/locksmith.js'
 import { checkName } from '../options/names.js'
 import type { OnceOptions } from '../options/once.js'
 import { supportsConditionalForget, supportsReleaseByHolder } from '../store/deprecated-names.js'
@@ -24,14 +24,15 @@ import { lazy } from '../util/lazy.js'
 import { IS_WORKERD } from '../util/runtime.js'
 import { storeClock } from '../util/time/clock.js'
 import { isError } from '../util/time/native-timers.js'
-import type { WebLockManager } from './features/web-locks.js'
+import { lead } from './features/lead.js'
+import { createWebLockManager, type WebLockManager } from './features/web-locks.js'
 import { closeWhenCollected, type FinalizerState } from './finalizers.js'
 import { LockManager } from './lock-manager.js'
+import { getEncodedResult, once, tryOnce } from './once/once.js'
 import { createRequestCheck } from './request-scope.js'
 import { describeStore } from './store-description.js'
 
 const renewalWorker = lazy((): typeof import('../lease/renewal-worker-client.js') => require('../lease/renewal-worker-client.js'))
-const webLocks = lazy((): typeof import('./features/web-locks.js') => require('./features/web-locks.js'))
 
 /** Selects the locks that `query()` returns. By default, it returns all locks under the locksmith's `prefix` option. */
 export interface QueryFilter {
@@ -86,9 +87,16 @@ export interface Locksmith extends AsyncDisposable {
    * @example
    * const { ran } = await locksmith.tryUsing('cleanup', () => deleteExpiredSessions())
    */
-  tryUsing<T>(names: string | readonly string[], fn: CriticalSection<T>): Promise<TryResult<T>>
+  tryUsing<T, Skipped extends SkippedStub = SkippedResult>(
+    names: string | readonly string[],
+    fn: CriticalSection<T>,
+  ): Promise<TryResult<T, Skipped>>
   /** Runs `fn` under the lock if it is available now, and otherwise resolves to `{ ran: false, holders }`. `waitMs` has no effect. */
-  tryUsing<T>(names: string | readonly string[], options: AcquireOptions, fn: CriticalSection<T>): Promise<TryResult<T>>
+  tryUsing<T, Skipped extends SkippedStub = SkippedResult>(
+    names: string | readonly string[],
+    options: AcquireOptions,
+    fn: CriticalSection<T>,
+  ): Promise<TryResult<T, Skipped>>
   /**
    * Deduplicates concurrent calls across processes: one caller runs `fn` under the lock, and the others receive a copy of its result. With
    * `keepMs` or `everyMs`, so do later callers. If `fn` is aborted, or its process crashes or loses the lock, the next caller runs it.
@@ -110,9 +118,13 @@ export interface Locksmith extends AsyncDisposable {
    * @example
    * const { ran } = await locksmith.tryOnce('report', { everyMs: 3_600_000 }, () => sendReport())
    */
-  tryOnce<T>(name: string, fn: CriticalSection<T>): Promise<TryResult<T>>
+  tryOnce<T, Skipped extends SkippedStub = SkippedResult>(name: string, fn: CriticalSection<T>): Promise<TryResult<T, Skipped>>
   /** Runs `fn` unless another caller is running it or has run it within `keepMs` or `everyMs`. Otherwise resolves to `{ ran: false }`. */
-  tryOnce<T>(name: string, options: OnceOptions<T>, fn: CriticalSection<T>): Promise<TryResult<T>>
+  tryOnce<T, Skipped extends SkippedStub = SkippedResult>(
+    name: string,
+    options: OnceOptions<T>,
+    fn: CriticalSection<T>,
+  ): Promise<TryResult<T, Skipped>>
   /**
    * Deletes the cached result of `once()` for a name, so that the next call runs its callback. Resolves to whether a result was deleted.
    *
@@ -186,7 +198,7 @@ export function createLocksmith(options?: LocksmithOptions, second?: unknown): L
   if (typeof second === 'object' && second !== null) {
     throw new LockOptionError('options', second, 'must be a single object that includes the client: createLocksmith({ client, prefix, … })')
   }
-  return new StoreLocksmith(setUp(options))
+  return resolveWarnings(options).run(() => new StoreLocksmith(setUp(options)))
 }
 
 interface Setup extends LocksmithSettings, OpenedStore {
@@ -206,6 +218,11 @@ export function createLocksmithWithPolicies(
 ): Locksmith {
   const setup = setUp(options)
   return new StoreLocksmith({ ...setup, defaults: { ...setup.defaults, ...overrides } })
+}
+
+/** For the command line: resolves to how long the result of `once()` stays cached for a name, or to 0. */
+export function getResultTtlMs(locksmith: Locksmith, name: string): Promise<number> {
+  return StoreLocksmith.getResultTtlMs(locksmith as StoreLocksmith, name)
 }
 
 const FILTER_KEYS = new Set(['name', 'prefix'])
@@ -275,6 +292,7 @@ class StoreLocksmith implements Locksmith {
     this.#manager = manager
     // These closures reference the locksmith, so that it is not collected while one of its mutexes is reachable.
     this.#runner = {
+      warnings: manager.warnings,
       acquire: ((...args: Parameters<ClaimRunner['acquire']>) => this.#manager.acquire(...args)) as ClaimRunner['acquire'],
       run: (...args) => this.#manager.run(...args),
     }
@@ -284,17 +302,16 @@ class StoreLocksmith implements Locksmith {
 
   acquire(names: string | readonly string[], options?: AcquireOptions, extra?: unknown): Promise<HeldLock> {
     if (typeof extra === 'function') return Promise.reject(createUnusedCallbackError(extra))
-    return this.#manager.acquire(names, EXCLUSIVE, options)
+    return this.#manager.warnings.run(() => this.#manager.acquire(names, EXCLUSIVE, options))
   }
 
   tryAcquire(names: string | readonly string[], options?: AcquireOptions, extra?: unknown): Promise<HeldLock | null> {
     if (typeof extra === 'function') return Promise.reject(createUnusedCallbackError(extra))
-    return this.#manager.acquire(names, EXCLUSIVE, options, true)
+    return this.#manager.warnings.run(() => this.#manager.acquire(names, EXCLUSIVE, options, true))
   }
 
   async using<T>(names: string | readonly string[], first: AcquireOptions | CriticalSection<T>, second?: CriticalSection<T>): Promise<T> {
-    const [options, fn] = parseSectionArgs(first, second)
-    return (await this.#manager.run(names, EXCLUSIVE, options, fn)).value as T
+    return (await this.#manager.warnings.run(() => this.#manager.run(names, EXCLUSIVE, ...parseSectionArgs(first, second)))).value as T
   }
 
   async tryUsing<T>(
@@ -302,24 +319,19 @@ class StoreLocksmith implements Locksmith {
     first: AcquireOptions | CriticalSection<T>,
     second?: CriticalSection<T>,
   ): Promise<TryResult<T>> {
-    const [options, fn] = parseSectionArgs(first, second)
-    return this.#manager.run(names, EXCLUSIVE, options, fn, true)
+    return this.#manager.warnings.run(() => this.#manager.run(names, EXCLUSIVE, ...parseSectionArgs(first, second), true))
   }
 
   async once<T>(name: string, first: OnceOptions<T> | CriticalSection<T>, second?: CriticalSection<T>): Promise<T> {
-    const [options, fn] = parseSectionArgs(first, second)
-    return (await import('./once/once.js')).once(this.#manager, name, options, fn)
+    return this.#manager.warnings.run(() => once(this.#manager, name, ...parseSectionArgs(first, second)))
   }
 
   async tryOnce<T>(name: string, first: OnceOptions<T> | CriticalSection<T>, second?: CriticalSection<T>): Promise<TryResult<T>> {
-    const [options, fn] = parseSectionArgs(first, second)
-    warnIfWaitIgnored('tryOnce', options)
-    return (await import('./once/once.js')).tryOnce(this.#manager, name, options, fn)
+    return this.#manager.warnings.run(() => tryOnce(this.#manager, name, ...parseSectionArgs(first, second)))
   }
 
   async lead(name: string, first: AcquireOptions | CriticalSection<void>, second?: CriticalSection<void>): Promise<void> {
-    const [options, fn] = parseSectionArgs(first, second)
-    return (await import('./features/lead.js')).lead(this.#manager, name, options, fn)
+    return this.#manager.warnings.run(() => lead(this.#manager, name, ...parseSectionArgs(first, second)))
   }
 
   async forget(name: string, seen?: unknown): Promise<boolean> {
@@ -329,7 +341,6 @@ class StoreLocksmith implements Locksmith {
     if (seen === undefined) return this.callStore(async () => store.forget?.(name) ?? false, name)
     if (!supportsConditionalForget(store))
       throw new LockOptionError('seen', REDACTED, 'requires a store whose forget() accepts the expected result')
-    const { getEncodedResult } = await import('./once/once.js')
     return this.callStore(async () => store.forget?.(name, getEncodedResult(seen)) ?? false, name)
   }
 
@@ -346,7 +357,7 @@ class StoreLocksmith implements Locksmith {
   }
 
   get locks(): WebLockManager {
-    this.#locks ??= webLocks().createWebLockManager(this.#manager, () => this.query())
+    this.#locks ??= createWebLockManager(this.#manager, () => this.query())
     return this.#locks
   }
 
@@ -393,6 +404,10 @@ class StoreLocksmith implements Locksmith {
   }
 
   /** Sends a request to the store and converts its failures to lock errors. */
+  static async getResultTtlMs(locksmith: StoreLocksmith, name: string): Promise<number> {
+    return locksmith.callStore(async () => locksmith.#setup.store.getResultTtlMs?.(name) ?? 0, name)
+  }
+
   private async callStore<T>(request: () => Promise<T>, key?: string): Promise<T> {
     this.#setup.assertSameRequest?.()
     if (this.closing !== undefined) throw new LockClosedError('The locksmith was closed. Create a new one', { key })

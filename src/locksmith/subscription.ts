@@ -7,7 +7,6 @@ import type { SessionContext } from '../lease/session-context.js'
 import type { SessionListener } from '../store/store.js'
 import { bindOutsideContext, runOutsideContext } from '../util/async/context.js'
 import type { Timer } from '../util/time/clock.js'
-import { warn } from '../warnings.js'
 
 /** A holder subscribes after this delay. A process that exits sooner saves the subscription and its connection. */
 const SUBSCRIBE_DELAY_MS = 100
@@ -92,7 +91,7 @@ export class Subscription implements NotificationSource {
         coordinator.onDisconnected(error)
         leaseManager.markUnknown(error, elsewhere === true)
       },
-      warning: warn,
+      warning: (code, message) => this.context.warnings.warn(code, message),
       isIdle: () => coordinator.isIdle && leaseManager.isEmpty,
     })
   }

@@ -5,7 +5,7 @@ import { LockOptionError, REDACTED } from '../errors.js'
 import { detectClient, resolveStoreOptions, STORE_OPTIONS, type StoreConfig, type StoreOptions } from '../store/factory.js'
 import { relocateMisplacedOptions, toOptionsObject } from '../store/misplaced-options.js'
 import { IS_WORKERD } from '../util/runtime.js'
-import { warnOnce } from '../warnings.js'
+import { type LockWarning, processWarnings, Warnings, warnOnce } from '../warnings.js'
 import { ACQUIRE_DEFAULTS, checkMinReplicas, checkTtlMs, checkWaitMs, type ResolvedAcquireOptions } from './acquire.js'
 import { DURATION_REPLACEMENTS } from './call-styles.js'
 import { warnIfDefaultServerUnintended } from './default-server-warning.js'
@@ -46,11 +46,13 @@ export interface LocksmithOptions extends StoreOptions {
   detectDeadlocks?: boolean | undefined
   /** A label for this application, which `query()` returns along with the host name and process ID. At most 256 characters. */
   name?: string | undefined
+  /** Receives every warning of this locksmith, which then emits no process warnings. An error of the callback is ignored. */
+  onWarning?: ((warning: LockWarning) => void) | undefined
 }
 
 export const LOCKSMITH_OPTION_NAMES = new Set<string>([
   ...STORE_OPTIONS,
-  ...['ttlMs', 'waitMs', 'minReplicas', 'name', 'handOverLimit', 'handOverMs', 'detectDeadlocks', 'renewInThread'],
+  ...['ttlMs', 'waitMs', 'minReplicas', 'name', 'handOverLimit', 'handOverMs', 'detectDeadlocks', 'renewInThread', 'onWarning'],
 ])
 const NAMES = { client: 'client', known: LOCKSMITH_OPTION_NAMES } as const
 const CLIENT_OPTIONS = ['host', 'port', 'username', 'password', 'auth_pass', 'db', 'database', 'tls', 'ssl', 'socket']
@@ -84,6 +86,14 @@ export interface LocksmithSettings {
   readonly storeConfig: StoreConfig
   readonly detectDeadlocks: boolean
   readonly renewInThread: RenewalWorkerSettings
+}
+
+/** Reads `onWarning` before the other options, whose warnings it receives. */
+export function resolveWarnings(options: LocksmithOptions | undefined): Warnings {
+  const onWarning = readOption('options', options, () => options?.onWarning)
+  if (onWarning === undefined) return processWarnings
+  if (typeof onWarning !== 'function') throw new LockOptionError('onWarning', onWarning, 'must be a function')
+  return new Warnings(onWarning)
 }
 
 export function resolveLocksmithOptions(options: LocksmithOptions = {}): LocksmithSettings {

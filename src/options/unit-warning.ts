@@ -1,19 +1,15 @@
-/** Warns once per process about a duration that looks like seconds instead of milliseconds, or vice versa. The value is still accepted. */
+/** Warns once about a duration that looks like seconds instead of milliseconds, or vice versa. The value is still accepted. */
 
-import { warn } from '../warnings.js'
+import { warnOnce } from '../warnings.js'
 
-let hasWarned = false
-
-function warnOnce(option: string, value: number, meaning: string, fix: string): void {
-  if (hasWarned) return
-  hasWarned = true
-  warn('UNIT', `Option ${option}: ${value} means ${meaning}. If you meant ${value} ${fix}`)
+function warnOfUnit(option: string, value: number, meaning: string, fix: string): void {
+  warnOnce('UNIT', `Option ${option}: ${value} means ${meaning}. If you meant ${value} ${fix}`, 'UNIT')
 }
 
 /** Any brief pause outlasts a lease below 100 ms. 120 is halocksmith 2's default in seconds; other values from 100 up are common in tests. */
 export function warnIfShortLease(option: string, ttlMs: number): void {
   if (ttlMs < 100 || ttlMs === 120) {
-    warnOnce(option, ttlMs, `a lease of ${ttlMs} milliseconds`, `seconds, use ${option}: ${ttlMs * 1000}`)
+    warnOfUnit(option, ttlMs, `a lease of ${ttlMs} milliseconds`, `seconds, use ${option}: ${ttlMs * 1000}`)
   }
 }
 
@@ -23,7 +19,7 @@ export function warnIfShortLease(option: string, ttlMs: number): void {
  */
 export function warnIfShortWait(option: string, waitMs: number): void {
   if (waitMs > 0 && waitMs <= 10) {
-    warnOnce(option, waitMs, `a wait of ${waitMs} milliseconds`, `seconds, use ${option}: ${waitMs * 1000}`)
+    warnOfUnit(option, waitMs, `a wait of ${waitMs} milliseconds`, `seconds, use ${option}: ${waitMs * 1000}`)
   }
 }
 
@@ -32,6 +28,6 @@ export function warnIfLongLease(option: string, seconds: number): void {
   const unitSeconds = seconds > 86_400 ? 86_400 : 3_600
   if (seconds >= 5_000 && seconds % 1_000 === 0 && seconds % unitSeconds !== 0) {
     const hours = (seconds / 3_600).toFixed(1)
-    warnOnce(option, seconds, `a lease of ${hours} hours`, `milliseconds, use ${option}: ${seconds / 1_000}`)
+    warnOfUnit(option, seconds, `a lease of ${hours} hours`, `milliseconds, use ${option}: ${seconds / 1_000}`)
   }
 }

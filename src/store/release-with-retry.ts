@@ -4,13 +4,14 @@ import { sleep } from '../util/async/timeout.js'
 import { createKeepAliveToggle } from '../util/process/keep-alive.js'
 import type { Clock } from '../util/time/clock.js'
 import { retryDelayMs } from '../util/time/lease-timing.js'
-import { warn } from '../warnings.js'
 import { type LockStore, type ReleaseOptions, type ReleaseReply, StoreFailure } from './store.js'
 
 export interface ReleaseRetryResult {
   readonly status: 'released' | 'absent' | 'unanswered'
   /** An earlier attempt got no reply. It may have released the lock, in which case `absent` means success. */
   readonly isInDoubt: boolean
+  /** Why the lock was released without caching its result. */
+  readonly resultFailure?: Error
 }
 
 /**
@@ -48,12 +49,7 @@ async function releaseWithoutResult(
   failure: Error,
 ): Promise<ReleaseRetryResult> {
   const { status } = await store.release(name, id, { ...options, outcome: undefined }).catch(() => Promise.reject(failure))
-  warn(
-    'ONCE_RESULT',
-    `Failed to cache the result of once(${JSON.stringify(name)}), so other callers will run the callback again: ${failure.message}`,
-    name,
-  )
-  return { status, isInDoubt: true }
+  return { status, isInDoubt: true, resultFailure: failure }
 }
 
 /** Keeps the process alive until the promise settles, because the application awaits it and then continues. */

@@ -338,6 +338,8 @@ export interface LockStore {
    * one parameter
    */
   forget?(name: string, text?: string): Promise<boolean>
+  /** Resolves to the number of milliseconds for which new requests still receive the cached result of a lock, or to 0 if there is none. */
+  getResultTtlMs?(name: string): Promise<number>
   /** Closes the connections that the store opened. All other methods reject afterwards. */
   close(): Promise<void>
 }

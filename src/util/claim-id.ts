@@ -3,7 +3,6 @@
  * locksmith's claims. Ids in query results and events have a digest in its place.
  */
 
-import { createHash } from 'node:crypto'
 import { BoundedMap } from './collections/bounded-map.js'
 
 /** Caches the digest of each session, because a query result may list many claims of a few locksmiths. */
@@ -30,6 +29,8 @@ export function getClientId(id: string): string {
   const session = getSessionId(id)
   const cached = clientIds.get(session)
   if (cached !== undefined) return cached
+  // Not imported, because it is slow to load, and importing the package loads this module.
+  const { createHash } = process.getBuiltinModule('node:crypto')
   const clientId = createHash('sha256').update(session).digest('base64url').slice(0, 16)
   // Copy the key. V8 would otherwise retain the string that it was sliced from, which may be a large reply.
   clientIds.set(Buffer.from(session).toString(), clientId)

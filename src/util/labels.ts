@@ -17,11 +17,12 @@ export function getStoreLabel(locksmith: object): string {
 }
 
 /**
- * Returns how much of a semaphore is in use, such as `5 of 5 permits`, or undefined for other locks. While holders use different limits,
- * the largest one applies.
+ * Returns how much of a semaphore is in use, such as `5 of 5 permits`, or `read lock`, or undefined for a mutex. While holders use
+ * different limits, the largest one applies.
  */
 export function getUsageLabel(held: readonly { mode: string; permits: number; limit: number | null }[]): string | undefined {
   const limit = held.reduce((largest, holder) => (holder.mode === 'shared' ? Math.max(largest, holder.limit ?? 0) : largest), 0)
   const used = held.reduce((sum, { permits }) => sum + permits, 0)
-  return limit === 0 ? undefined : `${used} of ${limit} ${limit === 1 ? 'permit' : 'permits'}`
+  if (limit === 0) return held[0]?.mode === 'shared' ? 'read lock' : undefined
+  return `${used} of ${limit} ${limit === 1 ? 'permit' : 'permits'}`
 }

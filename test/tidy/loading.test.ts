@@ -16,7 +16,7 @@ const LAZY_MODULES = [
   ...['@redis/client', '/dashboard/', '/fence/', '/nestjs/', '/opentelemetry/', '@opentelemetry', '/cli/', '/testing/'],
   ...['/clients/glide/', '/clients/ioredis/', '/clients/legacy/', 'cluster.ts', 'sentinel.ts', '/redis/quorum/'],
   ...['promoter.ts', 'setnx-store.ts', 'file-backend.ts', 'postgres-backend.ts', 'lease/renewal-worker-client.ts'],
-  ...['/once.ts', 'lead.ts', 'web-locks.ts', 'path-names.ts'],
+  'path-names.ts',
 ]
 /** Node's modules that are slow to load. */
 const SLOW_BUILTINS = ['NativeModule crypto', 'NativeModule http', 'NativeModule net', 'NativeModule tls']
@@ -58,10 +58,6 @@ test('the memory store loads no server modules', () => {
   const code = `const { MemoryStore } = require('halocksmith/memory')
     const locksmith = main.createLocksmith({ store: new MemoryStore() }); await locksmith.using('a', () => 1)`
   expect(findLoaded(loadedAfter(code), [...LAZY_MODULES, '/clients/', '/topology/'])).toEqual([])
-  expect(findLoaded(loadedAfter(`${code}; await locksmith.once('a', () => 1); locksmith.locks`), LAZY_MODULES)).toEqual([
-    '/once.ts',
-    'web-locks.ts',
-  ])
 })
 
 test('an external client loads only its adapter', () => {

@@ -4,6 +4,6 @@ import { read } from './project-files.js'
 
 test('docs/postgres.md contains the current CREATE TABLE statement', () => {
   expect(read('docs/postgres.md')).toContain(
-    `\`\`\`sql\n${new TableSetup(undefined).current.createAndGrantSql.replaceAll('role_that_locks', 'app')}\n\`\`\`\n`,
+    `\`\`\`sql\n${new TableSetup(undefined, '').current.createAndGrantSql.replaceAll('role_that_locks', 'app')}\n\`\`\`\n`,
   )
 })

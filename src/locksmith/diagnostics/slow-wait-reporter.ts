@@ -5,7 +5,7 @@ import type { Lease } from '../../lease/lease.js'
 import type { HolderRecord, StoreFilter, StoreSnapshot } from '../../store/store.js'
 import { getSessionId } from '../../util/claim-id.js'
 import type { Clock } from '../../util/time/clock.js'
-import { warn } from '../../warnings.js'
+import { currentWarnings } from '../../warnings.js'
 import { type HolderLookup, SELF_DEADLOCK_HINT } from './holder-lookup.js'
 import type { SlowWait } from './wait-monitor.js'
 
@@ -23,6 +23,7 @@ const MAX_REPORTED_NAMES = 5
 const MAX_HELD_LOCKS = 5
 
 export class SlowWaitReporter {
+  private readonly warnings = currentWarnings()
   private hasReportedSelfDeadlock = false
   private readonly reportedNames = new Set<string>()
   /** For queues that were checked and not reported: the earliest time at which they can be stuck. */
@@ -71,7 +72,7 @@ export class SlowWaitReporter {
       return
     }
     const waited = `Still waiting for lock ${JSON.stringify(name)} after ${this.getWaitedSeconds(pending)} s`
-    warn('NESTED', `${waited}. It is held by this process. ${SELF_DEADLOCK_HINT}`, name)
+    this.warnings.warn('NESTED', `${waited}. It is held by this process. ${SELF_DEADLOCK_HINT}`, name)
   }
 
   private async reportHolders(pending: PendingClaim): Promise<void> {
@@ -89,7 +90,7 @@ export class SlowWaitReporter {
     const hint = await this.getDeadlockHint(name, held).catch(() => '')
     if (pending.settled) return void this.reportedNames.delete(name)
     const waited = `Still waiting for lock ${JSON.stringify(name)} after ${this.getWaitedSeconds(pending)} s`
-    warn('WAITING', `${waited}. It is held by ${description}${hint}`, name)
+    this.warnings.warn('WAITING', `${waited}. It is held by ${description}${hint}`, name)
   }
 
   /**

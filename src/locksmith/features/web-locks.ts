@@ -107,7 +107,7 @@ export function createWebLockManager(
   return Object.freeze({
     request: async (...args: unknown[]) => {
       // Must precede the first await: the caller may modify its options, and requests are granted in call order.
-      const request = readRequest(args)
+      const request = manager.warnings.run(() => readRequest(args))
       validateRequest(request)
       const acknowledge = trackRequest(unacknowledged)
       return (await runRequest(manager, request, acknowledge)) as never

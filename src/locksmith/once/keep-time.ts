@@ -2,11 +2,11 @@
 
 import { types } from 'node:util'
 import { MAX_DURATION_MS } from '../../checks.js'
+import type { ManagedLock } from '../../locks/held-lock.js'
 import { isError } from '../../util/time/native-timers.js'
-import { warn } from '../../warnings.js'
 
 /** Returns a whole number of milliseconds. A negative duration, such as that of an expired token, counts as 0. */
-export function computeKeepMs(name: string, getKeepMs: () => unknown): number {
+export function computeKeepMs({ name, warnings }: ManagedLock, getKeepMs: () => unknown): number {
   let problem: string
   try {
     const keepMs = getKeepMs()
@@ -17,7 +17,11 @@ export function computeKeepMs(name: string, getKeepMs: () => unknown): number {
     problem = `threw ${isError(error) ? `${error.name}: ${error.message}` : describeValue(error)}`
   }
   const remedy = `It must return a duration of at most ${MAX_DURATION_MS} ms`
-  warn('ONCE_RESULT', `The result of once(${JSON.stringify(name)}) is not cached, because the keepMs function ${problem}. ${remedy}`, name)
+  warnings.warn(
+    'ONCE_RESULT',
+    `The result of once(${JSON.stringify(name)}) is not cached, because the keepMs function ${problem}. ${remedy}`,
+    name,
+  )
   return 0
 }
 

@@ -8,11 +8,10 @@ import type { SingleHeldLock } from '../../locks/held-lock.js'
 import type { CriticalSection, TryResult } from '../../locks/lock-definition.js'
 import { EXCLUSIVE } from '../../locks/mutex.js'
 import type { ResolvedAcquireOptions } from '../../options/acquire.js'
-import { checkCallback } from '../../options/call-styles.js'
+import { checkCallback, warnIfWaitIgnored } from '../../options/call-styles.js'
 import { checkName } from '../../options/names.js'
 import { type OnceOptions, type ResolvedOnceOptions, resolveOnceOptions } from '../../options/once.js'
 import type { CachedResult } from '../../store/store.js'
-import { warn } from '../../warnings.js'
 import type { LockManager } from '../lock-manager.js'
 import { runSection, type SectionCompletion } from '../section/run-section.js'
 import { computeKeepMs } from './keep-time.js'
@@ -66,6 +65,7 @@ export async function tryOnce<T>(
   rawOptions: OnceOptions<T> | undefined,
   fn: CriticalSection<T>,
 ): Promise<TryResult<T>> {
+  warnIfWaitIgnored('tryOnce', rawOptions)
   const options = checkArguments(manager, name, rawOptions, fn)
   const calledAtMs = manager.clock.now()
   const acquire = (attempt: ResolvedAcquireOptions) => manager.acquireWithMode(name, ONCE, attempt, true)
@@ -92,9 +92,9 @@ function run<T>(
   const startedAtMs = manager.clock.now()
   const toCachedResult = (completion: SectionCompletion): CachedResult | undefined => {
     if ('value' in completion) {
-      const text = encodeAndWarn(lock.name, completion.value)
+      const text = encodeAndWarn(lock, completion.value)
       const times = { calledAtMs, startedAtMs, finishedAtMs: manager.clock.now() }
-      return { text, keepMs: computeKeepMs(lock.name, () => getKeepMs(times, completion.value)) }
+      return { text, keepMs: computeKeepMs(lock, () => getKeepMs(times, completion.value)) }
     }
     if (wasAborted(completion.error, [lock.signal, acquireOptions.signal])) return undefined
     const text = encodeError(completion.error)
@@ -122,10 +122,10 @@ function wasAborted(error: unknown, signals: readonly (AbortSignal | undefined)[
   return signals.some((signal) => signal?.aborted) || name === 'AbortError' || ABORT_CODES.has(code)
 }
 
-function encodeAndWarn(name: string, value: unknown): string {
+function encodeAndWarn({ name, warnings }: SingleHeldLock, value: unknown): string {
   const { encoded, incompleteReason } = encodeResult(value)
   if (incompleteReason !== undefined) {
-    warn(
+    warnings.warn(
       'ONCE_RESULT',
       `The result of once(${JSON.stringify(name)}) cannot be shared with other callers: ${incompleteReason}. Return small, plain data`,
       name,

@@ -13,7 +13,7 @@ import { PrintableLock } from '../../locks/printable-lock.js'
 import { getAbortReason } from '../../util/async/abort.js'
 import { nextSequenceNumber } from '../../util/sequence.js'
 import type { Clock, Timer } from '../../util/time/clock.js'
-import { warn } from '../../warnings.js'
+import type { Warnings } from '../../warnings.js'
 import { getLockContext, getLockParts, isReleasedOrLost, type LockContext, runWithHeldLocks } from './lock-context.js'
 import { type NestedHold, NestedHoldQueue, type NestedHoldRequest } from './nested-holds.js'
 
@@ -32,6 +32,9 @@ interface NestedClaim extends NestedHoldRequest {
   readonly owner: { readonly clock: Clock; readonly isClosed: boolean }
   readonly signal: AbortSignal | undefined
   readonly throwIfLost: boolean
+  /** Undefined if it is the locksmith's default. */
+  readonly ttlMs: number | undefined
+  readonly maxHoldMs: number
 }
 
 /** How many claims currently share each lock. */
@@ -75,7 +78,7 @@ export async function shareEnclosingLock(name: string, claim: NestedClaim, waitM
   const deadlineMs = clock.now() + waitMs
   let warningTimer: Timer | undefined
   const onWaiting = () => {
-    warningTimer = clock.after(SLOW_WAIT_MS, () => warnSlowWait(name))
+    warningTimer = clock.after(SLOW_WAIT_MS, () => warnSlowWait(lock))
   }
   // During shutdown, only claims that do not have to wait may proceed.
   const isGone = () => isReleasedOrLost(lock) || (lock.signal.aborted && owner.isClosed)
@@ -99,6 +102,7 @@ export async function shareEnclosingLock(name: string, claim: NestedClaim, waitM
       `cannot upgrade lock ${JSON.stringify(name)} while the enclosing callback shares it with concurrent calls`,
     )
   }
+  warnIfTermsIgnored(lock, claim)
   return new ReentrantHandle(lock, hold, claim.throwIfLost)
 }
 
@@ -106,7 +110,7 @@ export async function shareEnclosingLock(name: string, claim: NestedClaim, waitM
 async function waitForCommit(lock: SingleHeldLock, hold: NestedHold, claim: NestedClaim, shouldWait: () => boolean): Promise<boolean> {
   const { name } = lock
   const { signal, owner } = claim
-  const warningTimer = owner.clock.after(SLOW_WAIT_MS, () => warnSlowWait(name))
+  const warningTimer = owner.clock.after(SLOW_WAIT_MS, () => warnSlowWait(lock))
   try {
     const hasEnded = await lock.waitUntilUnguarded(() => !signal?.aborted && shouldWait())
     if (signal?.aborted) throw getAbortReason(signal)
@@ -129,13 +133,17 @@ function tryUpgrade(hold: NestedHold, intermediateHolds: readonly NestedHold[]):
   return true
 }
 
-let hasWarned = false
+/** A nested claim shares the lease of the enclosing lock, so it can neither lengthen that lease nor end it sooner. */
+function warnIfTermsIgnored({ terms, warnings }: SingleHeldLock, { ttlMs = 0, maxHoldMs }: NestedClaim): void {
+  const effect = 'has no effect in a nested reentrant call, which shares the enclosing lock. Set it on the outermost call'
+  if (Math.min(ttlMs, maxHoldMs) > terms.ttlMs) warnings.warnOnce('NO_EFFECT', `A longer ttlMs ${effect}`)
+  if (maxHoldMs !== terms.maxHoldMs && maxHoldMs < Number.POSITIVE_INFINITY)
+    warnings.warnOnce('NO_EFFECT', `The maxHoldMs option ${effect}`)
+}
 
-function warnSlowWait(name: string): void {
-  if (hasWarned) return
-  hasWarned = true
+function warnSlowWait({ name, warnings }: SingleHeldLock): void {
   const reason = 'a concurrent reentrant call inside the same callback is using it. If one awaits the other, they deadlock'
-  warn('NESTED', `Still waiting for lock ${JSON.stringify(name)} after ${SLOW_WAIT_MS / 1_000} s: ${reason}`, name)
+  warnings.warnOnce('NESTED', `Still waiting for lock ${JSON.stringify(name)} after ${SLOW_WAIT_MS / 1_000} s: ${reason}`, 'NESTED', name)
 }
 
 /** For `once()` and `lead()`, which cannot share a lock. @throws LockOptionError if an enclosing section holds the name */
@@ -229,6 +237,10 @@ class ReentrantHandle extends PrintableLock implements ManagedLock {
 
   get state(): LeaseState {
     return this.isReleased ? 'released' : this.hold.state
+  }
+
+  get warnings(): Warnings {
+    return this.hold.warnings
   }
 
   get remainingMs(): number {

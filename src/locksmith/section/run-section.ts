@@ -1,7 +1,6 @@
 /** Runs a critical section: a callback that runs under a lock, which is released afterward. */
 
 import { type LockLostError, LockUnavailableError } from '../../errors.js'
-import { publish } from '../../events.js'
 import type { ManagedLock, ReleaseOutcome } from '../../locks/held-lock.js'
 import type { CriticalSection } from '../../locks/lock-definition.js'
 import { createLossError, shouldThrowLoss, warnOfLoss } from '../../locks/loss-report.js'
@@ -69,8 +68,8 @@ async function getReleaseFailure(
 }
 
 /** Publishes a warning without printing it. */
-function publishWarning({ name }: ManagedLock, { code, message }: LockLostError | LockUnavailableError): void {
-  publish('halocksmith:warning', { name, code, message })
+function publishWarning({ name, warnings }: ManagedLock, { code, message }: LockLostError | LockUnavailableError): void {
+  warnings.publish(code, message, name)
 }
 
 function attachReleaseError(error: unknown, releaseError: Error | undefined): void {

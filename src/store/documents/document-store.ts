@@ -171,6 +171,13 @@ export class DocumentStore implements LockStore {
     return this.update(name, (lock, nowMs) => lock.forget(nowMs, text))
   }
 
+  async getResultTtlMs(name: string): Promise<number> {
+    this.assertOpen()
+    // The empty marker matches every document.
+    const { entries, nowMs } = await this.backend.list({ name }, '')
+    return Math.max(0, (decodeState(entries[0]?.document, nowMs).cachedResult?.freshUntilMs ?? 0) - nowMs)
+  }
+
   async query(filter: StoreFilter): Promise<StoreSnapshot> {
     // A query reflects the requests that were made before it.
     const deferred = this.batcher.whenDeferredSettled()

@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, rmdirSync, writeFileSync } from 'node:fs'
 import { dirname, extname, join } from 'node:path'
 import { getNetworkFileSystem, isHostMount } from '../../util/platform.js'
-import { warn } from '../../warnings.js'
+import { warnOnce } from '../../warnings.js'
 import { findAccessProblem, findExistingPath } from './access.js'
 import { createAccessError, createDirectoryFailure } from './failures.js'
 import { DATABASE_FILE, FILE_PATTERNS } from './file-names.js'
@@ -14,9 +14,6 @@ import { getSqliteDriver } from './sqlite.js'
 export type DirectoryKind = 'local' | 'shared'
 
 const LOCKING_A_FILE = 'To lock a file, use a dedicated directory such as file:.locks, and lockNameForPath(path) as the lock name'
-
-/** The directories whose name has caused a warning. Opening is retried, and the warning must not be repeated. */
-const warnedDirectories = new Set<string>()
 
 /** Creates the directory if it is missing, after all checks that do not need it. @throws StoreFailure it cannot be used */
 export function prepareDirectory(dir: string): DirectoryKind {
@@ -46,10 +43,9 @@ function checkFileSystem(dir: string, existing: string): DirectoryKind {
 
 /** Only a warning, because released versions accepted such a name. */
 function warnAboutLockFileName(dir: string): void {
-  if (extname(dir) !== '.lock' || warnedDirectories.has(dir) || existsSync(join(dir, DATABASE_FILE))) return
-  warnedDirectories.add(dir)
+  if (extname(dir) !== '.lock' || existsSync(join(dir, DATABASE_FILE))) return
   const effect = 'It becomes a permanent directory for all locks, and blocks programs that use this path as their lock file'
-  warn('DIRECTORY_NAME', `The file: URL names ${dir}, which looks like a lock file. ${effect}. ${LOCKING_A_FILE}`)
+  warnOnce('DIRECTORY_NAME', `The file: URL names ${dir}, which looks like a lock file. ${effect}. ${LOCKING_A_FILE}`)
 }
 
 /** Returns whether this process created the directory. A recursive `mkdirSync` hangs on ENOENT under an existing parent, as in /proc. */

@@ -1,8 +1,10 @@
 /** Creates the SQLite store for a `file:` URL. */
 
 import { hrtimeClock } from '../../util/time/clock.js'
+import { currentWarnings } from '../../warnings.js'
 import { DocumentStore, type DocumentStoreTimings } from '../documents/document-store.js'
 import type { LockStore } from '../store.js'
+import { prepareDirectory } from './directory.js'
 import { FileBackend } from './file-backend.js'
 
 /**
@@ -16,5 +18,7 @@ const TIMINGS: DocumentStoreTimings = { claimWindowMs: 5_000, checkEveryMs: 4_00
  * @param prefix prepended to every lock name in the database; locksmiths with a different prefix do not see these locks
  */
 export function openFileStore(dir: string, prefix: string): LockStore {
-  return new DocumentStore((onSessionsEnded) => new FileBackend(dir, prefix, onSessionsEnded), hrtimeClock, TIMINGS)
+  const warnings = currentWarnings()
+  const prepare = () => warnings.run(() => prepareDirectory(dir))
+  return new DocumentStore((onSessionsEnded) => new FileBackend(dir, prefix, onSessionsEnded, prepare), hrtimeClock, TIMINGS)
 }

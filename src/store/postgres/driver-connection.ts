@@ -64,6 +64,8 @@ export type ConnectFunction = (events: DriverConnectionEvents, signal?: AbortSig
 
 export interface PostgresDriver {
   readonly connect: ConnectFunction
+  /** Returns a function that skips the pool's connection hooks, or undefined if it has none. */
+  getConnectWithoutHooks?(): ConnectFunction | undefined
   /** The server's address for error messages, without credentials. */
   readonly address: string
 }

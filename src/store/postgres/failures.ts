@@ -141,6 +141,11 @@ export function isStatementError(error: unknown): boolean {
   return SQLSTATE.test(code) && classify(code).scope !== 'connection'
 }
 
+/** Whether the session's role or settings forbid the statement, which then had no effect. */
+export function isRestrictionError(error: unknown): error is StoreFailure {
+  return error instanceof StoreFailure && (error.replyCode === READ_ONLY || error.replyCode === '42501')
+}
+
 export function isReadOnlyError(error: Error): boolean {
   return error instanceof StoreFailure && error.replyCode === READ_ONLY
 }
@@ -173,7 +178,10 @@ export function translatePostgresError(error: unknown, address: string, { qualif
   const message = fields.message || code || String(error)
   const { kind, text, needsSetup } = classify(code)
   const reason = text === undefined ? message : `${text} (${message})`
-  const remedy = needsSetup ? `. Have the database owner run:\n${createAndGrantSql}\n` : ''
+  const setup = qualifiedName.includes('"""')
+    ? 'The quotes in postgres.table are part of the name. Write it without them: its case is preserved'
+    : `Have the database owner run:\n${createAndGrantSql}\n`
+  const remedy = needsSetup ? `. ${setup}` : ''
   const replyCode = SQLSTATE.test(code) ? code : ''
   return new StoreFailure(kind, `PostgreSQL at ${address}, table ${qualifiedName}: ${reason}${remedy}`, error, replyCode)
 }

@@ -51,7 +51,7 @@ export function resolvePostgresOptions(
     url === undefined ? (createDriverForClient(client) as PostgresDriver) : createDriverForUrl(normalizePostgresUrl('url', url))
   const listenDriver =
     listenUrl === undefined ? undefined : createDriverForUrl(normalizePostgresUrl('postgres.listenUrl', listenUrl), 'listenUrl', client)
-  return { driver, listenDriver, table: new TableSetup(table === undefined ? undefined : checkTable(table)), create, prefix }
+  return { driver, listenDriver, table: new TableSetup(table === undefined ? undefined : checkTable(table), prefix), create, prefix }
 }
 
 function checkTable(table: unknown): string {

@@ -48,6 +48,7 @@ interface PgOptions {
 export interface PgPool {
   readonly options: PgOptions
   readonly Client: new (settings: object) => PgClient
+  listenerCount?(event: 'connect'): number
   emit?(event: 'connect' | 'remove', client: PgClient): unknown
 }
 
@@ -61,7 +62,7 @@ export function isPgPool(client: unknown): client is PgPool {
  * @param defaultTimeoutMs applies if the settings have no connection timeout
  */
 export function createPgDriver(getPool: () => PgPool, defaultTimeoutMs = POOL_TIMEOUT_MS): PostgresDriver {
-  const attempt: ConnectAttempt = async (events, signal) => {
+  const attempt = async (withHooks: boolean, ...[events, signal]: Parameters<ConnectAttempt>): ReturnType<ConnectAttempt> => {
     const pool = getPool()
     const client = createClient(pool, driver.address)
     if (client.host !== undefined) driver.address = `${isIPv6(client.host) ? `[${client.host}]` : client.host}:${client.port}`
@@ -76,16 +77,19 @@ export function createPgDriver(getPool: () => PgPool, defaultTimeoutMs = POOL_TI
     })
     const isBroken = watchStream(client)
     await logIn(client, driver.address, isBroken)
-    await runHooks(pool, client, driver.address, isBroken)
+    if (withHooks) await runHooks(pool, client, driver.address, isBroken)
     const { rows } = await client.query({ text: BACKEND_PID_SQL, values: [] })
     client.connection?.stream?.unref?.()
     const isDirect = rows[0]?.pid === `${client.processID}`
     return { isDirect, query: createQueryFunction(client, isDirect) }
   }
+  const createConnect = (withHooks: boolean) =>
+    withConnectTimeout(attempt.bind(undefined, withHooks), () => getTimeoutMs(getPool().options) || defaultTimeoutMs)
   const driver = {
     // Known once `pg` has resolved it from the options, the URL and the environment.
     address: 'the configured address',
-    connect: withConnectTimeout(attempt, () => getTimeoutMs(getPool().options) || defaultTimeoutMs),
+    connect: createConnect(true),
+    getConnectWithoutHooks: () => (hasHooks(getPool()) ? createConnect(false) : undefined),
   }
   return driver
 }
@@ -135,6 +139,10 @@ function logIn(client: PgClient, address: string, isBroken: () => boolean | unde
     client.on('error', fail)
     client.connect((error) => (error ? fail(error) : resolve()))
   })
+}
+
+function hasHooks(pool: PgPool): boolean {
+  return Boolean(pool.options.onConnect ?? pool.options.verify ?? pool.listenerCount?.('connect'))
 }
 
 /** Runs the hooks with which the application sets up a new connection, in the same order as the pool. */

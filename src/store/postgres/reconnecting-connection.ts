@@ -44,7 +44,7 @@ export class ReconnectingConnection {
   private readonly keepAlive = new KeepAlive(systemClock, createKeepAliveToggle())
 
   constructor(
-    private readonly connect: ConnectFunction,
+    public connect: ConnectFunction,
     private readonly events: ReconnectingConnectionEvents,
     private readonly translateError: (error: unknown) => StoreFailure,
   ) {}
@@ -104,6 +104,12 @@ export class ReconnectingConnection {
         .finally(() => this.addInFlight(-1))
     }
     return this.connectionPromise
+  }
+
+  /** Makes the next statement open a new connection with another function. */
+  reconnectWith(connect: ConnectFunction): void {
+    this.connect = connect
+    if (this.current !== undefined) this.drop(this.current, this.translateError(new Error('the connection was replaced')))
   }
 
   close(): void {

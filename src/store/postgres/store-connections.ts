@@ -3,8 +3,8 @@
 import type { BackendListener } from '../documents/backend.js'
 import { StoreFailure } from '../store.js'
 import { ConnectionKeys } from './connection-keys.js'
-import type { DriverConnection, PostgresDriver, PostgresRow, SqlParameters } from './driver-connection.js'
-import { translatePostgresError } from './failures.js'
+import type { ConnectFunction, DriverConnection, PostgresDriver, PostgresRow, SqlParameters } from './driver-connection.js'
+import { isRestrictionError, translatePostgresError } from './failures.js'
 import { NotificationListener } from './notification-listener.js'
 import { ReconnectingConnection, type ReconnectingConnectionEvents } from './reconnecting-connection.js'
 import { setUpSession } from './session-settings.js'
@@ -72,10 +72,13 @@ export class StoreConnections {
 
   async query(sql: () => string, parameters: SqlParameters, onRetry?: (failure: StoreFailure) => void): Promise<readonly PostgresRow[]> {
     try {
-      const rows = await this.connection.query(sql, parameters, onRetry).catch((error) => {
+      const { connect } = this.connection
+      const run = () => this.connection.query(sql, parameters, onRetry)
+      const rows = await run().catch((error) => {
+        if (isRestrictionError(error)) return this.retryWithOtherHooks(connect, run, error)
         // The table was dropped or has to be checked again. The retry opens a new connection, which sets it up.
         const isTableMissing = error instanceof StoreFailure && error.replyCode === '42P01'
-        return isTableMissing ? this.connection.query(sql, parameters, onRetry) : Promise.reject(error)
+        return isTableMissing ? run() : Promise.reject(error)
       })
       this.failure = undefined
       return rows
@@ -83,6 +86,19 @@ export class StoreConnections {
       if (error instanceof StoreFailure && error.kind === 'unreachable' && !this.closed) this.failure = error
       throw error
     }
+  }
+
+  /**
+   * A pool's hooks may set the only role that can lock, or restrict the session so that it cannot. So a forbidden statement is repeated on a
+   * connection without the hooks, or with them again. `RESET ROLE` could lift the restriction for other clients of a pooler.
+   */
+  private async retryWithOtherHooks<T>(used: ConnectFunction, run: () => Promise<T>, failure: StoreFailure): Promise<T> {
+    const { driver } = this.settings
+    const other = used === driver.connect ? driver.getConnectWithoutHooks?.() : driver.connect
+    if (other === undefined) throw failure
+    // A concurrent statement may have switched already.
+    if (this.connection.connect === used) this.connection.reconnectWith(other)
+    return run().catch((error) => Promise.reject(isRestrictionError(error) && error.kind === 'refused' ? failure : error))
   }
 
   private createConnection(driver: PostgresDriver, onConnected: (connection: DriverConnection) => Promise<void>): ReconnectingConnection {

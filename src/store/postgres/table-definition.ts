@@ -41,7 +41,7 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON ${qualify(location)} TO role_that_locks`
  */
 export function buildCreateSql(locations: readonly TableLocation[]): string {
   const creation = locations
-    .map(buildPrivateTableSql)
+    .map((location) => `${buildPrivateTableSql(location)} ${buildGrantSql(location)}`)
     .reduceRight((fallback, sql) => `BEGIN ${sql} EXCEPTION WHEN insufficient_privilege THEN ${fallback} END;`)
   return `DO ${quoteLiteral(`DECLARE grantees text; BEGIN
     COMMIT;
@@ -60,6 +60,24 @@ function buildPrivateTableSql(location: TableLocation): string {
   const [schema, isSchema] = [`SCHEMA ${quoteIdentifier(location.schema)}`, `nspname = ${quoteLiteral(location.schema)}`]
   const revoke = buildRevokeSql(schema, `pg_namespace, aclexplode(nspacl) WHERE ${isSchema} AND grantee <> nspowner`)
   return `IF NOT EXISTS (SELECT FROM pg_namespace WHERE ${isSchema}) THEN CREATE ${schema}; ${revoke} END IF; ${createTable}`
+}
+
+/**
+ * PL/pgSQL that grants access to the login roles whose default privileges include all that locking needs. An application relies on those if
+ * another role runs its migrations. The table's own schema stands in for `public`.
+ */
+function buildGrantSql(location: TableLocation): string {
+  const schemas = [location.schema, ...(location.createsSchema ? ['public'] : [])].map(quoteLiteral)
+  const grant = (privileges: string) => `EXECUTE ${quoteLiteral(`GRANT ${privileges} TO `)} || grantees;`
+  return `SELECT string_agg(quote_ident(rolname), ', ') INTO grantees FROM pg_roles AS r
+    WHERE rolcanlogin AND ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE'] <@ ARRAY(
+      SELECT privilege_type FROM pg_default_acl, aclexplode(defaclacl)
+      WHERE grantee = r.oid AND defaclobjtype = 'r' AND pg_get_userbyid(defaclrole) = current_user
+        AND (defaclnamespace = 0 OR defaclnamespace IN (SELECT oid FROM pg_namespace WHERE nspname IN (${schemas.join()}))));
+    IF grantees IS NOT NULL THEN
+      ${location.createsSchema ? grant(`USAGE ON SCHEMA ${quoteIdentifier(location.schema)}`) : ''}
+      ${grant(`SELECT, INSERT, UPDATE, DELETE ON ${qualify(location)}`)}
+    END IF;`
 }
 
 /** @param aclEntries the FROM and WHERE clauses that select the privileges to revoke */

@@ -1,7 +1,8 @@
 /** Finds or creates the lock table, so that all processes use the same one, and checks that it is usable. */
 
-import { warn } from '../../warnings.js'
+import { currentWarnings } from '../../warnings.js'
 import { StoreFailure } from '../store.js'
+import { findBackupProblem } from './backup-roles.js'
 import type { DriverConnection, PostgresRow } from './driver-connection.js'
 import { getColumn, LockTable } from './lock-table.js'
 import { buildRowSecuritySql, checkPolicies } from './row-security.js'
@@ -41,9 +42,13 @@ export class TableSetup {
   /** Where the table was found last. A dropped table is created in the same place, where older versions may expect it. */
   private location: TableLocation
   private hadTwoTables = false
+  private readonly warnings = currentWarnings()
 
   /** @param option `table` or `schema.table`, or undefined for the default table */
-  constructor(option: string | undefined) {
+  constructor(
+    option: string | undefined,
+    private readonly prefix: string,
+  ) {
     const [name = '', schema = 'public'] = option?.split('.').reverse() ?? []
     this.location = option === undefined ? IN_OWN_SCHEMA : { schema, name, createsSchema: false }
     this.locations = option === undefined ? [IN_PUBLIC, IN_OWN_SCHEMA] : [this.location]
@@ -82,6 +87,7 @@ export class TableSetup {
     if (tables.length === 0 && create) {
       await this.create(connection)
       tables = await this.locate(connection)
+      await this.reportBackupProblem(connection)
     }
     this.reportTwoTables(tables.length > 1)
     const [table] = tables
@@ -90,7 +96,9 @@ export class TableSetup {
     const name = qualify(this.location)
     checkFormat(getColumn(table, 'comment'), name)
     const isSecured = getColumn(table, 'secured') === 'true'
-    const changes = [isSecured ? await checkPolicies(connection, name, getColumn(table, 'role')) : buildRowSecuritySql(name)]
+    const changes = [
+      isSecured ? await checkPolicies(connection, this.location, getColumn(table, 'role'), this.prefix) : buildRowSecuritySql(name),
+    ]
     const mayUsePublic = getColumn(table, 'may_use_public') === 'true'
     if (this.location === IN_OWN_SCHEMA) changes.push(mayUsePublic ? FINDS_PUBLIC_TABLE_SQL : `EXISTS (${buildOidSql(IN_PUBLIC)})`)
     this.current = new LockTable(this.location, changes.join(' OR '))
@@ -105,9 +113,16 @@ export class TableSetup {
     }
   }
 
+  private async reportBackupProblem(connection: DriverConnection): Promise<void> {
+    // Locking works even if the catalog cannot be read.
+    const problem = await findBackupProblem(connection, qualify(this.location)).catch(() => undefined)
+    if (problem !== undefined) this.warnings.warn('BACKUP', `The lock table was created, and ${problem.what}. ${problem.remedy}`)
+  }
+
   private reportTwoTables(hasTwoTables: boolean): void {
     const { what, risk, remedy } = TWO_TABLES
-    if (hasTwoTables && !this.hadTwoTables) warn('TWO_TABLES', `In the PostgreSQL database, ${what}. ${risk} ${remedy.slice(0, -1)}`)
+    if (hasTwoTables && !this.hadTwoTables)
+      this.warnings.warn('TWO_TABLES', `In the PostgreSQL database, ${what}. ${risk} ${remedy.slice(0, -1)}`)
     this.hadTwoTables = hasTwoTables
   }
 }

@@ -61,6 +61,8 @@ export class RedisStore implements LockStore {
   readonly checkEveryMs: number
   private readonly client: RedisClient
   private readonly keys: Keyspace
+  /** Whether a library adds its key prefix to the keys of a script depends on its version. None adds it to the pattern of SCAN. */
+  private readonly scannedKeyspaces: readonly Keyspace[]
   private readonly pipeline: ScriptPipeline
   private readonly subscriber: Subscriber
   private readonly voter: RedisStoreOptions['voter']
@@ -74,6 +76,8 @@ export class RedisStore implements LockStore {
     const hasNotifications = protocol === 'queue' && this.client.wake !== 'none'
     this.clock = options.clock ?? systemClock
     this.keys = new Keyspace(options.prefix)
+    const { keyPrefix } = this.client
+    this.scannedKeyspaces = keyPrefix ? [this.keys, new Keyspace(keyPrefix + options.prefix)] : [this.keys]
     this.claimWindowMs = options.claimWindowMs ?? 5_000
     this.checkEveryMs = options.checkEveryMs ?? (hasNotifications ? 2_000 : 200)
     const script = scriptFor({
@@ -174,6 +178,10 @@ export class RedisStore implements LockStore {
     return (await this.send(name, operations.encodeForget(text))) === 1
   }
 
+  getResultTtlMs(name: string): Promise<number> {
+    return this.send(name, operations.RESULT_TTL)
+  }
+
   async query(filter: StoreFilter): Promise<StoreSnapshot> {
     const snapshot: StoreSnapshot = { held: [], pending: [] }
     // SCAN may return a key more than once.
@@ -236,17 +244,22 @@ export class RedisStore implements LockStore {
   /** Finds all names with SCAN and passes them to `visit` in chunks, to bound memory use. */
   private async scanNames(namePrefix: string, visit: (names: readonly string[]) => Promise<void>): Promise<void> {
     const nodes = await this.pipeline.commands.getNodeSenders()
-    await Promise.all(nodes.map((send) => this.scanNode(send, namePrefix, visit)))
+    await Promise.all(this.scannedKeyspaces.flatMap((keyspace) => nodes.map((send) => this.scanNode(send, keyspace, namePrefix, visit))))
   }
 
-  private async scanNode(send: NodeCommand, namePrefix: string, visit: (names: readonly string[]) => Promise<void>): Promise<void> {
-    const pattern = this.keys.scanPattern(namePrefix)
+  private async scanNode(
+    send: NodeCommand,
+    keyspace: Keyspace,
+    namePrefix: string,
+    visit: (names: readonly string[]) => Promise<void>,
+  ): Promise<void> {
+    const pattern = keyspace.scanPattern(namePrefix)
     const names = new Set<string>()
     let cursor = '0'
     for (let call = 0; call < MAX_SCAN_CALLS; call++) {
       const { cursor: next, keys } = replies.parseScanReply(await send(['SCAN', cursor, 'MATCH', pattern, 'COUNT', String(SCAN_COUNT)]))
       for (const key of keys) {
-        const name = this.keys.parseStateKey(key)
+        const name = keyspace.parseStateKey(key)
         if (name?.startsWith(namePrefix)) names.add(name)
       }
       cursor = next

@@ -60,6 +60,10 @@ export class SetnxStore extends RedisStore {
   }
 
   /** This protocol has no cached results. */
+  override async getResultTtlMs(): Promise<number> {
+    return 0
+  }
+
   override async forget(_name: string, _text?: string): Promise<boolean> {
     return false
   }

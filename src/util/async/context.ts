@@ -7,8 +7,8 @@
 import { AsyncResource } from 'node:async_hooks'
 import { IS_WORKERD } from '../runtime.js'
 
-/** A captured context. As a WeakRef, it lives only as long as its owner: see {@link tieContextTo}. */
-export type AsyncContext = AsyncResource | WeakRef<AsyncResource> | undefined
+/** A captured context, or a weak reference to one: see {@link tieContextTo}. The type `WeakRef` would not compile with `lib: es2020`. */
+export type AsyncContext = AsyncResource | { deref(): AsyncResource | undefined } | undefined
 
 /** Carries only a context. Jest's `--detectOpenHandles` reports every resource unless its `hasRef()` returns false. */
 class ContextResource extends AsyncResource {

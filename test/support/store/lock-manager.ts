@@ -6,6 +6,7 @@ import type { HandoffLimits } from '../../../src/options/locksmith.js'
 import type { ClaimReply, LockStore } from '../../../src/store/store.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import type { Clock } from '../../../src/util/time/clock.js'
+import { processWarnings } from '../../../src/warnings.js'
 import { FakeStore } from './fake-store.js'
 
 /** The default lease of a claim. */
@@ -43,7 +44,7 @@ export function createLockManagerFixture(
 }
 
 export function createContext(store: LockStore, clock: Clock): SessionContext {
-  return { store, clock, session: 'session', releaser: new Releaser(store, clock) }
+  return { store, clock, session: 'session', releaser: new Releaser(store, clock), warnings: processWarnings }
 }
 
 /** Matches a claim id, which may not have been converted to a string yet. */

@@ -5,8 +5,10 @@ import type { LeaseState } from '../../../src/lease/lease.js'
 import type { ManagedLock, ReleaseOutcome } from '../../../src/locks/held-lock.js'
 import { acquisitionOrder, MultiHeldLock } from '../../../src/locks/multi-held-lock.js'
 import { parseSerializedLocks } from '../../../src/locks/serialization.js'
+import { processWarnings } from '../../../src/warnings.js'
 
 class FakeLock implements ManagedLock {
+  readonly warnings = processWarnings
   readonly throwIfLost = false
   isRevoked = false
   isReleaseUnconfirmed = false

@@ -98,12 +98,12 @@ describe('errors', () => {
     expect(message).not.toContain('secret')
   })
 
-  test.each([
-    ['@upstash/redis', { evalsha: work, autoPipeline: work }, 'rediss:// URL as url'],
-    ['ioredis-mock', { defineCommand: work, customCommand: work, shaScripts: {} }, 'new TestStore()'],
-  ])('rejects a client with the members of %s', (_, client, hint) => {
-    expect(expectOptionError(() => createLocksmith({ client })).message).toContain(hint)
-  })
+  test.each([['@upstash/redis', { evalsha: work, autoPipeline: work }, 'rediss:// URL as url']])(
+    'rejects a client with the members of %s',
+    (_, client, hint) => {
+      expect(expectOptionError(() => createLocksmith({ client })).message).toContain(hint)
+    },
+  )
 })
 
 test('an undefined option keeps the default of a mutex', async () => {

@@ -19,7 +19,7 @@ const shared = (permits: number, limit: number | null) => ({ mode: 'shared', per
 test.each([
   ['a free lock', [], undefined],
   ['a mutex', [{ mode: 'exclusive', permits: 1, limit: 1 }], undefined],
-  ['a read lock', [shared(1, null)], undefined],
+  ['a read lock', [shared(1, null)], 'read lock'],
   ['a semaphore with one permit', [shared(1, 1)], '1 of 1 permit'],
   ['a semaphore whose holders use different limits', [shared(2, 5), shared(1, 3)], '3 of 5 permits'],
 ])('the usage label of %s', (_, held, label) => {

@@ -9,6 +9,7 @@ import type { GlideClient } from './glide/library.js'
 import type { IoredisCluster } from './ioredis/cluster.js'
 import type { IoredisClient } from './ioredis/transport.js'
 import type { LegacyClient } from './legacy/client.js'
+import { MockAdapter } from './mock.js'
 import type { NodeRedisCluster } from './node-redis/cluster.js'
 import type { NodeRedisSentinel } from './node-redis/sentinel.js'
 import type { NodeRedisClient } from './node-redis/transport.js'
@@ -78,11 +79,7 @@ function detectLibrary(value: object): ClientDetection | undefined {
   // The order matters: newer libraries have most of the older ones' methods.
   if (hasMethods('command', 'keepProcessAlive')) return { createAdapter: (adapter: RedisClient) => adapter }
   if (hasMethods('then')) return { reason: `is a promise: await it, and pass ${SUPPORTED_CLIENTS}` }
-  if (hasMethods('defineCommand') && 'shaScripts' in client) {
-    return {
-      reason: 'is an ioredis-mock, which cannot run the lock scripts: pass store: new TestStore(), which halocksmith/testing exports',
-    }
-  }
+  if (hasMethods('defineCommand') && 'shaScripts' in client) return { createAdapter: () => new MockAdapter() }
   if (hasMethods('evalsha', 'autoPipeline')) {
     return { reason: "is Upstash's HTTP client, but locks require a TCP connection: pass the database's rediss:// URL as url" }
   }

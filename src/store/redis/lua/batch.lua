@@ -59,11 +59,12 @@ for i = 1, #ARGV do
 --- @include "ops/acquire-or-result"
 --- @include "ops/release-with-result"
 --- @include "ops/forget"
+--- @include "ops/result-ttl"
 --- @include "ops/downgrade"
 --- @include "ops/steal"
       operations = {
         A = acquire, R = renew, L = release, F = force_release, Q = inspect, O = acquire_or_result, D = release_with_result, G = forget,
-        W = downgrade, S = steal,
+        W = downgrade, S = steal, E = result_ttl,
       }
     end
     ok, reply = pcall(operations[opcode], key, string.sub(operation, 3))

@@ -73,7 +73,8 @@ function declareKeys(args: string[], operations: readonly ScriptOperation[], scr
   const stateKeys = new Set(operations.map(({ key }) => key))
   const derivedKeys = [...stateKeys].flatMap((state) => getKeyTypes(state).slice(1)).map(([key]) => key)
   for (const { key, kind } of operations) {
-    if (kind === 'acquireOrResult' || kind === 'releaseWithResult' || kind === 'forget') derivedKeys.push(resultKey(key))
+    if (kind === 'acquireOrResult' || kind === 'releaseWithResult' || kind === 'forget' || kind === 'resultTtl')
+      derivedKeys.push(resultKey(key))
   }
   if (script.voterKey !== undefined) derivedKeys.push(script.voterKey)
   args[2] = String(operations.length + derivedKeys.length)

@@ -19,7 +19,7 @@ const CLAIM_OPCODES = { acquire: 'A', acquireOrResult: 'O', steal: 'S' } as cons
 type HolderOperationKind = 'renew' | 'downgrade' | 'release' | 'releaseWithResult'
 
 export interface Operation<T> {
-  readonly kind: keyof typeof CLAIM_OPCODES | HolderOperationKind | 'forceRelease' | 'forget' | 'inspect' | 'heartbeat'
+  readonly kind: keyof typeof CLAIM_OPCODES | HolderOperationKind | 'forceRelease' | 'forget' | 'resultTtl' | 'inspect' | 'heartbeat'
   /** Whether it may be resent after a lost connection. A queuing claim polls anyway, and a second release would find nothing. */
   readonly retryable: boolean
   /** The script's argument: the opcode and its fields. */
@@ -100,3 +100,5 @@ export function encodeInspect(name: string, holdersOnly: boolean): Operation<Sto
 export function encodeHeartbeat(channel: string): Operation<boolean> {
   return { kind: 'heartbeat', retryable: false, text: `H ${channel}`, parse: ({ fields }) => fields[0] !== '0' }
 }
+
+export const RESULT_TTL: Operation<number> = { kind: 'resultTtl', retryable: true, text: 'E', parse: replies.parseCountReply }

@@ -151,6 +151,10 @@ export class DiscoveringStore implements LockStore {
     return this.delegate(async (store) => store.forget?.(name, text) ?? false)
   }
 
+  getResultTtlMs(name: string): Promise<number> {
+    return this.delegate(async (store) => store.getResultTtlMs?.(name) ?? 0)
+  }
+
   async close(): Promise<void> {
     this.closed = true
     // Closing the connections also fails the requests in flight.

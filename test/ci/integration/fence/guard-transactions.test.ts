@@ -145,15 +145,18 @@ describe.each(SNAPSHOT_LEVELS)('in %s', (level) => {
     await expect(followUnguardedHolder(locksmith, await takeSnapshot(), open())).rejects.toMatchObject({ code: 'LOCK_LOST' })
   })
 
-  test('rejects a snapshot that predates a local handoff, and then stops handing off', async () => {
+  test('stops handing off, so that a later snapshot must include unguarded writes too', async () => {
     const locksmith = open()
+    const first = await beginAtLevel()
+    await lockUntilCommit(locksmith, first)
+    await first.query('COMMIT')
     const holder = await locksmith.acquire('k')
     const stale = await takeSnapshot()
     const rejection = getRejection(lockUntilCommit(locksmith, stale))
     await waitForWaiters(locksmith, 'k')
     await postgres.server.query(ISSUE_TICKET)
     await holder.release()
-    expect(await rejection).toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('handed off') })
+    expect(await rejection).toMatchObject({ code: 'LOCK_LOST' })
     await stale.query('ROLLBACK')
 
     const retry = await beginAtLevel()
@@ -162,8 +165,8 @@ describe.each(SNAPSHOT_LEVELS)('in %s', (level) => {
     expect(await readTickets()).toEqual([1, 2, 3])
   })
 
-  test('accepts the first local waiter with handOverLimit: 0', async () => {
-    await expect(followUnguardedHolder(open({ handOverLimit: 0 }), await beginAtLevel())).resolves.toBeUndefined()
+  test.each([0, 16])('accepts the first local waiter with handOverLimit: %i', async (handOverLimit) => {
+    await expect(followUnguardedHolder(open({ handOverLimit }), await beginAtLevel())).resolves.toBeUndefined()
   })
 
   test("rejects a snapshot that predates another nested call's commit", async () => {

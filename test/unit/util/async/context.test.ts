@@ -8,7 +8,7 @@ import type { ClaimRequest } from '../../../../src/store/store.js'
 import { FakeClock } from '../../../../src/testing/fake-clock.js'
 import { captureContext, runInContext, runOutsideContext, tieContextTo } from '../../../../src/util/async/context.js'
 import { systemClock } from '../../../../src/util/time/clock.js'
-import { warn } from '../../../../src/warnings.js'
+import { processWarnings } from '../../../../src/warnings.js'
 import { FakeClient } from '../../../support/clients/fake-client.js'
 import { collectEvents } from '../../../support/locksmiths.js'
 import { flushPromises } from '../../../support/store/fake-store.js'
@@ -67,7 +67,9 @@ test('a warning is emitted outside all contexts', async () => {
   emitted.mockImplementation(() => {
     observed = currentRequest()
   })
-  expect(await collectEvents('halocksmith:warning', async () => request.run('a', () => warn('CODE', 'text')))).toHaveLength(1)
+  expect(await collectEvents('halocksmith:warning', async () => request.run('a', () => processWarnings.warn('CODE', 'text')))).toHaveLength(
+    1,
+  )
   expect(observed).toBeUndefined()
 })
 

@@ -1,5 +1,8 @@
+import { spawnSync } from 'node:child_process'
 import { createRequire } from 'node:module'
+import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
+import { findPostgres } from '../../../../../scripts/postgres-server.mjs'
 import { checkPostgres } from '../../../../../src/cli/commands/doctor/postgres.js'
 import { onLockEvent } from '../../../../../src/events.js'
 import type { Locksmith, LocksmithOptions } from '../../../../../src/index.js'
@@ -137,6 +140,14 @@ describe.each([THIRD_RELEASE])('when $commit joins', (release) => {
     expect(await listTables(database)).toEqual([table])
   })
 
+  test('the statement in the upgrade notes moves the table with its locks', async () => {
+    const database = await postgres.createDatabase()
+    const lock = await createLocksmith({ url: database.url() }).acquire('k')
+    await database.query(`ALTER TABLE ${OWN} SET SCHEMA public`)
+    expect(await createOlder({ url: database.url() }).tryAcquire('k')).toBeNull()
+    expect(await lock.release()).toEqual({ released: true })
+  })
+
   test('and creates a second table, a running process warns, switches to it and reports its locks as lost', async () => {
     const database = await postgres.createDatabase()
     const url = database.url()
@@ -166,17 +177,50 @@ test('a role that loses its access to the schema public keeps locking, and still
   expect(warnings).toContain('TWO_TABLES')
 })
 
+test('says to omit the quotes in the name of a schema', async () => {
+  const locksmith = createLocksmith({ url: postgres.url, postgres: { table: '"Tenant_A".halocksmith' } })
+  await expectPermanentError(() => locksmith.acquire('k'), /Write it without them/)
+})
+
 describe('other roles', () => {
-  test('get no access from default privileges', async () => {
+  test('get no access from default privileges for PUBLIC, or from incomplete ones', async () => {
     const database = await postgres.createDatabase()
     const { user } = await database.createUser()
-    for (const objects of ['TABLES', 'SCHEMAS'])
-      await database.query(`ALTER DEFAULT PRIVILEGES GRANT ALL ON ${objects} TO PUBLIC, "${user}"`)
+    for (const grant of ['ALL ON TABLES TO PUBLIC', `ALL ON SCHEMAS TO PUBLIC, "${user}"`, `SELECT, INSERT, UPDATE ON TABLES TO "${user}"`])
+      await database.query(`ALTER DEFAULT PRIVILEGES GRANT ${grant}`)
     for (const table of [undefined, "it's \\ $$"]) await createLocksmith({ url: database.url(), postgres: { table } }).using('k', () => {})
     const access = `SELECT has_schema_privilege($1, 'halocksmith', 'USAGE, CREATE') AS schema, count(*)::int AS tables,
       bool_or(has_table_privilege($1, oid, 'SELECT, INSERT, UPDATE, DELETE, TRUNCATE')) AS access
       FROM pg_class WHERE obj_description(oid, 'pg_class') LIKE 'halocksmith%'`
     expect(await database.query(access, [user])).toEqual([{ schema: false, tables: 2, access: false }])
+  })
+
+  test('get what locking needs only if they can log in, and default privileges would give them all of it', async () => {
+    const database = await postgres.createDatabase()
+    await database.query(`CREATE ROLE service LOGIN; CREATE ROLE web; CREATE ROLE billing LOGIN; CREATE SCHEMA invoices;
+      ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON TABLES TO service, web;
+      ALTER DEFAULT PRIVILEGES IN SCHEMA invoices GRANT ALL ON TABLES TO billing;
+      ALTER DEFAULT PRIVILEGES FOR ROLE service GRANT ALL ON TABLES TO billing`)
+    await createLocksmith({ url: database.url() }).using('k', () => {})
+    const grants = await database.query(`SELECT grantee::regrole || ' ' || privilege_type AS text FROM pg_class, aclexplode(relacl)
+      WHERE relname = 'halocksmith' AND grantee <> relowner ORDER BY 1`)
+    expect(grants.map(({ text }) => text)).toEqual(['service DELETE', 'service INSERT', 'service SELECT', 'service UPDATE'])
+  })
+
+  test('are named in a warning if their pg_dump now fails, and both remedies work', async () => {
+    const database = await postgres.createDatabase()
+    const login = await database.createUser()
+    await database.query(`ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO "${login.user}"; CREATE TABLE orders ()`)
+    const dump = (...args: string[]) => spawnSync(join(`${findPostgres()}`, 'pg_dump'), [...args, database.url(login)]).status
+    const warnings: string[] = []
+    await createLocksmith({ url: database.url(), onWarning: ({ code, message }) => warnings.push(`${code} ${message}`) }).query()
+    const flag = `--exclude-table=${OWN}`
+    expect(warnings).toEqual([expect.stringMatching(`^BACKUP .*"${login.user}".* ${flag} `)])
+    expect(await doctor(database.url())).toMatchObject([{ level: 'warning', what: expect.stringContaining('pg_dump') }])
+    expect([dump(), dump(flag)]).toEqual([1, 0])
+    await database.query(getStatement(warnings[0]))
+    expect(dump()).toBe(0)
+    expect(await doctor(database.url())).toMatchObject([{ level: 'note' }])
   })
 
   test('keep their access to an existing table, and doctor prints the statements that revoke it', async () => {
@@ -213,14 +257,23 @@ describe('row-level security', () => {
     await running.using('other', () => {})
   })
 
-  test('is accepted only while the policies admit every row', async () => {
+  test('never grants a held lock that a policy hides', async () => {
+    const database = await createDatabaseWithTable()
+    const url = database.url(await database.createUser(GRANTS))
+    const lock = await createLocksmith({ url: database.url() }).acquire('payroll')
+    await database.query(`ALTER TABLE ${OWN} ENABLE ROW LEVEL SECURITY; CREATE POLICY a ON ${OWN} USING (name NOT LIKE '%payroll')`)
+    await expectPermanentError(() => createLocksmith({ url }).acquire('payroll'), /row-level security/)
+    expect(await lock.release()).toEqual({ released: true })
+  })
+
+  test('is accepted only while the policies admit every row with its prefix', async () => {
     const database = await createDatabaseWithTable()
     const login = await database.createUser(GRANTS)
     const locksmith = createLocksmith({ url: database.url(login) })
     await database.query(`ALTER TABLE ${OWN} ENABLE ROW LEVEL SECURITY`)
     const admitting = `CREATE POLICY a ON ${OWN} USING (current_user = '${login.user}')`
     for (const hiding of [
-      `ALTER POLICY a ON ${OWN} USING (name <> 'k')`,
+      `ALTER POLICY a ON ${OWN} USING (name LIKE 'other:%')`,
       `ALTER POLICY a ON ${OWN} TO postgres`,
       `DROP POLICY a ON ${OWN}; CREATE POLICY a ON ${OWN} FOR SELECT USING (true)`,
       `CREATE POLICY b ON ${OWN} AS RESTRICTIVE USING (part = 0)`,
