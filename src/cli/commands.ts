@@ -30,7 +30,7 @@ const ACQUIRE_OPTIONS: OptionSpecs = {
   // A no-op, accepted for compatibility with flock(1): locks are exclusive by default.
   exclusive: { type: 'boolean', aliases: ['x', 'e'] },
   slots: { type: 'string', valueName: 'N', help: 'allow up to N concurrent holders (semaphore)' },
-  verbose: { type: 'boolean' },
+  verbose: { type: 'boolean', help: 'print the wait time, or why the job is skipped' },
 }
 const LEASE_OPTIONS: OptionSpecs = {
   ttl: { type: 'string', valueName: 'TIME', help: 'time to keep running without renewal (default: 30s)' },
@@ -119,6 +119,15 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
     load: async () => {
       const { validateReleaseArgs, releaseCommand } = await import('./commands/release.js')
       return withRestAsPositionals({ validate: validateReleaseArgs, execute: releaseCommand })
+    },
+  },
+  forget: {
+    usage: 'forget NAME',
+    help: 'clear a cached result, so that its job runs',
+    options: {},
+    load: async () => {
+      const { validateForgetArgs, forgetCommand } = await import('./commands/forget.js')
+      return withRestAsPositionals({ validate: validateForgetArgs, execute: forgetCommand })
     },
   },
   doctor: {

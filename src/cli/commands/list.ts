@@ -1,17 +1,18 @@
 /** `halocksmith ls` and `halocksmith show`: list the holders and waiters of locks. */
 
 import type { LockInfo } from '../../locks/lock-info.js'
-import type { Locksmith } from '../../locksmith/locksmith.js'
+import { getResultTtlMs, type Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { getUsageLabel } from '../../util/labels.js'
 import { escapeControls } from '../../util/quote.js'
 import { formatDuration, formatPastTime } from '../args/duration.js'
 import type { ParsedArgs } from '../args/options.js'
 import { requireSingleName, UsageError } from '../args/usage.js'
+import { quoteLockName } from '../completion/shell-words.js'
 import { type CliResult, EXIT } from '../output/cli-result.js'
 import { createStyler, formatTable, toSafeJson } from '../output/table.js'
 import { getTerminalInfo, type TerminalInfo } from '../output/terminal.js'
-import { queryOrReport } from './missing-store.js'
+import { describeMissingStore, queryOrReport } from './missing-store.js'
 
 /** The holders and waiters of one lock name. */
 export interface LockGroup {
@@ -70,13 +71,18 @@ export async function showCommand(
 ): Promise<CliResult> {
   const name = positionals[0] as string
   const snapshot = await queryOrReport(locksmith, options, { name })
-  if (values.json) return { code: EXIT.success, output: toSafeJson(snapshot) }
+  const skippedForMs = describeMissingStore(options) === undefined ? Math.ceil(await getResultTtlMs(locksmith, name)) : 0
+  if (values.json) return { code: EXIT.success, output: toSafeJson({ ...snapshot, ...(skippedForMs > 0 && { skippedForMs }) }) }
   const [group] = groupByName(snapshot)
-  return {
-    code: EXIT.success,
-    output:
-      group === undefined ? `${escapeControls(name)} has no holders or waiters` : formatLockDetails(group, getTerminalInfo()).join('\n'),
-  }
+  const lines = group === undefined ? [`${escapeControls(name)} has no holders or waiters`] : formatLockDetails(group, getTerminalInfo())
+  if (skippedForMs > 0) lines.push(describeSkippedJob(name, skippedForMs))
+  return { code: EXIT.success, output: lines.join('\n') }
+}
+
+/** Never includes the cached result, which may be a secret. */
+export function describeSkippedJob(name: string, skippedForMs: number): string {
+  const remedy = `To run it sooner: halocksmith forget ${escapeControls(quoteLockName(name))}`
+  return `The job is skipped until ${formatPastTime(-skippedForMs)} (in ${formatDuration(skippedForMs)}). ${remedy}`
 }
 
 export function formatLockDetails({ name, held, pending }: LockGroup, stream: TerminalInfo): string[] {

@@ -3,7 +3,7 @@
 import type { LockTimeoutError } from '../../errors.js'
 import { onLockEvent } from '../../events.js'
 import type { HeldLock } from '../../locks/held-lock.js'
-import type { Locksmith } from '../../locksmith/locksmith.js'
+import { getResultTtlMs, type Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { getIntervalKeepMs } from '../../options/once.js'
 import { systemClock } from '../../util/time/clock.js'
@@ -19,15 +19,17 @@ import {
 } from '../lock/lock-transfer.js'
 import { CommandLeaseRenewer, computeLeaseTerms, type LeaseTerms } from '../lock/renewal.js'
 import { type CliResult, createSignalResult, EXIT } from '../output/cli-result.js'
-import { printMessage } from '../output/terminal.js'
+import { isTerminal, printMessage } from '../output/terminal.js'
 import { createBusyResult, printGrants, reportWaiting } from '../output/wait-messages.js'
 import { muteWarning } from '../output/warnings.js'
 import { ChildCommand } from '../process/child-command.js'
 import { prestartCommandThread } from '../process/spawn.js'
 import { getShutdownSignal, shutDown } from '../signals/shutdown.js'
+import { describeSkippedJob } from './list.js'
 
 /** The parsed arguments, and the library options derived from them. */
 interface RunContext extends RunArgs {
+  readonly isVerbose: boolean
   readonly lease: LeaseTerms
   readonly acquireOptions: { readonly ttlMs: number; readonly waitMs?: number }
   /** Undefined unless the store is SQLite. */
@@ -40,10 +42,11 @@ export async function runCommand(locksmith: Locksmith, parsed: ParsedArgs, optio
   const lease = computeLeaseTerms(ttlMs, graceMs)
   prestartCommandThread()
   const unsubscribe = onLockEvent('halocksmith:waiting', () => void reportWaiting(locksmith, args.name))
-  const stopPrintingGrants = parsed.values.verbose ? printGrants() : undefined
+  const isVerbose = parsed.values.verbose === true
+  const stopPrintingGrants = isVerbose ? printGrants() : undefined
   try {
     const acquireOptions = { ttlMs: lease.leaseMs, ...(waitMs !== undefined && { waitMs }) }
-    return await runInMode(locksmith, { ...args, lease, acquireOptions, fileStore: getFileStoreContext(options, locksmith) })
+    return await runInMode(locksmith, { ...args, isVerbose, lease, acquireOptions, fileStore: getFileStoreContext(options, locksmith) })
   } catch (error) {
     if ((error as { code?: string }).code === 'LOCK_TIMEOUT') return createBusyResult(args, error as LockTimeoutError)
     throw error
@@ -105,10 +108,18 @@ async function runOnce(locksmith: Locksmith, context: RunContext): Promise<CliRe
       if ((error as { code?: string }).code !== 'LOCK_ONCE_FAILED') throw error
     }
   }
-  const reason = waitMs > 0 ? 'another process has run it' : 'another process is running it'
+  // Cron mails all output of a job.
+  if (ownResult === undefined && (context.isVerbose || isTerminal(2))) printMessage(await explainSkip(locksmith, context, waitMs > 0))
+  return ownResult ?? { code: EXIT.success }
+}
+
+async function explainSkip(locksmith: Locksmith, { name, everyMs, keepMs }: RunContext, hasWaited: boolean): Promise<string> {
+  const reason = hasWaited ? 'another process has run it' : 'another process is running it'
   const cachedMs = everyMs ?? keepMs
   const recently = cachedMs > 0 ? `, or it succeeded within the last ${formatDuration(cachedMs)}` : ''
-  return ownResult ?? { code: EXIT.success, message: `skipped ${JSON.stringify(name)}: ${reason}${recently}` }
+  // The job was skipped correctly, so a failure of this request is no error.
+  const skippedForMs = await getResultTtlMs(locksmith, name).catch(() => 0)
+  return `skipped ${JSON.stringify(name)}: ${reason}${recently}${skippedForMs > 0 ? `. ${describeSkippedJob(name, skippedForMs)}` : ''}`
 }
 
 async function runAsLeader(locksmith: Locksmith, context: RunContext): Promise<CliResult> {

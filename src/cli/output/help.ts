@@ -15,7 +15,10 @@ export function formatHelp(command?: string): string {
   // `help` and `version` have no help of their own, so they show the list of commands.
   if (command !== undefined && !command.startsWith('-') && !['help', 'version'].includes(command)) return formatCommandHelp(command)
   const commands = [...Object.values(COMMANDS), COMPLETION_COMMAND].map(({ usage, help }) => `  ${usage.padEnd(32)} ${help}`)
-  return `${EXAMPLES}
+  return `Usage: halocksmith COMMAND [options]
+Run commands under locks on SQLite, PostgreSQL or Redis, and inspect locks.
+
+${EXAMPLES}
 
 Commands (run halocksmith COMMAND --help for options):
 ${commands.join('\n')}

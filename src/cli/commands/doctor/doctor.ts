@@ -14,6 +14,7 @@ import { getTerminalInfo } from '../../output/terminal.js'
 import { describeMissingStore } from '../missing-store.js'
 import { checkFileStore } from './file-store.js'
 import type { Finding } from './finding.js'
+import { measureLatency } from './latency.js'
 import { checkAbandonedLocks, checkAcquire, checkV2Keys } from './locks.js'
 import { checkMissingFileStore } from './missing-file-store.js'
 import { checkPostgres } from './postgres.js'
@@ -51,10 +52,10 @@ function checkStore(storeConfig: Exclude<StoreConfig, LockStore>, locksmith: Loc
       : checkMissingFileStore(storeConfig.dir, missing, options)
   }
   if ('table' in storeConfig) return withProcessAlive(() => checkPostgres(locksmith, storeConfig, options))
-  return checkRedis(locksmith, storeConfig)
+  return checkRedis(locksmith, storeConfig, options)
 }
 
-async function checkRedis(locksmith: Locksmith, settings: RedisSettings): Promise<Finding[]> {
+async function checkRedis(locksmith: Locksmith, settings: RedisSettings, options: LocksmithOptions): Promise<Finding[]> {
   const { servers, findings, canLock } = await discoverServers(settings)
   try {
     const checks = servers.map(async (server) => [
@@ -63,7 +64,10 @@ async function checkRedis(locksmith: Locksmith, settings: RedisSettings): Promis
       ...(await checkV2Keys(server, settings.prefix)),
     ])
     findings.push(...(await Promise.all(checks)).flat())
-    if (canLock) findings.push(...(await checkAcquire(locksmith, ACL_REMEDY, 'docs/redis.md')), ...(await checkAbandonedLocks(locksmith)))
+    if (!canLock) return findings
+    const acquired = await checkAcquire(locksmith, ACL_REMEDY, 'docs/redis.md')
+    const latency = acquired.some(({ level }) => level === 'problem') ? [] : await measureLatency(locksmith, options)
+    findings.push(...acquired, ...latency, ...(await checkAbandonedLocks(locksmith)))
     return findings
   } finally {
     await Promise.all(servers.map(({ client }) => client.close()))

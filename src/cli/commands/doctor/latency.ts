@@ -13,7 +13,7 @@ const WAIT_MS = 10_000
 const MEASUREMENTS = ['lock latency', 'handoff latency']
 
 /** Returns two findings: the latency of an uncontended acquire and release, and that of a handoff, or `slowWakeup` if that is slow. */
-export async function measureLatency(locksmith: Locksmith, options: LocksmithOptions, slowWakeup: Finding): Promise<Finding[]> {
+export async function measureLatency(locksmith: Locksmith, options: LocksmithOptions, slowWakeup?: Finding): Promise<Finding[]> {
   const name = createTestLockName()
   const waiter = createLocksmith(options)
   const findings: Finding[] = []
@@ -32,7 +32,8 @@ export async function measureLatency(locksmith: Locksmith, options: LocksmithOpt
     await lock.release()
     await (await next).release()
     const handoffMs = monotonicMs() - releasedMs
-    if (handoffMs < MAX_WAKEUP_MS) return [...findings, note(`handing off a lock to a waiter takes ${formatMs(handoffMs)}`)]
+    if (handoffMs < MAX_WAKEUP_MS || slowWakeup === undefined)
+      return [...findings, note(`handing off a lock to a waiter takes ${formatMs(handoffMs)}`)]
     return [...findings, slowWakeup]
   } catch (error) {
     // An earlier acquire succeeded. The measurement needs more resources, such as connections for a second locksmith.

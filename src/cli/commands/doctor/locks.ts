@@ -29,8 +29,9 @@ export const createTestLockName = (): string => `doctor:${randomBytes(8).toStrin
 /** Adds library warnings to `findings`, with a reference to the documentation `page`, until the returned function is called. */
 export function collectWarnings(findings: Finding[], page: string): () => void {
   return onLockEvent('halocksmith:warning', ({ code, message }) => {
-    // `redis-settings.ts` reports the eviction policy, and an unreachable store makes the acquire fail.
-    if (code !== 'EVICTION' && code !== 'UNREACHABLE') findings.push(warning(message, 'Locking works, but is degraded.', `See ${page}.`))
+    // Other checks report the eviction policy and backups, and an unreachable store makes the acquire fail.
+    if (!['EVICTION', 'BACKUP', 'UNREACHABLE'].includes(code))
+      findings.push(warning(message, 'Locking works, but is degraded.', `See ${page}.`))
   })
 }
 

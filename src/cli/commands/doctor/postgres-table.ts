@@ -1,5 +1,6 @@
 /** The `doctor` checks on the privileges of the PostgreSQL lock table. */
 
+import { findBackupProblem } from '../../../store/postgres/backup-roles.js'
 import type { DriverConnection } from '../../../store/postgres/driver-connection.js'
 import { getColumn } from '../../../store/postgres/lock-table.js'
 import { type Finding, note, problem, warning } from './finding.js'
@@ -15,11 +16,13 @@ const MISSING_PRIVILEGES_SQL = `SELECT quote_ident(current_user) AS role,
 
 /**
  * The grantees that can reach the table, except for its owner and the roles that the current role gets its own access from. A grant is
- * suspect if it is for PUBLIC, for a role that cannot log in (as those of web APIs), or for a role that default privileges name.
+ * suspect if it is for PUBLIC, for a role that cannot log in (as those of web APIs), or for a role that default privileges name. The
+ * last does not apply in the schema `halocksmith`, where such a role was granted access on purpose.
  */
 const GRANTEES_SQL = `SELECT CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END AS role,
     string_agg(DISTINCT privilege_type, ', ' ORDER BY privilege_type) AS privileges,
-    (grantee NOT IN (SELECT oid FROM pg_roles WHERE rolcanlogin) OR grantee IN (SELECT (aclexplode(defaclacl)).grantee FROM pg_default_acl))::text AS suspect
+    (grantee NOT IN (SELECT oid FROM pg_roles WHERE rolcanlogin)
+      OR bool_or(relnamespace::regnamespace::text <> 'halocksmith') AND grantee IN (SELECT (aclexplode(defaclacl)).grantee FROM pg_default_acl))::text AS suspect
   FROM ${TABLE}, LATERAL (SELECT relacl AS acl UNION ALL SELECT attacl FROM pg_attribute WHERE attrelid = t.oid) AS acls, aclexplode(acl)
   WHERE privilege_type IN ('SELECT', 'INSERT', 'UPDATE', 'DELETE', 'TRUNCATE') AND CASE grantee WHEN 0 THEN true WHEN relowner THEN false
     ELSE (pg_has_role(relowner, 'USAGE') OR NOT pg_has_role(grantee, 'USAGE'))
@@ -60,5 +63,6 @@ export async function checkOtherRoles(connection: DriverConnection, table: strin
     const [member, role] = [getColumn(row, 'member'), getColumn(row, 'role')]
     return note(`role ${member} can access the lock table as a member of ${role}. To prevent that, run: REVOKE ${role} FROM ${member}`)
   })
-  return [...grants, ...memberships]
+  const backup = await findBackupProblem(connection, table)
+  return [...grants, ...memberships, ...(backup ? [warning(backup.what, 'Backups by these roles fail.', backup.remedy)] : [])]
 }
