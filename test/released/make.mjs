@@ -63,6 +63,7 @@ try {
   const packed = pack(dir)
   const recorded = await record(unpack(packed, dir), dir)
   writeFileSync(new URL(`${commit}.package.br`, import.meta.url), packed)
+  writeFileSync(new URL(`${commit}.types.br`, import.meta.url), pack(dir, true))
   const path = fileURLToPath(new URL(`${commit}.json`, import.meta.url))
   writeFileSync(path, JSON.stringify(recorded))
   execFileSync('npx', ['biome', 'format', '--write', path], { cwd: root, stdio: 'inherit' })

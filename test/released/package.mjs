@@ -9,19 +9,20 @@ import { brotliCompressSync, brotliDecompressSync, constants } from 'node:zlib'
 const MODULES = fileURLToPath(new URL('../../node_modules', import.meta.url))
 
 /**
- * Compresses the package without its type declarations.
+ * Compresses either the package without its type declarations, or only those.
  *
  * @param {string} dir a built checkout
  * @returns {Buffer}
  */
-export function pack(dir) {
+export function pack(dir, isTypes = false) {
   /** @type {Record<string, string>} */
   const files = {}
   for (const path of [
     'package.json',
     ...readdirSync(join(dir, 'dist'), { recursive: true }).map((name) => join('dist', `${name}`)),
   ].sort()) {
-    if (!statSync(join(dir, path)).isDirectory() && !/\.d\.\w*ts$/.test(path)) files[path] = readFileSync(join(dir, path), 'utf8')
+    if (!statSync(join(dir, path)).isDirectory() && /\.d\.\w*ts$/.test(path) === isTypes)
+      files[path] = readFileSync(join(dir, path), 'utf8')
   }
   const { BROTLI_PARAM_QUALITY, BROTLI_PARAM_LGWIN } = constants
   return brotliCompressSync(JSON.stringify(files), { params: { [BROTLI_PARAM_QUALITY]: 11, [BROTLI_PARAM_LGWIN]: 24 } })
@@ -34,13 +35,21 @@ export function pack(dir) {
  */
 export function unpack(packed, parentDir) {
   const dir = mkdtempSync(join(parentDir, 'released-'))
-  for (const [path, text] of Object.entries(JSON.parse(brotliDecompressSync(packed).toString()))) {
-    mkdirSync(dirname(join(dir, path)), { recursive: true })
-    writeFileSync(join(dir, path), text)
-  }
+  extract(packed, dir)
   symlinkSync(MODULES, join(dir, 'node_modules'))
   // On Node.js 20, 28a67e6 looks only for better-sqlite3, which has to be compiled. The prebuilt driver has the same methods.
   mkdirSync(join(dir, 'dist/node_modules'))
   writeFileSync(join(dir, 'dist/node_modules/better-sqlite3.js'), "module.exports = require('@photostructure/sqlite').DatabaseSync")
   return join(dir, 'dist/index.mjs')
+}
+
+/**
+ * @param {Buffer} packed
+ * @param {string} dir
+ */
+export function extract(packed, dir) {
+  for (const [path, text] of Object.entries(JSON.parse(brotliDecompressSync(packed).toString()))) {
+    mkdirSync(dirname(join(dir, path)), { recursive: true })
+    writeFileSync(join(dir, path), text)
+  }
 }

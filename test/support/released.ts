@@ -1,7 +1,8 @@
 import { readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import type { Keys, Step } from '../released/operations.mjs'
-import { unpack } from '../released/package.mjs'
+import { extract, unpack } from '../released/package.mjs'
 import type { Programs } from '../released/programs.mjs'
 
 /** The fixtures of one version in `test/released`. */
@@ -43,4 +44,11 @@ export function unpackRelease({ commit }: ReleasedVersion): string {
   const module = unpacked.get(commit) ?? unpack(file(`${commit}.package.br`), process.env.HALOCKSMITH_RUN_DIR ?? tmpdir())
   unpacked.set(commit, module)
   return module
+}
+
+/** Unpacks a version's package with its declarations into a new subdirectory, and returns that directory. */
+export function unpackReleaseWithTypes({ commit }: ReleasedVersion, parentDir: string): string {
+  const dir = join(unpack(file(`${commit}.package.br`), parentDir), '../..')
+  extract(file(`${commit}.types.br`), dir)
+  return dir
 }

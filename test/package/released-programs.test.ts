@@ -1,0 +1,44 @@
+/** Compiles and runs the programs of each released version, against that version and against the packed package. */
+
+import { cpSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { beforeAll, describe, expect, inject, test } from 'vitest'
+import { RELEASES, unpackReleaseWithTypes } from '../support/released.js'
+import { createProject, locatePackage } from './project.js'
+import { requirePostgres, requireRedis } from './required-servers.js'
+import { run, runWithEnv } from './run.js'
+
+const PROGRAMS = fileURLToPath(new URL('../released/programs', import.meta.url))
+const PACKAGES = ['@photostructure/sqlite', '@redis/client', '@types/node', '@types/pg', 'ioredis-mock', 'pg']
+const compilerOptions = { strict: true, module: 'nodenext', target: 'es2022', types: ['node'], skipLibCheck: true, rootDir: '.' }
+
+const redis = requireRedis()
+const postgres = requirePostgres()
+
+describe.each([
+  ...RELEASES.map((release) => ({ target: release.commit, release, commits: [release.commit] })),
+  { target: 'this build', release: undefined, commits: RELEASES.map(({ commit }) => commit) },
+])('with $target', ({ release, commits }) => {
+  const programs = commits.flatMap((commit) => readdirSync(join(PROGRAMS, commit)).map((file) => `${commit}/${file}`))
+  let project: string
+  let typeErrors: string
+
+  beforeAll(async () => {
+    project = await createProject(inject('app'), PACKAGES)
+    if (release !== undefined) {
+      rmSync(join(project, 'node_modules/halocksmith'), { recursive: true })
+      symlinkSync(unpackReleaseWithTypes(release, project), join(project, 'node_modules/halocksmith'))
+    }
+    cpSync(PROGRAMS, project, { recursive: true })
+    writeFileSync(join(project, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: programs }))
+    typeErrors = await run(project, process.execPath, join(await locatePackage('typescript'), 'bin/tsc')).catch(String)
+  })
+
+  test('the programs compile in strict mode', () => expect(typeErrors).toBe(''))
+
+  test.each(programs.filter((program) => !program.endsWith('database.mts')))('%s runs', async (program) => {
+    const env = program.includes('postgres') ? { DATABASE_URL: (await postgres.createDatabase()).url() } : { REDIS_URL: redis.url }
+    expect(await runWithEnv(env, project, process.execPath, program.replace(/ts$/, 'js'))).toBe('ok\n')
+  })
+})
