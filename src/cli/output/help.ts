@@ -23,7 +23,8 @@ ${EXAMPLES}
 Commands (run halocksmith COMMAND --help for options):
 ${commands.join('\n')}
 
-${formatStoreOptions()}The default store is $HALOCKSMITH_URL, then $REDIS_URL, then localhost:6379.`
+Pass --url file:DIR, postgres://… or redis://… to choose the store.
+The default store is $HALOCKSMITH_URL, then $REDIS_URL, then localhost:6379.`
 }
 
 /** @throws UsageError if the shell is not supported */
@@ -36,11 +37,10 @@ const COMPLETION_SETUP = `  eval "$(halocksmith completion bash)"               
 
 function formatCommandHelp(command: string): string {
   const { usage, help, options } = getCommand(command)
-  return `Usage: halocksmith ${usage}\n${toSentence(help)}\n\n${formatOptions(options)}${formatStoreOptions()}`
+  return `Usage: halocksmith ${usage}\n${toSentence(help)}\n${formatOptions(options)}\nStore options:\n${formatOptions(STORE_OPTIONS)}`
 }
 
 const toSentence = (text: string): string => `${text[0]?.toUpperCase()}${text.slice(1)}.`
-const formatStoreOptions = (): string => `Store options:\n${formatOptions(STORE_OPTIONS).trimEnd()}\n`
 
 function formatOptions(specs: OptionSpecs): string {
   const listed = Object.entries(specs).filter(([, { help }]) => help !== undefined)
@@ -52,5 +52,5 @@ function formatOptions(specs: OptionSpecs): string {
     return [`${shortName === undefined ? indent : `-${shortName}, `}--${name} ${valueName}`, help] as const
   })
   const width = Math.max(24, ...rows.map(([option]) => option.length))
-  return `${rows.map(([option, help]) => `  ${option.padEnd(width)} ${help}\n`).join('')}\n`
+  return rows.map(([option, help]) => `  ${option.padEnd(width)} ${help}\n`).join('')
 }

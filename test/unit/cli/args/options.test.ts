@@ -69,8 +69,9 @@ test.each(['nosuch', 'constructor', '__proto__'])('throws when help is requested
   expect(() => formatHelp(command)).toThrow(`unknown command ${command}`)
 })
 
-test('the help begins with three examples', () => {
+test('the help begins with the usage, a description and three examples', () => {
   const lines = formatHelp().split('\n')
-  expect(lines.slice(0, 3).every((line) => line.startsWith('  halocksmith '))).toBe(true)
-  expect(lines[3]).toBe('')
+  expect(lines[0]).toBe('Usage: halocksmith COMMAND [options]')
+  expect(lines.slice(3, 6).every((line) => line.startsWith('  halocksmith '))).toBe(true)
+  expect(lines[6]).toBe('')
 })
