@@ -52,6 +52,7 @@ export const locksmithOptions: Required<Omit<LocksmithOptions, 'store'>> = {
   handOverLimit: 16,
   handOverMs: 50,
   detectDeadlocks: false,
+  onWarning: ({ code, message }) => `${code}: ${message}`,
   renewInThread: true,
   batchLimit: 128,
   protocol: 'setnx',

@@ -4,6 +4,7 @@ import { createLocksmith, type Locksmith, type LocksmithOptions, type LockWarnin
 import { FakeClock, TestStore } from '../../../src/testing/index.js'
 import { createTempDir } from '../../support/file/temp-dir.js'
 import { collectEvents } from '../../support/locksmiths.js'
+import { refusedFailure } from '../../support/store/fake-store.js'
 
 const noop = () => {}
 let clock: FakeClock
@@ -33,6 +34,11 @@ async function waitInVain(locksmith: Locksmith): Promise<void> {
   await Promise.allSettled([locksmith.acquire('k', { waitMs: 9_000 }), clock.advance(10_000)])
 }
 
+function refuseResult(locksmith: Locksmith): Promise<unknown> {
+  vi.spyOn(store, 'release').mockRejectedValueOnce(refusedFailure())
+  return locksmith.once('k', { keepMs: 60_000 }, noop)
+}
+
 test.each<[string, string, (locksmith: Locksmith) => Promise<unknown>]>([
   ['UNIT', 'acquire()', (locksmith) => locksmith.acquire('k', { ttlMs: 30 })],
   ['UNIT', 'lead()', (locksmith) => locksmith.lead('k', { ttlMs: 30 }, noop)],
@@ -43,6 +49,7 @@ test.each<[string, string, (locksmith: Locksmith) => Promise<unknown>]>([
   ['NO_EFFECT', 'a nested maxHoldMs', (locksmith) => nest(locksmith, { maxHoldMs: 1_000 })],
   ['NO_EFFECT', 'a longer nested ttlMs', (locksmith) => nest(locksmith, { ttlMs: 60_000 })],
   ['ONCE_RESULT', 'once()', (locksmith) => locksmith.once('k', { keepMs: () => Number.NaN }, noop)],
+  ['ONCE_RESULT', 'a result that the store rejects', refuseResult],
   ['LOCK_LOST', 'a callback', (locksmith) => locksmith.using(['k', 'l'], () => store.loseLock('k'))],
   ['NESTED', 'a wait for its own lock', (locksmith) => locksmith.using('k', () => waitInVain(locksmith))],
   ['UNREACHABLE', 'an outage', (locksmith) => store.disconnect().then(() => waitInVain(locksmith))],

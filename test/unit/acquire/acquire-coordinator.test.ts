@@ -414,24 +414,23 @@ describe('a failed request', () => {
 })
 
 describe('a request that becomes in doubt after a notification granted its claim', () => {
-  async function grantDuringPoll() {
-    const entry = await enqueue()
-    coordinator.onChanged(entry.id)
+  async function grantBeforeReply() {
+    const entry = acquire(FOREVER)
     const request = store.take('acquire')
-    coordinator.onGranted(entry.id, { fencingToken: 9, validUntilMs: clock.now() + 5_000 })
+    coordinator.onGranted(request.args[0].id, { fencingToken: 9, validUntilMs: clock.now() + 5_000 })
     await flushPromises()
     return { sharedGrant: entry.value.sharedGrant, request }
   }
 
   test('is canceled later, by the release of the lock', async () => {
-    const { sharedGrant, request } = await grantDuringPoll()
+    const { sharedGrant, request } = await grantBeforeReply()
     await request.fail(unreachableFailure())
     expect(sharedGrant.inDoubt).toBe(true)
     expect(store.pending).toEqual([])
   })
 
   test('is canceled immediately if the lock has already been released', async () => {
-    const { sharedGrant, request } = await grantDuringPoll()
+    const { sharedGrant, request } = await grantBeforeReply()
     sharedGrant.isFinished = true
     await request.fail(unreachableFailure())
     expect([store.take('release').args[2], store.take('release').args[2]]).toEqual([{ withdraw: true }, { withdraw: true }])

@@ -137,7 +137,7 @@ describe('before the suspend is handled', () => {
     waiting.catch(() => {})
   })
 
-  test('a lock that was being restored is renewed again immediately', async () => {
+  test('a lock that was being restored is renewed again before the caller receives it', async () => {
     const lock = await hold()
     const serialized = lock.serialize()
     await fixture.store.take('renew').reply(held(TTL_MS))
@@ -145,11 +145,10 @@ describe('before the suspend is handled', () => {
     const reply = held(TTL_MS)
     await clock.addGap(HOUR_MS)
     await fixture.store.take('renew').reply(reply)
-    const restored = await restoring
-    expect(restored.state).toBe('unknown')
     await clock.advance(1)
+    expect(await Promise.race([restoring, 'pending'])).toBe('pending')
     await fixture.store.take('renew').reply(held(TTL_MS))
-    expect(restored.state).toBe('held')
+    expect((await restoring).state).toBe('held')
   })
 
   test('a grant whose reply was in flight is requested again', async () => {

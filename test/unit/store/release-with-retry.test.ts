@@ -54,18 +54,13 @@ describe('when the server rejects the cached result', () => {
   const outcome = { text: 'r1', keepMs: 1_000 }
 
   test.each(['released', 'absent'] as const)('releases the lock without the result: %s', async (status) => {
-    const warned = new Promise((resolve) => process.once('warning', resolve))
     const releasing = releaseWithRetry(store, clock, 'a', 's.1', clock.now() + 1_000, { keepMs: 5, outcome })
     await store.take('release').fail(refusedFailure())
     const retry = store.take('release')
     expect(retry.args).toEqual(['a', 's.1', { keepMs: 5 }])
     await retry.reply({ status })
     // The script may have released the lock before it failed.
-    await expect(releasing).resolves.toEqual({ status, isInDoubt: true })
-    expect(await warned).toMatchObject({
-      code: 'HALOCKSMITH_ONCE_RESULT',
-      message: expect.stringContaining('other callers will run the callback again'),
-    })
+    await expect(releasing).resolves.toEqual({ status, isInDoubt: true, resultFailure: refusedFailure() })
   })
 
   test('rejects with the original error if the release also fails without the result', async () => {

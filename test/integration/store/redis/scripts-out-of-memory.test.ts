@@ -88,6 +88,7 @@ const CASES: Record<string, [before: string[], then: string[], replies: RegExp[]
     ['D 0 9 h.1 0 0 0done', once('w.1', 1)],
     [/^1$/, /^6,done$/],
   ],
+  'a query for the expiry of a result': [[...held, 'D 60000 9 h.1 0 0 0done'], ['E'], [/^[1-9]\d+$/]],
   'forgetting a result': [[...held, 'D 60000 9 h.1 0 0 0done'], ['G'], [/^1$/]],
   'forgetting a specific result': [
     [...held, 'D 60000 9 h.1 0 0 0done'],
