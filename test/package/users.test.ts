@@ -60,7 +60,8 @@ afterAll(() => home && rmSync(home, { recursive: true }))
 beforeEach(({ skip }) => skip(!isRoot || process.platform !== 'linux', 'not applicable: needs root on Linux'))
 
 function createDirectory(mode: number, uid = 0, gid = uid): string {
-  const dir = mkdtempSync(join(home, `it's $(a) dir `))
+  // A shell changes this name unless it is quoted. A name that looks like a variable would get a warning.
+  const dir = mkdtempSync(join(home, `it's $(:) dir `))
   chownSync(dir, uid, gid)
   chmodSync(dir, mode)
   return dir

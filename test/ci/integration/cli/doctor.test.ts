@@ -42,7 +42,7 @@ const problem = (what: RegExp) => ({
 test('reports no problems for a healthy server', async () => {
   const { code, out } = await call('doctor')
   expect(out).toMatch(
-    /^ok {7}single server: 127\.0\.0\.1:\d+\nok {7}127\.0\.0\.1:\d+ is (Redis|Valkey) \d.*\nok {7}acquired and released a test lock\n$/,
+    /^ok {7}single server: 127\.0\.0\.1:\d+\nok {7}127\.0\.0\.1:\d+ is (Redis|Valkey) \d.*\nok {7}acquired and released a test lock\n(ok {7}.* takes [\d.]+ ms\n){2}$/,
   )
   expect(code).toBe(0)
   await redis.expectOnlyTokens()
