@@ -182,16 +182,11 @@ export class DocumentStore implements LockStore {
     // A query reflects the requests that were made before it.
     const deferred = this.batcher.whenDeferredSettled()
     if (deferred !== undefined) await deferred
-    if (this.detectsProcessExit) await this.reapExitedHolders(filter)
-    const snapshot: StoreSnapshot = { held: [], pending: [] }
-    const context = this.createContext([])
-    await this.forEachDocument(filter, ({ name, document }, { nowMs }) => {
-      const state = filter.holdersOnly ? decodeHolders(document, nowMs) : decodeState(document, nowMs, getListCodecs(name, document))
-      const { held, pending } = new LockStateMachine(name, state, context).inspect(nowMs)
-      for (const holder of held) snapshot.held.push(holder)
-      for (const waiter of pending) snapshot.pending.push(waiter)
-    })
-    return snapshot
+    const { snapshot, names, sessions } = await this.readLocks(filter)
+    if (!(await this.backend.checkForExits([...sessions]))) return snapshot
+    // Every update removes the holders whose sessions have ended.
+    await forEachYielding(names, (name) => this.update(name, () => undefined))
+    return (await this.readLocks(filter)).snapshot
   }
 
   async close(): Promise<void> {
@@ -215,16 +210,21 @@ export class DocumentStore implements LockStore {
     }
   }
 
-  /** Releases the locks of exited processes, so that a query does not return them. */
-  private async reapExitedHolders(filter: StoreFilter): Promise<void> {
+  /** Also returns the names of the locks and the sessions of their holders, whose processes may have exited. */
+  private async readLocks(filter: StoreFilter): Promise<{ snapshot: StoreSnapshot; names: string[]; sessions: Set<string> }> {
+    const snapshot: StoreSnapshot = { held: [], pending: [] }
     const names: string[] = []
     const sessions = new Set<string>()
+    const context = this.createContext([])
     await this.forEachDocument(filter, ({ name, document }, { nowMs }) => {
+      const state = filter.holdersOnly ? decodeHolders(document, nowMs) : decodeState(document, nowMs, getListCodecs(name, document))
       names.push(name)
-      for (const session of getHolderSessions(decodeHolders(document, nowMs).holders)) sessions.add(session)
+      for (const session of getHolderSessions(state.holders)) sessions.add(session)
+      const { held, pending } = new LockStateMachine(name, state, context).inspect(nowMs)
+      for (const holder of held) snapshot.held.push(holder)
+      for (const waiter of pending) snapshot.pending.push(waiter)
     })
-    // Every update removes the holders whose sessions have ended.
-    if (await this.backend.checkForExits([...sessions])) await forEachYielding(names, (name) => this.update(name, () => undefined))
+    return { snapshot, names, sessions }
   }
 
   /** Visits the documents of all locks that have holders or waiters, yielding to the event loop in between. */

@@ -236,7 +236,8 @@ export class FileBackend implements DocumentBackend {
     this.moveDetector.track()
     atExit(this.onProcessExit, true)
     void Promise.resolve().then(() => this.reportLoss())
-    void this.reapSampledPeers(opened)
+    // Cleaning up is left to a later process while many compete for the database.
+    if (!this.queue.isContended) void this.reapSampledPeers(opened)
     return opened
   }
 

@@ -62,6 +62,8 @@ export class TransactionQueue<Context> {
   /** The last argument of {@link retry}. */
   private previousActiveMs = 0
   private committedAtMs: number | undefined
+  /** Whether work has had to wait for another process since the queue was last empty. */
+  isContended = false
 
   constructor(
     private readonly dir: string,
@@ -127,6 +129,7 @@ export class TransactionQueue<Context> {
         await yieldToEventLoop()
         this.runBatch(true)
       } else {
+        this.isContended = true
         const activeMs = this.getActiveMs()
         await this.waitToRetry()
         this.retry(this.getActiveMs() - activeMs)
@@ -135,6 +138,7 @@ export class TransactionQueue<Context> {
       else if (this.blockedMs >= OVERLOAD_TIMEOUT_MS) this.rejectExpired(OVERLOAD_TIMEOUT_MS, createOverloadedError)
     }
     this.blocked = undefined
+    this.isContended = false
     this.isDraining = false
   }
 
