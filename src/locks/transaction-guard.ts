@@ -2,7 +2,7 @@
 
 import { LockOptionError } from '../errors.js'
 import type { Lease } from '../lease/lease.js'
-import type { LockableRow } from '../store/postgres/lock-table.js'
+import type { LockableRow } from '../store/postgres/table/lock-table.js'
 import { type GuardRow, type LockStore, StoreFailure } from '../store/store.js'
 import { sleep } from '../util/async/timeout.js'
 import { createKeepAliveToggle } from '../util/process/keep-alive.js'

@@ -4,11 +4,11 @@ import { checkBoolean, checkDuration, checkInteger, checkObject, readOption, rej
 import { LockOptionError, REDACTED } from '../errors.js'
 import { detectClient, resolveStoreOptions, STORE_OPTIONS, type StoreConfig, type StoreOptions } from '../store/factory.js'
 import { relocateMisplacedOptions, toOptionsObject } from '../store/misplaced-options.js'
+import { warnIfDefaultServerUnintended } from '../store/redis/options/default-server-warning.js'
 import { IS_WORKERD } from '../util/runtime.js'
 import { type LockWarning, processWarnings, Warnings, warnOnce } from '../warnings.js'
 import { ACQUIRE_DEFAULTS, checkMinReplicas, checkTtlMs, checkWaitMs, type ResolvedAcquireOptions } from './acquire.js'
 import { DURATION_REPLACEMENTS } from './call-styles.js'
-import { warnIfDefaultServerUnintended } from './default-server-warning.js'
 import { type RenewalWorkerSettings, resolveRenewInThread } from './renew-in-thread.js'
 import { warnIfShortWait } from './unit-warning.js'
 

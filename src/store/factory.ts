@@ -7,11 +7,10 @@ import { warnOnce } from '../warnings.js'
 import { adaptStore } from './deprecated-names.js'
 import { parseFileUrl } from './file/url.js'
 import { type ClientDetector, findMissingStoreMethod } from './misplaced-options.js'
-import { checkIntendedForRedis } from './mistaken-urls.js'
+import type { PostgresSettings } from './postgres/connection/store-connections.js'
 import type { PostgresOptions } from './postgres/options.js'
-import type { PostgresSettings } from './postgres/store-connections.js'
-import { explainUnsupportedClient } from './postgres/unsupported-clients.js'
 import { isPostgresUrl } from './postgres/url.js'
+import { checkIntendedForRedis } from './redis/options/mistaken-urls.js'
 import {
   checkPrefix,
   DEFAULT_PREFIX,
@@ -21,6 +20,7 @@ import {
   resolveRedisOptions,
 } from './redis/options/redis-options.js'
 import type { LockStore } from './store.js'
+import { explainUnsupportedClient } from './unsupported-clients.js'
 
 const file = lazy((): typeof import('./file/open.js') => require('./file/open.js'))
 const postgres = lazy((): typeof import('./postgres/open.js') => require('./postgres/open.js'))

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { TableSetup } from '../../src/store/postgres/table-setup.js'
+import { TableSetup } from '../../src/store/postgres/table/table-setup.js'
 import { read } from './project-files.js'
 
 test('docs/postgres.md contains the current CREATE TABLE statement', () => {

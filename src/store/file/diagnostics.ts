@@ -1,7 +1,7 @@
 /** Inspects a lock directory for `halocksmith doctor`. */
 
 import { join } from 'node:path'
-import { LivenessFiles } from './liveness-files.js'
+import { LivenessFiles } from './peers/liveness-files.js'
 import { getSqliteDriver, openConnection, readPragma } from './sqlite.js'
 
 export interface ProcessCounts {

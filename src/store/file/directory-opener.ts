@@ -6,13 +6,13 @@
  */
 
 import { atExit } from '../../util/process/at-exit.js'
-import { openSharedDatabase } from './database-files.js'
-import { getClaimant, readMutexOwner } from './database-mutex.js'
-import type { DirectoryKind } from './directory.js'
-import { BUSY, LockDatabase } from './lock-database.js'
-import type { PeerMonitor } from './peer-monitor.js'
+import { openSharedDatabase } from './database/database-files.js'
+import { getClaimant, readMutexOwner } from './database/database-mutex.js'
+import { BUSY, LockDatabase } from './database/lock-database.js'
+import type { Tables } from './database/tables.js'
+import type { DirectoryKind } from './directory/directory.js'
+import type { PeerMonitor } from './peers/peer-monitor.js'
 import { isBusyError } from './sqlite.js'
-import type { Tables } from './tables.js'
 
 export interface OpenDirectory {
   readonly database: LockDatabase

@@ -4,7 +4,7 @@ import { hrtimeClock } from '../../util/time/clock.js'
 import { currentWarnings } from '../../warnings.js'
 import { DocumentStore, type DocumentStoreTimings } from '../documents/document-store.js'
 import type { LockStore } from '../store.js'
-import { prepareDirectory } from './directory.js'
+import { prepareDirectory } from './directory/directory.js'
 import { FileBackend } from './file-backend.js'
 
 /**

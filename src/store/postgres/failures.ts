@@ -4,7 +4,7 @@
  */
 
 import { StoreFailure, type StoreFailureKind } from '../store.js'
-import type { LockTable } from './lock-table.js'
+import type { LockTable } from './table/lock-table.js'
 
 export interface ErrorClass {
   /** SQLSTATEs, or error codes of Node.js or the driver. A trailing `*` matches any suffix. */

@@ -3,8 +3,8 @@
 import { systemClock } from '../../util/time/clock.js'
 import { DocumentStore, type DocumentStoreTimings } from '../documents/document-store.js'
 import type { LockStore } from '../store.js'
+import type { PostgresSettings } from './connection/store-connections.js'
 import { PostgresBackend } from './postgres-backend.js'
-import type { PostgresSettings } from './store-connections.js'
 
 /** Waiters are woken by NOTIFY. Polling every two seconds covers lost notifications. */
 const TIMINGS: DocumentStoreTimings = { claimWindowMs: 5_000, checkEveryMs: 2_000, waiterLifeMs: 30_000 }

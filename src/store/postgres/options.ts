@@ -2,10 +2,10 @@
 
 import { checkObject, rejectUnknownOptions } from '../../checks.js'
 import { LockOptionError } from '../../errors.js'
-import type { PostgresDriver } from './driver-connection.js'
-import { createDriverForClient, createDriverForUrl } from './drivers.js'
-import type { PostgresSettings } from './store-connections.js'
-import { TableSetup } from './table-setup.js'
+import type { PostgresSettings } from './connection/store-connections.js'
+import type { PostgresDriver } from './drivers/driver-connection.js'
+import { createDriverForClient, createDriverForUrl } from './drivers/drivers.js'
+import { TableSetup } from './table/table-setup.js'
 import { normalizePostgresUrl } from './url.js'
 
 /** Options for the PostgreSQL store, passed to `createLocksmith()` as `postgres`. */

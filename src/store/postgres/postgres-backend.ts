@@ -33,15 +33,15 @@ import {
   splitBatch,
   type UpdateJob,
 } from './batch-entry.js'
+import { getChannelName } from './connection/notification-listener.js'
+import { type PostgresSettings, StoreConnections } from './connection/store-connections.js'
 import { isTransactionConflict, isValueError } from './failures.js'
 import { KeyedBatcher } from './keyed-batcher.js'
-import { getColumn, LIST_PAGE_SIZE, type LockableRow } from './lock-table.js'
-import { getChannelName } from './notification-listener.js'
-import { Pruner } from './pruner.js'
-import { splitReservation } from './row-reservations.js'
-import { decodeWriteResult, encodeWrites, type RowWrite } from './row-writes.js'
 import { ServerClock } from './server-clock.js'
-import { type PostgresSettings, StoreConnections } from './store-connections.js'
+import { getColumn, LIST_PAGE_SIZE, type LockableRow } from './table/lock-table.js'
+import { Pruner } from './table/pruner.js'
+import { splitReservation } from './table/row-reservations.js'
+import { decodeWriteResult, encodeWrites, type RowWrite } from './table/row-writes.js'
 
 /** For one round trip after a write, and at least this long, the cached copy of a contended row is about as recent as a read would be. */
 const RECENT_WRITE_MS = 2

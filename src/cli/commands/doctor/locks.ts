@@ -10,7 +10,7 @@ import { formatDuration } from '../../args/duration.js'
 import { quoteLockName } from '../../completion/shell-words.js'
 import { getStartTime, isAlive } from '../../process/proc.js'
 import { type Finding, note, problem, unchecked, warning } from './finding.js'
-import type { DiscoveredServer } from './redis-discovery.js'
+import type { DiscoveredServer } from './redis/discovery.js'
 
 const WAIT_MS = 5_000
 const TTL_MS = 10_000

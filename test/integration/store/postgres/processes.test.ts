@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { LIST_PAGE_SIZE } from '../../../../src/store/postgres/lock-table.js'
+import { LIST_PAGE_SIZE } from '../../../../src/store/postgres/table/lock-table.js'
 import { testBetweenProcesses } from '../../../support/processes/between-processes.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
 import { usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'

@@ -7,7 +7,7 @@ import {
   needsNewConnection,
   translatePostgresError,
 } from '../../../../src/store/postgres/failures.js'
-import { LockTable } from '../../../../src/store/postgres/lock-table.js'
+import { LockTable } from '../../../../src/store/postgres/table/lock-table.js'
 
 /** Contains the text of errors of several classes, as the name of a database or a host can. */
 const MESSAGE = 'concerts on tls.example: SSL certificate, ENOENT open, password, too many connections'

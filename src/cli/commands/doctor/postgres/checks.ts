@@ -1,0 +1,152 @@
+/** The `doctor` checks for the PostgreSQL store. */
+
+import type { Locksmith } from '../../../../locksmith/locksmith.js'
+import type { LocksmithOptions } from '../../../../options/locksmith.js'
+import type { PostgresSettings } from '../../../../store/postgres/connection/store-connections.js'
+import type { DriverConnection, PostgresRow } from '../../../../store/postgres/drivers/driver-connection.js'
+import { getColumn } from '../../../../store/postgres/table/lock-table.js'
+import { TWO_TABLES } from '../../../../store/postgres/table/table-setup.js'
+import { wallMs } from '../../../../util/time/native-timers.js'
+import { type Finding, note, problem, unchecked, warning } from '../finding.js'
+import { measureLatency } from '../latency.js'
+import { checkAbandonedLocks, checkAcquire, collectWarnings } from '../locks.js'
+import { checkClockSkew } from '../redis/checks.js'
+import { checkOtherRoles, checkPrivileges } from './table.js'
+
+const REMEDY = 'Fix the error above, then run doctor again.'
+const ACQUIRE_REMEDY = `${REMEDY} If the server does not respond, check that its synchronous replicas are connected.`
+const PAGE = 'docs/postgres.md'
+const SLOW_WAKEUP = warning(
+  'waiters are not notified promptly of a release',
+  'Waiters acquire locks late.',
+  'Check the load on the server and on this host.',
+)
+/** A pooler assigns whichever server connection is free, so two client connections may get different ones at first. */
+const POOLER_PROBES = 5
+
+const SETTINGS_SQL = `SELECT current_setting('server_version') AS version, current_database()::text AS database, pg_is_in_recovery()::text AS replica,
+  current_setting('synchronous_standby_names') AS standbys`
+const REPLICAS_SQL = `SELECT count(*)::text AS replicas FROM pg_stat_replication
+  WHERE state IS DISTINCT FROM 'backup' AND application_name IS DISTINCT FROM 'pg_basebackup'
+    AND pid NOT IN (SELECT active_pid FROM pg_replication_slots WHERE slot_type = 'logical' AND active_pid IS NOT NULL)`
+
+export async function checkPostgres(locksmith: Locksmith, config: PostgresSettings, options: LocksmithOptions): Promise<Finding[]> {
+  const connections: DriverConnection[] = []
+  try {
+    const first = await tryConnect(config, connections)
+    // Without a connection the acquire fails too, and its finding has the reason.
+    if (first === undefined) return await checkAcquire(locksmith, REMEDY, PAGE)
+    const [settings] = await first.query(SETTINGS_SQL, '')
+    const findings = await checkServer(first, settings, config, connections)
+    if (!hasProblem(findings)) findings.push(...(await checkLocking(locksmith, options)))
+    // The test acquire may have created the table. If the catalog cannot be read, it has reported that.
+    await config.table.locate(first).catch(() => undefined)
+    const table = config.table.current.qualifiedName
+    return [
+      note(`the store is PostgreSQL ${getColumn(settings, 'version')}, table ${table} in database ${getColumn(settings, 'database')}`),
+      ...findings,
+      ...(await checkOtherRoles(first, table).catch(reportSkipped('who can access the lock table', 'Other roles may read it.'))),
+    ]
+  } finally {
+    for (const connection of connections) connection.close()
+  }
+}
+
+const hasProblem = (findings: readonly Finding[]): boolean => findings.some(({ level }) => level === 'problem')
+
+async function checkServer(
+  first: DriverConnection,
+  settings: PostgresRow | undefined,
+  config: PostgresSettings,
+  connections: DriverConnection[],
+): Promise<Finding[]> {
+  if (getColumn(settings, 'replica') === 'true') {
+    return [problem('the server is a read-only replica', 'No lock can be acquired.', 'Connect to the primary instead.')]
+  }
+  return [
+    ...checkReplication(settings, await first.query(REPLICAS_SQL, '').catch(() => [])),
+    ...(await checkClock(first).catch(reportSkipped("the server's clock", 'Leases expire according to that clock.'))),
+    ...(await checkPooler(first, await tryConnect(config, connections)).catch(
+      reportSkipped('for a connection pooler', 'A pooler may drop notifications.'),
+    )),
+    ...(await checkTable(first, config).catch(reportSkipped('privileges on the lock table', 'Lock requests may fail.'))),
+  ]
+}
+
+async function checkTable(connection: DriverConnection, { table }: PostgresSettings): Promise<Finding[]> {
+  const tables = await table.locate(connection)
+  const findings = await checkPrivileges(connection, table.current.qualifiedName)
+  return tables.length > 1 ? [problem(TWO_TABLES.what, TWO_TABLES.risk, TWO_TABLES.remedy), ...findings] : findings
+}
+
+async function checkLocking(locksmith: Locksmith, options: LocksmithOptions): Promise<Finding[]> {
+  const acquireFindings = await checkAcquire(locksmith, ACQUIRE_REMEDY, PAGE)
+  if (hasProblem(acquireFindings)) return acquireFindings
+  // Only a waiter finds out whether notifications work. Each instance warns if they do not.
+  const warnings: Finding[] = []
+  const stopCollecting = collectWarnings(warnings, PAGE)
+  const latencies = await measureLatency(locksmith, options, SLOW_WAKEUP).finally(stopCollecting)
+  const findings = [...warnings.slice(0, 1), ...acquireFindings]
+  // After such a warning, the wake-up latency would only repeat it.
+  const hasWarned = findings.some(({ level }) => level === 'warning')
+  return [...findings, ...(hasWarned ? latencies.slice(0, 1) : latencies), ...(await checkAbandonedLocks(locksmith))]
+}
+
+/** Returns an error handler for an optional check, which may fail because the role cannot execute a function, for example. */
+function reportSkipped(check: string, risk: string): (error: Error) => Finding[] {
+  return ({ message }) => [unchecked(`${check}: ${message}`, risk, REMEDY)]
+}
+
+async function tryConnect({ driver }: PostgresSettings, connections: DriverConnection[]): Promise<DriverConnection | undefined> {
+  try {
+    const connection = await driver.connect({ onNotification: () => {}, onClosed: () => {} })
+    connections.push(connection)
+    return connection
+  } catch {
+    return undefined
+  }
+}
+
+/** @param countRow the row with the number of replicas. It is missing if the role may not read the statistics. */
+function checkReplication(settings: PostgresRow | undefined, [countRow]: readonly PostgresRow[]): Finding[] {
+  const standbys = getColumn(settings, 'standbys')
+  const replicas = getColumn(countRow, 'replicas')
+  // `synchronous_commit` does not matter: lock statements override its weaker values.
+  const isSynchronous = standbys !== ''
+  const risk = 'A failover can lose recent locks, and other processes can then acquire them while their holders are still running.'
+  if (countRow === undefined) {
+    const remedy = 'Have an administrator run: GRANT SELECT ON pg_stat_replication, pg_replication_slots TO <role>'
+    const synchronous = isSynchronous ? `, or whether its synchronous replicas are connected: ${standbys}` : ''
+    return [unchecked(`whether the server has replicas${synchronous}`, risk, remedy)]
+  }
+  if (replicas === '0' && !isSynchronous) return []
+  if (replicas === '0') {
+    const remedy = 'Start the replicas, or remove them from synchronous_standby_names.'
+    return [problem(`no synchronous replica is connected: ${standbys}`, 'Every lock request will block and then fail.', remedy)]
+  }
+  if (isSynchronous) return [note(`replication is synchronous, with synchronous_standby_names: ${standbys}`)]
+  const remedy = 'Set synchronous_standby_names, or protect your data with fencing tokens.'
+  return [warning('replication is asynchronous', risk, remedy)]
+}
+
+async function checkClock(connection: DriverConnection): Promise<Finding[]> {
+  const beforeMs = wallMs()
+  const [row] = await connection.query('SELECT (extract(epoch FROM clock_timestamp()) * 1000)::text AS now', '')
+  return checkClockSkew('the server', Number(getColumn(row, 'now')), beforeMs)
+}
+
+/** Detects a pooler by two client connections being served by the same backend process. */
+async function checkPooler(first: DriverConnection, second: DriverConnection | undefined): Promise<Finding[]> {
+  for (let i = 0; i < POOLER_PROBES && second !== undefined; i++) {
+    if ((await getBackendPid(first)) !== (await getBackendPid(second))) continue
+    return [note('connected through a pooler in transaction mode')]
+  }
+  if (second !== undefined) return []
+  const remedy = 'Check max_connections and the connection limit of the role.'
+  return [unchecked('for a connection pooler: failed to open a second connection', 'Locking requires two connections.', remedy)]
+}
+
+async function getBackendPid(connection: DriverConnection): Promise<string> {
+  const [row] = await connection.query('SELECT pg_backend_pid()::text AS pid', '')
+  return getColumn(row, 'pid')
+}

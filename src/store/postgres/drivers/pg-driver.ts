@@ -1,0 +1,182 @@
+/** Connects with `pg`. Given the application's pool, it opens connections as the pool would, but outside of it. */
+
+import { randomUUID } from 'node:crypto'
+import { isIPv6 } from 'node:net'
+import { StoreFailure } from '../../store.js'
+import { toLoginFailure } from '../failures.js'
+import { type ConnectAttempt, withConnectTimeout } from './connect-timeout.js'
+import {
+  BACKEND_PID_SQL,
+  type DriverConnection,
+  type PostgresDriver,
+  type PostgresRow,
+  type SqlParameters,
+  serializeQueries,
+  toValues,
+} from './driver-connection.js'
+
+/** Replaces the default of `pg`, which is to wait indefinitely. It is the default of postgres.js. */
+const POOL_TIMEOUT_MS = 30_000
+/** The events of `pg`'s connection for the messages with which a server asks for the password. */
+const PASSWORD_REQUESTS = ['authenticationCleartextPassword', 'authenticationMD5Password', 'authenticationSASL']
+
+interface PgClient {
+  readonly host?: string
+  readonly port?: number
+  connect(callback: (error?: Error | null) => void): void
+  query(query: { text: string; values: unknown[]; name?: string }): Promise<{ rows: PostgresRow[] }>
+  on(event: string, listener: (value: never) => void): unknown
+  end(): Promise<void>
+  /** Absent in the client of `pg-native`. A custom stream need not be a socket. */
+  readonly connection?: {
+    on?(event: string, listener: () => void): unknown
+    readonly stream?: { readonly destroyed?: boolean; destroy(): void; unref?(): void; on(event: 'error', listener: () => void): unknown }
+  }
+  /** The pid of the server's backend process, as reported during connection startup. */
+  readonly processID: number | null
+}
+
+interface PgOptions {
+  readonly connectionString?: string | undefined
+  readonly connectionTimeoutMillis?: number | undefined
+  readonly stream?: unknown
+  readonly onConnect?: ((client: PgClient) => unknown) | undefined
+  readonly verify?: ((client: PgClient, callback: (error?: unknown) => void) => void) | undefined
+}
+
+/** The members of a `pg` Pool that are used here. */
+export interface PgPool {
+  readonly options: PgOptions
+  readonly Client: new (settings: object) => PgClient
+  listenerCount?(event: 'connect'): number
+  emit?(event: 'connect' | 'remove', client: PgClient): unknown
+}
+
+export function isPgPool(client: unknown): client is PgPool {
+  const candidate = client as Partial<PgPool> | null
+  return typeof candidate === 'object' && typeof candidate?.options === 'object' && typeof candidate.Client === 'function'
+}
+
+/**
+ * @param getPool called for each connection, because applications rotate passwords by changing the pool's options
+ * @param defaultTimeoutMs applies if the settings have no connection timeout
+ */
+export function createPgDriver(getPool: () => PgPool, defaultTimeoutMs = POOL_TIMEOUT_MS): PostgresDriver {
+  const attempt = async (withHooks: boolean, ...[events, signal]: Parameters<ConnectAttempt>): ReturnType<ConnectAttempt> => {
+    const pool = getPool()
+    const client = createClient(pool, driver.address)
+    if (client.host !== undefined) driver.address = `${isIPv6(client.host) ? `[${client.host}]` : client.host}:${client.port}`
+    client.on('error', events.onClosed)
+    client.on('end', () => events.onClosed(new Error('the connection was closed')))
+    client.on('notification', ({ channel, payload = '' }: { channel: string; payload?: string }) => events.onNotification(channel, payload))
+    for (const request of PASSWORD_REQUESTS) client.connection?.on?.(request, () => events.onPasswordRequest?.())
+    client.connection?.on?.('authenticationOk', () => events.onAuthenticated?.())
+    signal.addEventListener('abort', () => {
+      client.end().catch(() => undefined)
+      client.connection?.stream?.destroy()
+    })
+    const isBroken = watchStream(client)
+    await logIn(client, driver.address, isBroken)
+    if (withHooks) await runHooks(pool, client, driver.address, isBroken)
+    const { rows } = await client.query({ text: BACKEND_PID_SQL, values: [] })
+    client.connection?.stream?.unref?.()
+    const isDirect = rows[0]?.pid === `${client.processID}`
+    return { isDirect, query: createQueryFunction(client, isDirect) }
+  }
+  const createConnect = (withHooks: boolean) =>
+    withConnectTimeout(attempt.bind(undefined, withHooks), () => getTimeoutMs(getPool().options) || defaultTimeoutMs)
+  const driver = {
+    // Known once `pg` has resolved it from the options, the URL and the environment.
+    address: 'the configured address',
+    connect: createConnect(true),
+    getConnectWithoutHooks: () => (hasHooks(getPool()) ? createConnect(false) : undefined),
+  }
+  return driver
+}
+
+/** Returns 0 or NaN if none is set. `connect_timeout` is the parameter of libpq, which `pg` itself ignores. */
+function getTimeoutMs({ connectionTimeoutMillis, connectionString = '' }: PgOptions): number {
+  return Number(connectionTimeoutMillis) || 1_000 * Number(/[?&]connect_timeout=(\d+)/.exec(connectionString)?.[1])
+}
+
+function createClient({ Client, options }: PgPool, address: string): PgClient {
+  const getDescriptors = Object.getOwnPropertyDescriptors
+  // Copies descriptors, because the pool makes its password non-enumerable.
+  const descriptors = {
+    ...getDescriptors({ application_name: 'halocksmith' }),
+    ...getDescriptors(options),
+    ...getDescriptors({ connectionTimeoutMillis: 0 }),
+    // A custom stream may have no setKeepAlive().
+    ...(options.stream === undefined && getDescriptors({ keepAlive: true })),
+  }
+  try {
+    return new Client(Object.defineProperties({}, descriptors))
+  } catch (error) {
+    throw toLoginFailure(error, address)
+  }
+}
+
+/**
+ * Returns a function that tells whether the client's stream has failed, or undefined if it has none. A socket is destroyed before it emits
+ * an error, but the WebSocket stream of Neon's driver is not.
+ */
+function watchStream({ connection }: PgClient): () => boolean | undefined {
+  let hasFailed = false
+  connection?.stream?.on('error', () => {
+    hasFailed = true
+  })
+  return () => hasFailed || connection?.stream?.destroyed
+}
+
+/** Connects with a callback, as the pool does: a subclass of Client need not return a promise. */
+function logIn(client: PgClient, address: string, isBroken: () => boolean | undefined): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const fail = (error: Error) => {
+      // Server errors have a severity, and network errors break the stream. Any other error originated in the client.
+      const isClientSide = !('severity' in Object(error)) && isBroken() === false
+      reject(isClientSide ? toLoginFailure(error, address) : error)
+    }
+    client.on('error', fail)
+    client.connect((error) => (error ? fail(error) : resolve()))
+  })
+}
+
+function hasHooks(pool: PgPool): boolean {
+  return Boolean(pool.options.onConnect ?? pool.options.verify ?? pool.listenerCount?.('connect'))
+}
+
+/** Runs the hooks with which the application sets up a new connection, in the same order as the pool. */
+async function runHooks(pool: PgPool, client: PgClient, address: string, isBroken: () => boolean | undefined): Promise<void> {
+  const { options } = pool
+  try {
+    await options.onConnect?.(client)
+    pool.emit?.('connect', client)
+    // Applications that track the pool's clients expect one event for the other.
+    client.on('end', () => pool.emit?.('remove', client))
+    if (options.verify)
+      await new Promise<void>((resolve, reject) => options.verify?.(client, (error) => (error ? reject(error) : resolve())))
+  } catch (error) {
+    const { severity, message = String(error) } = Object(error) as { severity?: string; message?: string }
+    // The hook is not at fault if the connection was lost.
+    if (severity === 'FATAL' || isBroken()) throw error
+    const remedy = "Check its onConnect and verify options, and its 'connect' listeners"
+    const { kind } = toLoginFailure(error, address)
+    throw new StoreFailure(kind, `PostgreSQL at ${address}: a connection hook of the pool failed (${message}). ${remedy}`, error)
+  }
+}
+
+/** @param prepare requires a direct connection: behind a pooler, each statement may run on a different server connection */
+function createQueryFunction(client: PgClient, prepare: boolean): DriverConnection['query'] {
+  // The names are unique, because a session can outlive its connection: PGlite has one session for all clients.
+  const names = new Map<string, string>()
+  const getName = (text: string): string => {
+    const name = names.get(text) ?? `halocksmith ${randomUUID()}`
+    names.set(text, name)
+    return name
+  }
+  const query = async (text: string, parameters: SqlParameters) => {
+    const values = toValues(text, parameters)
+    return (await client.query({ text, values, ...(prepare && values.length > 0 && { name: getName(text) }) })).rows
+  }
+  return serializeQueries(query)
+}

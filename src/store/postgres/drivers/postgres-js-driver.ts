@@ -1,0 +1,167 @@
+/**
+ * Connects with postgres.js: creates an instance with the settings of the application's, to get a dedicated connection. That requires the
+ * package, which is not reachable from an instance. If it cannot be loaded, as in a bundle, the application's instance is shared instead.
+ */
+
+import { connect as connectSocket, type Socket } from 'node:net'
+import { optionalRequire } from '../../../util/process/optional-require.js'
+import { toLoginFailure } from '../failures.js'
+import { CONNECT_TIMEOUT_MS, type ConnectAttempt, withConnectTimeout } from './connect-timeout.js'
+import { BACKEND_PID_SQL, type DriverConnectionEvents, type PostgresDriver, serializeQueries } from './driver-connection.js'
+import { createSharedConnection, type PostgresJsClient, toTypedValues } from './shared-connection.js'
+
+/** Error codes with which postgres.js itself aborts authentication. */
+const LOGIN_ERRORS = /^(SASL_|AUTH_|AUTHENTICATION_|CHANNEL_BINDING_)/
+/** Lets the driver's timeout expire first, because its error has the cause. */
+const TIMEOUT_MARGIN_MS = 1_000
+
+interface PostgresJsOptions extends Readonly<Record<string, unknown>> {
+  readonly host: readonly string[]
+  readonly port: readonly number[]
+  readonly path?: string | false
+  /** In seconds, for each host. 0 or null for no limit. */
+  readonly connect_timeout?: number | null
+  readonly socket?: (options: object) => Socket | Promise<Socket>
+}
+
+interface PostgresJs extends PostgresJsClient {
+  readonly options: PostgresJsOptions
+  end(options?: object): Promise<void>
+}
+
+type PostgresJsFactory = (options: object) => PostgresJs
+
+export function isPostgresJs(client: unknown): client is PostgresJs {
+  const candidate = client as Partial<PostgresJs>
+  return typeof client === 'function' && typeof candidate.unsafe === 'function' && Array.isArray(candidate.options?.host)
+}
+
+export function createPostgresJsDriver(client: PostgresJs): PostgresDriver {
+  const { host, port, connect_timeout } = client.options
+  const address = host.map((hostname, i) => `${hostname}:${port[i] ?? port[0]}`).join()
+  const hostTimeoutMs = 1_000 * (connect_timeout || 30)
+  let attemptCount = 0
+
+  const open: ConnectAttempt = async (events, signal) => {
+    const createClient = loadPackage(client.options)
+    if (createClient !== undefined) {
+      // A single host gets the minimum timeout. With several, a short one makes the driver move on to the next.
+      const timeoutMs = host.length > 1 ? hostTimeoutMs : Math.max(hostTimeoutMs, CONNECT_TIMEOUT_MS)
+      const options = { ...client.options, ...selectHosts(client.options, attemptCount++), connect_timeout: timeoutMs / 1_000 }
+      return openDedicated(createClient, options, address, events, signal)
+    }
+    const shared = createSharedConnection(client, events)
+    signal.addEventListener('abort', shared.close)
+    await shared.query('SELECT 1', '')
+    return shared
+  }
+  const attempt: ConnectAttempt = (events, signal) =>
+    open(events, signal).catch((error) => {
+      throw LOGIN_ERRORS.test(error?.code ?? '') ? toLoginFailure(error, address) : error
+    })
+  return { address, connect: withConnectTimeout(attempt, () => hostTimeoutMs * host.length + TIMEOUT_MARGIN_MS) }
+}
+
+function isVersion3(options: PostgresJsOptions): boolean {
+  return !('unref_sockets' in options)
+}
+
+/** Returns undefined if the package is missing, or is another major version, which cannot use the application's parsed options. */
+function loadPackage(options: PostgresJsOptions): PostgresJsFactory | undefined {
+  const { loaded } = optionalRequire<PostgresJsFactory>('postgres')
+  // An instance does not connect until its first query.
+  return loaded !== undefined && isVersion3(loaded({}).options) === isVersion3(options) ? loaded : undefined
+}
+
+/**
+ * Locks need the primary, whichever server the application prefers. Each attempt starts with another host, so that one that is unresponsive
+ * or read-only is not tried forever. A single host is not checked, because the error of the first write explains more.
+ */
+function selectHosts({ host, port }: PostgresJsOptions, attempt: number) {
+  const order = host.map((_, i) => (attempt + i) % host.length)
+  return {
+    host: order.map((i) => host[i] as string),
+    port: order.map((i) => (port[i] ?? port[0]) as number),
+    target_session_attrs: host.length > 1 ? 'primary' : null,
+  }
+}
+
+async function openDedicated(
+  createClient: PostgresJsFactory,
+  options: PostgresJsOptions,
+  address: string,
+  events: DriverConnectionEvents,
+  signal: AbortSignal,
+): ReturnType<ConnectAttempt> {
+  let fail: (error: unknown) => void = () => {}
+  const failed = new Promise<never>((_, reject) => {
+    fail = reject
+  })
+  // postgres.js 3 turns an error from a credential function into an unhandled rejection, so it is intercepted. Closing aborts the login.
+  const interceptErrors = (credential: unknown) => {
+    if (typeof credential !== 'function') return credential
+    return () => new Promise((resolve) => void (async () => credential())().then(resolve, (error) => fail(toLoginFailure(error, address))))
+  }
+  const getPassword = () => {
+    events.onPasswordRequest?.()
+    return typeof options.pass === 'function' ? options.pass() : options.pass
+  }
+  const sql = createClient({
+    ...options,
+    ...(isVersion3(options) ? { socket: createSocketFactory(options, signal, fail) } : { unref_sockets: true }),
+    user: interceptErrors(options.user),
+    // Without a password, the driver reads the password file.
+    pass: options.pass && interceptErrors(getPassword),
+    max: 1,
+    min: 0,
+    idle_timeout: null,
+    max_lifetime: null,
+    queue_timeout: 0,
+    query_timeout: 0,
+    backoff: 0.25,
+    fetch_types: false,
+    onnotice: () => {},
+    // A server sends its parameters after the login. The driver reports those that it does not have yet.
+    parameters: {},
+    onparameter: () => events.onAuthenticated?.(),
+    transform: { undefined, column: {}, value: {}, row: {} },
+    onnotify: events.onNotification,
+    onclose: () => events.onClosed(new Error('the connection was closed')),
+  })
+  signal.addEventListener('abort', () => void sql.end({ timeout: 0 }).catch(() => undefined))
+  const rows = await Promise.race([sql.unsafe(BACKEND_PID_SQL, []), failed])
+  const isDirect = rows[0]?.pid === `${rows.state?.pid}`
+  // Behind a pooler, a prepared statement would stay on a server connection that other clients use.
+  const prepare = isDirect && options.prepare === true
+  return { isDirect, query: serializeQueries((text, parameters) => sql.unsafe(text, toTypedValues(sql, text, parameters), { prepare })) }
+}
+
+/**
+ * Returns the `socket` option for postgres.js 3, which has no other way to unreference a socket. The driver calls it again whenever a host
+ * fails or is not the primary, without a delay or a limit, so the attempt fails once every host has been tried.
+ */
+function createSocketFactory(options: PostgresJsOptions, signal: AbortSignal, fail: (error: unknown) => void) {
+  let lastError = new Error(options.host.length > 1 ? 'no host accepted the connection as a primary' : 'the connection was closed')
+  let index = 0
+  const open = async (): Promise<Socket> => {
+    const [host, port] = [options.host[index], options.port[index++] as number]
+    if (host === undefined || signal.aborted) throw lastError
+    const socket = await (options.socket?.(options) ??
+      // The driver reads the TLS server name from `host`.
+      Object.assign(connectSocket(options.path ? { path: options.path } : { host, port, noDelay: true }), { host, port }))
+    socket.on('error', (error) => {
+      lastError = error
+    })
+    socket.unref?.()
+    if (signal.aborted) socket.destroy()
+    // The driver closes a connected socket. Destroying it beneath TLS would cause an unhandled 'error' event.
+    else signal.addEventListener('abort', () => socket.connecting && socket.destroy())
+    return socket
+  }
+  return () => {
+    const opening = open()
+    // The driver ignores the rejection if there are several hosts.
+    opening.catch(fail)
+    return opening
+  }
+}

@@ -1,0 +1,106 @@
+/** The SQL statements that read and write the PostgreSQL lock table. */
+
+import { MARKER_SEARCH_LENGTH } from '../../documents/backend.js'
+import type { GuardRow } from '../../store.js'
+import type { PostgresRow } from '../drivers/driver-connection.js'
+import { SERVER_TIME_SQL as NOW } from '../server-clock.js'
+import { CHECK_KEYS_SQL } from './connection-keys.js'
+import { quoteLiteral } from './quote.js'
+import { buildReserveSql } from './row-reservations.js'
+import { buildWriteStatements, type WriteStatements } from './row-writes.js'
+import { buildCreateAndGrantSql, qualify, type TableLocation } from './table-definition.js'
+
+/** How long the rows of a lock name are retained after its last use. While they exist, `guard()` rejects writes from former holders. */
+const RETENTION_MS = 3_600_000
+
+/** How many names are listed per query. A driver parses all received rows at once, and blocks the event loop meanwhile. */
+export const LIST_PAGE_SIZE = 1_000
+
+/** The row that `guard()` locks, with a way to find out when its transaction has ended. */
+export interface LockableRow extends GuardRow {
+  /** Whether a transaction has locked the row. Absent if the store cannot tell. */
+  readonly isLocked?: () => Promise<boolean>
+}
+
+/**
+ * Each lock name has two rows. Part 0 holds the state and a version: a write that is based on another version has no effect. Part 1, the
+ * guard row, holds the fencing token of the first holder since the lock last changed owners, and is written only then. A user's
+ * transaction can lock the guard row (see `guard()`), which prevents the lock from being granted to others until the transaction ends.
+ */
+export class LockTable {
+  /** The quoted, schema-qualified table name. */
+  readonly qualifiedName: string
+  /** For an administrator: creates the schema and the table, and grants the required privileges. */
+  readonly createAndGrantSql: string
+  /** Returns the server's time, and the state row of each name. `OFFSET 0` makes the planner look up each row by its key. */
+  readonly readSql: string
+  /** Also checks the waiters' connections. It is a separate statement because the server checks privileges even for calls that it skips. */
+  readonly readAndCheckSql: string
+  readonly reserveSql: string
+  readonly reserveAndCheckSql: string
+  readonly writeSql: WriteStatements
+  /** Returns a row if a transaction guards the lock. Does not wait for that transaction. */
+  readonly isGuardedSql: string
+  /** Returns the server's time, and the state of one name if it is in use. */
+  readonly listOneSql: string
+  /** Returns the server's time and the next {@link LIST_PAGE_SIZE} names with a prefix, plus one more row if there is another page. */
+  readonly listPageSql: string
+  readonly pageCountSql: string
+
+  /**
+   * @param hasChangedSql a condition that is true once the table has to be selected and checked again. Reads and writes then fail as if the
+   *   table had been dropped (SQLSTATE 42P01), and are repeated after a new set-up. The default is for a table that is not checked yet
+   */
+  constructor(location: TableLocation, hasChangedSql = 'true') {
+    const qualifiedName = qualify(location)
+    const isUnchanged = `(CASE WHEN ${hasChangedSql} THEN '"halocksmith: the lock table must be checked again"' END)::regclass IS NULL`
+    this.qualifiedName = qualifiedName
+    this.createAndGrantSql = buildCreateAndGrantSql(location)
+    this.readSql = buildReadSql(qualifiedName, isUnchanged, 'NULL')
+    this.readAndCheckSql = buildReadSql(qualifiedName, isUnchanged, CHECK_KEYS_SQL)
+    this.reserveSql = buildReserveSql(qualifiedName, isUnchanged, 'NULL')
+    this.reserveAndCheckSql = buildReserveSql(qualifiedName, isUnchanged, CHECK_KEYS_SQL)
+    this.writeSql = buildWriteStatements(qualifiedName, isUnchanged)
+    const guardRow = `SELECT name FROM ${qualifiedName} WHERE part = 1 AND name = $1::text`
+    this.isGuardedSql = `${guardRow} AND ${isUnchanged} AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED)`
+    this.listOneSql = buildListSql(qualifiedName, isUnchanged, 'name = $2::text')
+    const pageCondition = `name >= $3::text AND starts_with(name, $2::text) ORDER BY name LIMIT ${LIST_PAGE_SIZE + 1}`
+    this.listPageSql = buildListSql(qualifiedName, isUnchanged, pageCondition)
+    this.pageCountSql = `SELECT pg_relation_size(${quoteLiteral(qualifiedName)}) / 8192 || '' AS pages`
+  }
+
+  /**
+   * Deletes expired names in a range of table pages. An index on `ends_ms` would find them faster, but slow down every write.
+   *
+   * A name is skipped if either of its rows is locked, because waiting would block the connection. `CASE` ensures that only the guard rows
+   * of expired names are locked.
+   */
+  buildPruneSql(fromPage: number, pages: number): string {
+    const { qualifiedName } = this
+    const guardRow = `SELECT FROM ${qualifiedName} WHERE name = s.name AND part = 1`
+    return `WITH gone AS (
+      DELETE FROM ${qualifiedName} WHERE ctid = ANY (ARRAY(SELECT ctid FROM ${qualifiedName} AS s WHERE ctid >= '(${fromPage},0)' AND ctid < '(${fromPage + pages},0)'
+        AND CASE WHEN part = 0 AND ends_ms < (SELECT ${NOW} - ${RETENTION_MS})
+          THEN EXISTS (${guardRow} FOR UPDATE SKIP LOCKED) OR NOT EXISTS (${guardRow} OFFSET 0) END
+        FOR UPDATE SKIP LOCKED)) RETURNING name),
+      guards AS (DELETE FROM ${qualifiedName} WHERE part = 1 AND name = ANY (ARRAY(SELECT name FROM gone)))
+      SELECT count(*)::text AS count FROM gone`
+  }
+}
+
+function buildReadSql(table: string, isUnchanged: string, checkKeys: string): string {
+  return `SELECT NULL AS name, ${NOW}::text AS number, NULL AS state, NULL AS queue, NULL AS checked WHERE ${isUnchanged} UNION ALL
+    SELECT name, number::text, state, CASE WHEN g->>1 = 'all' THEN queue END, CASE WHEN g->>1 = 'all' AND queue IS NOT NULL THEN ${checkKeys} END
+    FROM json_array_elements($1::text::json) AS g, LATERAL (SELECT * FROM ${table} WHERE name = g->>0 AND part = 0 OFFSET 0) AS s`
+}
+
+function buildListSql(table: string, isUnchanged: string, condition: string): string {
+  return `SELECT NULL AS name, ${NOW}::text AS state, NULL AS queue WHERE ${isUnchanged} UNION ALL (
+    SELECT name, state, queue FROM ${table} WHERE part = 0 AND ends_ms > ${NOW}
+    AND (queue IS NOT NULL OR strpos(left(state, ${MARKER_SEARCH_LENGTH}), $1::text) > 0) AND ${condition})`
+}
+
+/** Returns a column's value, or an empty string if the value is NULL or the row is missing. */
+export function getColumn(row: PostgresRow | undefined, column: string): string {
+  return row?.[column] ?? ''
+}

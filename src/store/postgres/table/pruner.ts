@@ -1,0 +1,54 @@
+/**
+ * Deletes the rows of lock names that are no longer in use, from a random range of table pages at a time. Only writes start a run, so an idle
+ * process sends no statements.
+ */
+
+import { systemClock } from '../../../util/time/clock.js'
+import type { PostgresRow } from '../drivers/driver-connection.js'
+import { getColumn } from './lock-table.js'
+import type { TableSetup } from './table-setup.js'
+
+const PAGES_PER_RUN = 200
+const INTERVAL_MS = 10_000
+/** The shorter interval after a run that deleted more than {@link BACKLOG_THRESHOLD} names. */
+const BACKLOG_INTERVAL_MS = 500
+const BACKLOG_THRESHOLD = 100
+/** A run is also due after this many new names. It examines thousands, so pruning keeps up with any rate. */
+const NEW_NAMES_PER_RUN = 500
+
+export class Pruner {
+  private dueMs: number | undefined
+  /** Starts at random, so that processes that each use only a few names do their share. */
+  private newNameCount = Math.random() * NEW_NAMES_PER_RUN
+  private isRunning = false
+
+  constructor(
+    private readonly table: TableSetup,
+    private readonly query: (sql: string) => Promise<readonly PostgresRow[]>,
+  ) {}
+
+  /** Starts a run if one is due. @param newNameCount how many names the write added to the table */
+  onWrite(newNameCount: number): void {
+    const nowMs = systemClock.now()
+    this.dueMs ??= nowMs + INTERVAL_MS * Math.random()
+    this.newNameCount += newNameCount
+    if (this.isRunning || (nowMs < this.dueMs && this.newNameCount < NEW_NAMES_PER_RUN)) return
+    this.isRunning = true
+    this.newNameCount = 0
+    // Errors are ignored: the next run or another process deletes the rows.
+    void this.prune()
+      .catch(() => 0)
+      .then((count) => {
+        this.isRunning = false
+        this.dueMs = systemClock.now() + (count > BACKLOG_THRESHOLD ? BACKLOG_INTERVAL_MS : INTERVAL_MS)
+      })
+  }
+
+  /** Resolves to the number of deleted names. */
+  private async prune(): Promise<number> {
+    const [size] = await this.query(this.table.current.pageCountSql)
+    const fromPage = Math.floor(Math.random() * Math.max(1, Number(getColumn(size, 'pages')) - PAGES_PER_RUN / 2))
+    const [deleted] = await this.query(this.table.current.buildPruneSql(fromPage, PAGES_PER_RUN))
+    return Number(getColumn(deleted, 'count'))
+  }
+}

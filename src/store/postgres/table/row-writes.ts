@@ -1,0 +1,199 @@
+/**
+ * The statements that write the rows of lock names: one for any batch, and three small ones for the most frequent writes of a single name.
+ * The server initializes every node of a plan for each execution, so a small statement takes a fraction of the time.
+ */
+
+import type { PostgresRow, SqlParameters } from '../drivers/driver-connection.js'
+import { SERVER_TIME_SQL as NOW } from '../server-clock.js'
+
+/** A sentinel for the `queue` column that leaves the stored value unchanged. */
+const QUEUE_UNCHANGED = ''
+
+/**
+ * Every write evaluates this. It makes the commit wait until the primary and its synchronous standbys have flushed it, so that a grant or
+ * release survives a crash or a failover. `synchronous_commit` values `off`, `local` and `remote_write` do not ensure that.
+ */
+export const COMMIT_DURABLY =
+  "CASE WHEN current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN set_config('synchronous_commit', 'on', true) END"
+
+const NO_KEYS: ReadonlySet<string> = new Set()
+
+/** Parts of both grant statements. {@link encodeWrites} shows the order of the parameters. */
+const IS_GRANT_IN_TIME = `${NOW} < $6::text::float8 AND $7::text::float8 <= ${NOW}`
+const HAS_EXPIRED = 't.ends_ms < $7::text::float8'
+const GRANT_ASSIGNMENTS = 'number = t.number + $2::text::bigint, state = $3::text, queue = $4::text, ends_ms = $5::text::float8'
+
+/** A conditional write of the state of one lock name. */
+export interface RowWrite {
+  readonly key: string
+  /** The row version that the write is based on, or the initial version of a new row. */
+  readonly expectedVersion: number
+  readonly state: string | null
+  /** Whether to insert the row. Otherwise, the write has no effect if the row has been deleted since it was read. */
+  readonly isNew: boolean
+  /**
+   * Set for a grant that assumes that the name is free, without having read it. It also replaces a row of any version that expired before
+   * this time. The time is an estimate, so it counts only if the server's clock has reached it: after that clock was set back, a running
+   * lease would seem to have expired.
+   */
+  readonly freeAtMs: number | undefined
+  /** The serialized waiters, or undefined to leave them unchanged. */
+  readonly queue: string | null | undefined
+  readonly expiresAtMs: number
+  readonly writeDeadlineMs: number
+  readonly newToken: number | undefined
+  /** The notifications to send if the write succeeds. */
+  readonly messages: readonly (readonly [channel: string, text: string])[]
+}
+
+export interface WriteResult {
+  /** The server's time, if the statement returned it. */
+  readonly nowMs: number | undefined
+  /** The new version of each row that was written. */
+  readonly versions: ReadonlyMap<string, number>
+  /** The names that were skipped because a transaction guards them. Not reported for a single write with {@link RowWrite.freeAtMs}. */
+  readonly guarded: ReadonlySet<string>
+}
+
+export type WriteStatements = Readonly<Record<'batch' | 'grant' | 'regrant' | 'update', string>>
+
+/** @param isUnchanged a condition that raises an error if the table has to be checked again. It is evaluated before any row is written */
+export function buildWriteStatements(table: string, isUnchanged: string): WriteStatements {
+  return {
+    batch: buildBatchSql(table, isUnchanged),
+    grant: buildGrantSql(table, isUnchanged),
+    regrant: buildRegrantSql(table, isUnchanged),
+    update: buildUpdateSql(table, isUnchanged),
+  }
+}
+
+/** Selects the statement for these writes, and encodes its parameters. @param versionStep the amount to add to each row version */
+export function encodeWrites(writes: readonly RowWrite[], versionStep: number): [statement: keyof WriteStatements, SqlParameters] {
+  const [write] = writes
+  if (write !== undefined && writes.length === 1 && write.messages.length === 0) {
+    const { key, expectedVersion, state, isNew, freeAtMs, queue = QUEUE_UNCHANGED, expiresAtMs, writeDeadlineMs, newToken } = write
+    const common = [key, `${versionStep}`, state, queue, `${expiresAtMs}`, `${writeDeadlineMs}`]
+    if (freeAtMs !== undefined) {
+      const grant = [...common, `${freeAtMs}`, `${newToken}`]
+      return isNew ? ['grant', [...grant, `${expectedVersion}`]] : ['regrant', grant]
+    }
+    if (newToken === undefined && !isNew) return ['update', [...common, `${expectedVersion}`]]
+  }
+  return ['batch', [JSON.stringify(writes.map(toRecord)), `${versionStep}`]]
+}
+
+/** @param row the statement's only row. The small statements return none if they had no effect */
+export function decodeWriteResult([write]: readonly RowWrite[], row: PostgresRow | undefined): WriteResult {
+  const { result, now, written, guarded } = row ?? {}
+  if (result && write !== undefined) {
+    const [version, time] = result.split(' ')
+    return { nowMs: Number(time), versions: new Map<string, number>().set(write.key, Number(version)), guarded: NO_KEYS }
+  }
+  const pairs: [string, string][] = JSON.parse(written ?? '[]')
+  return {
+    nowMs: now ? Number(now) : undefined,
+    versions: new Map(pairs.map(([key, number]) => [key, Number(number)])),
+    guarded: new Set(guarded ? JSON.parse(guarded) : undefined),
+  }
+}
+
+/** A missing member is NULL for the server. JSON cannot represent Infinity as a number. */
+function toRecord(write: RowWrite): object {
+  const { queue = QUEUE_UNCHANGED, expiresAtMs, writeDeadlineMs, messages } = write
+  return {
+    name: write.key,
+    number: write.expectedVersion,
+    state: write.state,
+    queue: queue ?? undefined,
+    ends_ms: Number.isFinite(expiresAtMs) ? expiresAtMs : 'Infinity',
+    until_ms: Number.isFinite(writeDeadlineMs) ? writeDeadlineMs : 'Infinity',
+    is_new: write.isNew || undefined,
+    free_ms: write.freeAtMs,
+    token: write.newToken,
+    messages: messages.length > 0 ? messages : undefined,
+  }
+}
+
+/**
+ * Writes several rows and sends their notifications in one statement, so that no write commits without its notifications.
+ *
+ * - A name that a transaction guards is skipped and returned in `guarded`, so that it does not block the others.
+ * - State rows are locked in the order of the database's collation, as in all versions, so that two processes cannot deadlock.
+ * - The planner does not know the size of the batch, so the statement has no join that it could turn into a scan or a nested loop.
+ *   `OFFSET 0` makes it look up each row by its key, and `IS TRUE` makes `IN` a hash lookup.
+ */
+function buildBatchSql(table: string, isUnchanged: string): string {
+  const guardRow = `SELECT FROM ${table} WHERE name = g.name AND part = 1`
+  return `WITH given AS MATERIALIZED (
+    SELECT g.name, coalesce(s.number, g.number) AS number, state, queue, g.ends_ms, token, messages,
+      CASE WHEN ${NOW} < until_ms AND (free_ms IS NULL OR free_ms <= ${NOW}) AND coalesce(s.number = g.number OR s.ends_ms < free_ms, s.number IS NULL AND is_new)
+        THEN token IS NOT NULL AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED) AND EXISTS (${guardRow} OFFSET 0) END AS is_guarded
+    FROM json_to_recordset($1::text::json)
+      AS g (name text, number bigint, state text, queue text, ends_ms float8, until_ms float8, is_new boolean, free_ms float8, token bigint, messages json)
+    LEFT JOIN LATERAL (SELECT number, ends_ms FROM ${table} WHERE name = g.name AND part = 0 OFFSET 0) AS s ON true),
+  put AS (
+    INSERT INTO ${table} AS t (name, part, number, state, queue, ends_ms)
+    SELECT name, 0, number, state, queue, ends_ms FROM given WHERE is_guarded IS FALSE ORDER BY name
+    ON CONFLICT (name, part) DO UPDATE SET ${buildAssignments('excluded.state', 'excluded.queue', 'excluded.ends_ms')}
+    WHERE t.number = excluded.number
+    RETURNING t.name, t.number),
+  done AS MATERIALIZED (SELECT name, token, messages FROM given WHERE (name IN (SELECT name FROM put)) IS TRUE),
+  tokens AS (
+    INSERT INTO ${table} (name, part, number) SELECT name, 1, token FROM done WHERE token IS NOT NULL
+    ON CONFLICT (name, part) DO UPDATE SET number = excluded.number)
+  SELECT array_to_json(ARRAY(SELECT ARRAY[name, number::text] FROM put))::text AS written,
+    array_to_json(ARRAY(SELECT name FROM given WHERE is_guarded))::text AS guarded,
+    (SELECT count(pg_notify(m->>0, m->>1))::text FROM done, json_array_elements(messages) AS m) AS notified,
+    ${NOW}::text AS now, ${COMMIT_DURABLY} AS commits
+  WHERE ${isUnchanged}`
+}
+
+/**
+ * Grants one name if it is free and not guarded. The first expiry check keeps a failed attempt from locking any row, which would make its
+ * commit wait for the disk. The second sees concurrent writes.
+ */
+function buildGrantSql(table: string, isUnchanged: string): string {
+  return `WITH put AS (
+    INSERT INTO ${table} AS t (name, part, number, state, queue, ends_ms) SELECT $1::text, 0, $9::text::bigint, $3::text, $4::text, $5::text::float8
+    WHERE ${isUnchanged} AND ${IS_GRANT_IN_TIME}
+      AND (SELECT ${HAS_EXPIRED} AND ${buildIsUnguardedSql(table)} FROM ${table} AS t WHERE name = $1::text AND part = 0) IS NOT FALSE
+    ON CONFLICT (name, part) DO UPDATE SET ${GRANT_ASSIGNMENTS} WHERE ${HAS_EXPIRED}
+    RETURNING t.number)
+  INSERT INTO ${table} (name, part, number) SELECT $1::text, 1, $8::text::bigint FROM put
+  ON CONFLICT (name, part) DO UPDATE SET number = excluded.number
+  RETURNING ${buildResultSql('(SELECT number FROM put)')}`
+}
+
+/** Like {@link buildGrantSql}, for a name whose rows exist. `CASE` fixes the order of the checks. */
+function buildRegrantSql(table: string, isUnchanged: string): string {
+  return `WITH put AS (
+    UPDATE ${table} AS t SET ${GRANT_ASSIGNMENTS} WHERE ${isUnchanged} AND name = $1::text AND part = 0
+      AND CASE WHEN ${IS_GRANT_IN_TIME} AND ${HAS_EXPIRED} THEN ${buildIsUnguardedSql(table)} END
+    RETURNING number)
+  UPDATE ${table} SET number = $8::text::bigint WHERE name = $1::text AND part = 1 AND EXISTS (SELECT FROM put)
+  RETURNING ${buildResultSql('(SELECT number FROM put)')}`
+}
+
+/** Locks the guard row, unless a transaction has. */
+function buildIsUnguardedSql(table: string): string {
+  return `EXISTS (SELECT FROM ${table} WHERE name = $1::text AND part = 1 FOR UPDATE SKIP LOCKED)`
+}
+
+/** Updates the state of one name whose lock does not change hands, as in a release or a renewal. */
+function buildUpdateSql(table: string, isUnchanged: string): string {
+  return `UPDATE ${table} AS t SET ${buildAssignments('$3::text', '$4::text', '$5::text::float8')}
+  WHERE ${isUnchanged} AND name = $1::text AND part = 0 AND number = $7::text::bigint AND ${NOW} < $6::text::float8
+  RETURNING ${buildResultSql('number')}`
+}
+
+/** The new version and the server's time, separated by a space. They share a column because the driver's time grows with each column. */
+function buildResultSql(version: string): string {
+  return `concat_ws(' ', ${version}, ${NOW}, ${COMMIT_DURABLY}) AS result`
+}
+
+/** Returns the SET clause for the state row `t`. If the queue is unchanged, the writer does not know when its entries expire. */
+function buildAssignments(state: string, queue: string, endsMs: string): string {
+  return `number = t.number + $2::text::bigint, state = ${state},
+    queue = CASE ${queue} WHEN '${QUEUE_UNCHANGED}' THEN t.queue ELSE ${queue} END,
+    ends_ms = CASE ${queue} WHEN '${QUEUE_UNCHANGED}' THEN greatest(t.ends_ms, ${endsMs}) ELSE ${endsMs} END`
+}

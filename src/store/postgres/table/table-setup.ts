@@ -1,0 +1,136 @@
+/** Finds or creates the lock table, so that all processes use the same one, and checks that it is usable. */
+
+import { currentWarnings } from '../../../warnings.js'
+import { StoreFailure } from '../../store.js'
+import type { DriverConnection, PostgresRow } from '../drivers/driver-connection.js'
+import { findBackupProblem } from './backup-roles.js'
+import { getColumn, LockTable } from './lock-table.js'
+import { buildRowSecuritySql, checkPolicies } from './row-security.js'
+import { buildCreateSql, buildOidSql, qualify, TABLE_FORMAT, type TableLocation } from './table-definition.js'
+
+/** The default table of released version 28a67e6. It takes precedence, because that version looks nowhere else. */
+const IN_PUBLIC: TableLocation = { schema: 'public', name: 'halocksmith', createsSchema: false }
+/** Migration tools and web APIs do not look in this schema. */
+const IN_OWN_SCHEMA: TableLocation = { schema: 'halocksmith', name: 'halocksmith', createsSchema: true }
+
+const MAY_USE_PUBLIC_SQL = "has_schema_privilege(to_regnamespace('public'), 'USAGE')"
+/** For a role that may use the schema: much faster than a query of the catalog. It is also true once the role has lost that privilege. */
+const FINDS_PUBLIC_TABLE_SQL = `CASE WHEN ${MAY_USE_PUBLIC_SQL} THEN to_regclass('${qualify(IN_PUBLIC)}') IS NOT NULL ELSE true END`
+
+/** What to report if both default tables exist. */
+export const TWO_TABLES = {
+  what: 'two lock tables exist, public.halocksmith and halocksmith.halocksmith',
+  risk: 'Processes that use different tables do not exclude each other. Without postgres.table, all use public.halocksmith, and locks that they held in the other table are lost.',
+  remedy: 'Make sure that all processes use the same table, then drop the other one.',
+}
+
+/** SQLSTATEs which mean that the table was created concurrently without the advisory lock, by a migration or an older version. */
+const CONCURRENT_CREATE_CODES = new Set(['23505', '42P06', '42P07', '42710'])
+
+/**
+ * Returns a row if creating the schema would redirect an application's new tables to it. The default `search_path` starts with the schema
+ * that has the role's name, if the role may use it.
+ */
+const SHADOWS_PUBLIC_SQL = `SELECT rolname::text FROM pg_roles
+  WHERE rolname = '${IN_OWN_SCHEMA.schema}' AND to_regnamespace(rolname) IS NULL AND pg_has_role(oid, current_user, 'USAGE')`
+
+export class TableSetup {
+  /** The statements for the table that was found last. Until then, for the table that would be created. */
+  current: LockTable
+  /** Where to look for the table, in order of precedence. */
+  private readonly locations: readonly [TableLocation, ...TableLocation[]]
+  /** Where the table was found last. A dropped table is created in the same place, where older versions may expect it. */
+  private location: TableLocation
+  private hadTwoTables = false
+  private readonly warnings = currentWarnings()
+
+  /** @param option `table` or `schema.table`, or undefined for the default table */
+  constructor(
+    option: string | undefined,
+    private readonly prefix: string,
+  ) {
+    const [name = '', schema = 'public'] = option?.split('.').reverse() ?? []
+    this.location = option === undefined ? IN_OWN_SCHEMA : { schema, name, createsSchema: false }
+    this.locations = option === undefined ? [IN_PUBLIC, IN_OWN_SCHEMA] : [this.location]
+    this.current = new LockTable(this.location)
+  }
+
+  /** Returns a row for each table that exists. */
+  get locateSql(): string {
+    const selects = this.locations.map(
+      (location, i) => `SELECT '${i}' AS rank, obj_description(oid, 'pg_class') AS comment, row_security_active(oid)::text AS secured,
+        quote_ident(current_user) AS role, ${MAY_USE_PUBLIC_SQL}::text AS may_use_public FROM (${buildOidSql(location)}) AS t`,
+    )
+    return selects.join(' UNION ALL ')
+  }
+
+  /** Sets {@link current} without changing the database. Resolves to a row for each table that exists, the selected one first. */
+  async locate(connection: DriverConnection): Promise<readonly PostgresRow[]> {
+    return this.select(await connection.query(this.locateSql, ''))
+  }
+
+  private select(located: readonly PostgresRow[]): readonly PostgresRow[] {
+    const tables = [...located].sort((a, b) => Number(a.rank) - Number(b.rank))
+    if (tables.length > 0) this.location = this.locations[Number(getColumn(tables[0], 'rank'))] as TableLocation
+    this.current = new LockTable(this.location)
+    return tables
+  }
+
+  /**
+   * Selects the table, and creates it if there is none. Runs on every new main connection.
+   *
+   * @param located the result of {@link locateSql} on this connection
+   * @throws StoreFailure if the table has another format, or if row-level security can hide its rows
+   */
+  async prepare(connection: DriverConnection, create: boolean, located: readonly PostgresRow[]): Promise<void> {
+    let tables = this.select(located)
+    if (tables.length === 0 && create) {
+      await this.create(connection)
+      tables = await this.locate(connection)
+      await this.reportBackupProblem(connection)
+    }
+    this.reportTwoTables(tables.length > 1)
+    const [table] = tables
+    // The first statement then fails, with an error message that includes the SQL to create the table.
+    if (table === undefined) return
+    const name = qualify(this.location)
+    checkFormat(getColumn(table, 'comment'), name)
+    const isSecured = getColumn(table, 'secured') === 'true'
+    const changes = [
+      isSecured ? await checkPolicies(connection, this.location, getColumn(table, 'role'), this.prefix) : buildRowSecuritySql(name),
+    ]
+    const mayUsePublic = getColumn(table, 'may_use_public') === 'true'
+    if (this.location === IN_OWN_SCHEMA) changes.push(mayUsePublic ? FINDS_PUBLIC_TABLE_SQL : `EXISTS (${buildOidSql(IN_PUBLIC)})`)
+    this.current = new LockTable(this.location, changes.join(' OR '))
+  }
+
+  private async create(connection: DriverConnection): Promise<void> {
+    const prefersOwnSchema = this.location === IN_OWN_SCHEMA && (await connection.query(SHADOWS_PUBLIC_SQL, '')).length === 0
+    try {
+      await connection.query(buildCreateSql(prefersOwnSchema ? [IN_OWN_SCHEMA, IN_PUBLIC] : this.locations), '')
+    } catch (error) {
+      if (!CONCURRENT_CREATE_CODES.has((error as { code?: string }).code ?? '')) throw error
+    }
+  }
+
+  private async reportBackupProblem(connection: DriverConnection): Promise<void> {
+    // Locking works even if the catalog cannot be read.
+    const problem = await findBackupProblem(connection, qualify(this.location)).catch(() => undefined)
+    if (problem !== undefined) this.warnings.warn('BACKUP', `The lock table was created, and ${problem.what}. ${problem.remedy}`)
+  }
+
+  private reportTwoTables(hasTwoTables: boolean): void {
+    const { what, risk, remedy } = TWO_TABLES
+    if (hasTwoTables && !this.hadTwoTables)
+      this.warnings.warn('TWO_TABLES', `In the PostgreSQL database, ${what}. ${risk} ${remedy.slice(0, -1)}`)
+    this.hadTwoTables = hasTwoTables
+  }
+}
+
+/** The format version is in the table's comment. A table without one was created manually, and is assumed to have the current format. */
+function checkFormat(comment: string, table: string): void {
+  const format = Number(/format (\d+)/.exec(comment)?.[1] ?? TABLE_FORMAT)
+  if (format === TABLE_FORMAT) return
+  const reason = `table ${table} has format ${format}, but this version supports format ${TABLE_FORMAT}`
+  throw new StoreFailure('refused', `${reason}. Update halocksmith, or set postgres.table to another table`)
+}

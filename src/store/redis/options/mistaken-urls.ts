@@ -1,0 +1,63 @@
+/** Recognizes a `url` that was not meant for Redis. Read as a Redis address, it would cause an error about ports, or endless retries. */
+
+import { type Stats, statSync } from 'node:fs'
+import { LockOptionError, REDACTED } from '../../../errors.js'
+import { warnOnce } from '../../../warnings.js'
+import { isUrl } from '../../misplaced-options.js'
+
+const USE_FILE_URL = 'For the SQLite store, write file: followed by a directory, as in file:.locks or file:/var/lock/app'
+
+/** Strings that cannot be the address of a Redis server, each with the rest of its error message. `sqlite:6379` is a host and a port. */
+const MISTAKES: readonly (readonly [pattern: RegExp, reason: string])[] = [
+  [
+    /^(:memory:|sqlite3?:\/*:memory:|memory:\/*)$/i,
+    'cannot select an in-memory store. Pass store: new MemoryStore(), which halocksmith/memory exports',
+  ],
+  [/^sqlite3?:(?!\d+($|[/,?]))/i, `must not start with sqlite:. ${USE_FILE_URL}`],
+  [
+    /^\.[\w.-]*$|^[\w.-]+\.sqlite3?$|^[\w.-]+\/(?!(undefined|null|nan)$)[a-z_.][\w./-]*$/i,
+    `looks like a path, but has no scheme. ${USE_FILE_URL}`,
+  ],
+  [
+    /^https?:\/\//i,
+    'must start with redis://, rediss://, postgres:// or file:. Redis requires a TCP connection: for Upstash, use the rediss:// URL',
+  ],
+  [
+    /^(jdbc:postgres|postgres(ql)?\+\w+:|prisma(\+postgres)?:\/\/)|(^|\s)dbname=/i,
+    'must have the form postgres://user:password@host:5432/database for PostgreSQL',
+  ],
+]
+
+/** @throws LockOptionError if the URL is certainly not that of a Redis server. If that is only likely, emits a warning */
+export function checkIntendedForRedis(url: unknown): void {
+  const value = isUrl(url) ? url.href : url
+  if (typeof value !== 'string') return
+  const text = value.trim().replace(/^(['"])(.*)\1$/, '$2')
+  const [, reason] = MISTAKES.find(([pattern]) => pattern.test(text)) ?? []
+  if (reason !== undefined) throw new LockOptionError('url', REDACTED, reason)
+  if (/^\/[^?,@]*$/.test(text)) checkSocketPath(text)
+  // A host may have the same name as a directory, so the name must also suggest locks or a database.
+  else if (/^[\w.-]+$/.test(text) && /lock|\.db$/i.test(text) && stat(text) !== undefined) warnMissingScheme(text, 'a Redis host')
+}
+
+function checkSocketPath(path: string): void {
+  const stats = stat(path)
+  if (stats?.isDirectory()) throw new LockOptionError('url', path, `must start with file: to name a directory, as in file:${path}`)
+  if (stats?.isFile()) throw new LockOptionError('url', path, `is a regular file, not the socket of a Redis server. ${USE_FILE_URL}`)
+  // The server may not have created its socket yet.
+  if (stats === undefined && !/sock|redis|valkey/i.test(path)) warnMissingScheme(path, 'a Redis socket, which does not exist')
+}
+
+function warnMissingScheme(text: string, meaning: string): void {
+  const remedy = `For the SQLite store, write file:${text}. For Redis, write ${text.startsWith('/') ? 'unix' : 'redis'}://${text}`
+  warnOnce('MISSING_SCHEME', `The url ${JSON.stringify(text)} has no scheme, so it names ${meaning}. ${remedy}`)
+}
+
+/** Returns undefined if the path does not exist or may not be read. */
+function stat(path: string): Stats | undefined {
+  try {
+    return statSync(path)
+  } catch {
+    return undefined
+  }
+}
