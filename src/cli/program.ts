@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createLocksmith } from '../locksmith/locksmith.js'
+import { PROVIDERS } from '../store/factory.js'
 import { parseCommandLine } from './args/options.js'
 import { getStoreOptions, hideArguments } from './args/store-options.js'
 import { UsageError } from './args/usage.js'
@@ -59,7 +60,7 @@ const FLAG_NAMES: Readonly<Record<string, string>> = {
   ttlMs: '--ttl',
   sentinelName: '--sentinel-name',
   limit: '--slots',
-  'postgres.table': '--table',
+  ...Object.fromEntries(PROVIDERS.flatMap(({ tableOption }) => (tableOption ? [[tableOption.join('.'), '--table']] : []))),
 }
 
 function toErrorResult(error: unknown): CliResult {

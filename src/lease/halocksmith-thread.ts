@@ -4,8 +4,7 @@
  */
 
 import { type MessagePort, workerData } from 'node:worker_threads'
-import type { WorkerStoreConfig } from '../options/renew-in-thread.js'
-import { openStore, resolveStoreOptions } from '../store/factory.js'
+import { openWorkerStore, type WorkerStoreConfig } from '../store/factory.js'
 import { systemClock } from '../util/time/clock.js'
 import { elapsedSinceMs, type Timestamp } from '../util/time/native-timers.js'
 import { WORKER_VERSION } from '../version.js'
@@ -27,7 +26,7 @@ const { source, session, port, startedAt, startedAtMs, version } = workerData as
 // A worker script from an earlier build may have been left next to a bundle.
 if (version !== WORKER_VERSION) throw new Error(`its script has version ${WORKER_VERSION} instead of ${version}. Rebuild the bundle`)
 // The main thread uses the same store, and reports its warnings.
-const { store } = new Warnings(() => {}).run(() => openStore('servers' in source ? source : resolveStoreOptions(source)))
+const store = new Warnings(() => {}).run(() => openWorkerStore(source))
 
 /** How far the worker's clock is behind the main thread's. The offset is constant, even if the machine is suspended. */
 const clockOffsetMs = startedAtMs + elapsedSinceMs(startedAt) - systemClock.now()

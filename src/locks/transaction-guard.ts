@@ -2,7 +2,6 @@
 
 import { LockOptionError } from '../errors.js'
 import type { Lease } from '../lease/lease.js'
-import type { LockableRow } from '../store/postgres/table/lock-table.js'
 import { type GuardRow, type LockStore, StoreFailure } from '../store/store.js'
 import { sleep } from '../util/async/timeout.js'
 import { createKeepAliveToggle } from '../util/process/keep-alive.js'
@@ -71,7 +70,7 @@ export function prepareGuardTarget({ sharedGrant, terms }: Lease, store: LockSto
  * @returns false if a transaction still guards the lock
  * @throws StoreFailure if the database did not respond
  */
-export async function waitUntilUnguarded(row: LockableRow | undefined, clock: Clock, shouldWait: () => boolean): Promise<boolean> {
+export async function waitUntilUnguarded(row: GuardRow | undefined, clock: Clock, shouldWait: () => boolean): Promise<boolean> {
   const keepAlive = createKeepAliveToggle()
   keepAlive(true)
   try {
@@ -86,7 +85,7 @@ export async function waitUntilUnguarded(row: LockableRow | undefined, clock: Cl
 }
 
 /** For a downgrade: readers must not be admitted before the writer commits. @throws StoreFailure if the transaction stays open */
-export async function waitForWriterCommit(row: LockableRow, clock: Clock): Promise<void> {
+export async function waitForWriterCommit(row: GuardRow, clock: Clock): Promise<void> {
   const untilMs = clock.now() + DOWNGRADE_WAIT_MS
   if (await waitUntilUnguarded(row, clock, () => clock.now() < untilMs)) return
   throw new StoreFailure('refused', 'a transaction that called guard() is still open. Commit it before calling downgrade()')

@@ -17,7 +17,7 @@ import { type LocksmithOptions, type LocksmithSettings, resolveLocksmithOptions,
 import { checkName } from '../options/names.js'
 import type { OnceOptions } from '../options/once.js'
 import { supportsConditionalForget, supportsReleaseByHolder } from '../store/deprecated-names.js'
-import { type OpenedStore, openStore } from '../store/factory.js'
+import type { LockStore } from '../store/store.js'
 import { mapYielding } from '../util/async/yielding.js'
 import { formatAs, INSPECT } from '../util/inspect.js'
 import { lazy } from '../util/lazy.js'
@@ -30,7 +30,6 @@ import { closeWhenCollected, type FinalizerState } from './finalizers.js'
 import { LockManager } from './lock-manager.js'
 import { getEncodedResult, once, tryOnce } from './once/once.js'
 import { createRequestCheck } from './request-scope.js'
-import { describeStore } from './store-description.js'
 
 const renewalWorker = lazy((): typeof import('../lease/renewal-worker-client.js') => require('../lease/renewal-worker-client.js'))
 
@@ -201,14 +200,15 @@ export function createLocksmith(options?: LocksmithOptions, second?: unknown): L
   return resolveWarnings(options).run(() => new StoreLocksmith(setUp(options)))
 }
 
-interface Setup extends LocksmithSettings, OpenedStore {
+interface Setup extends LocksmithSettings {
+  readonly store: LockStore
   readonly assertSameRequest: (() => void) | undefined
 }
 
 function setUp(options: LocksmithOptions | undefined): Setup {
   const assertSameRequest = createRequestCheck()
   const settings = resolveLocksmithOptions(options)
-  return { ...settings, ...openStore(settings.storeConfig), assertSameRequest }
+  return { ...settings, store: settings.storeConfig.provider.open(settings.storeConfig.settings), assertSameRequest }
 }
 
 /** Creates a locksmith with internal defaults that no public option can set. */
@@ -253,9 +253,9 @@ function getHolderToken(name: string, holder: LockInfo): number {
   throw new LockOptionError('holder', holder, 'must be an entry of `held` from query(), including its fencingToken')
 }
 
-async function closeAll(manager: LockManager, { ownsStore, store }: Setup, drainMs?: number): Promise<void> {
+async function closeAll(manager: LockManager, { storeConfig, store }: Setup, drainMs?: number): Promise<void> {
   await manager.close(drainMs)
-  if (ownsStore) await store.close()
+  if (storeConfig.ownsStore) await store.close()
 }
 
 /** Must stay outside {@link StoreLocksmith}: a closure created there would reference the locksmith and prevent its collection. */
@@ -297,7 +297,7 @@ class StoreLocksmith implements Locksmith {
       run: (...args) => this.#manager.run(...args),
     }
     // workerd closes the connections when their request ends. A finalizer does not belong to that request.
-    if (setup.ownsStore && !IS_WORKERD) closeWhenCollected(this, createFinalizerState(manager, setup))
+    if (setup.storeConfig.ownsStore && !IS_WORKERD) closeWhenCollected(this, createFinalizerState(manager, setup))
   }
 
   acquire(names: string | readonly string[], options?: AcquireOptions, extra?: unknown): Promise<HeldLock> {
@@ -396,7 +396,8 @@ class StoreLocksmith implements Locksmith {
 
   toJSON(): object {
     const { label, storeConfig } = this.#setup
-    return { ...(label !== undefined && { name: label }), ...describeStore(storeConfig), closed: this.#manager.isClosed }
+    const description = { store: storeConfig.provider.name, ...storeConfig.provider.describe(storeConfig.settings) }
+    return { ...(label !== undefined && { name: label }), ...description, closed: this.#manager.isClosed }
   }
 
   [INSPECT](depth: number | null, options: InspectOptions): string {

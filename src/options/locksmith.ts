@@ -2,10 +2,8 @@
 
 import { checkBoolean, checkDuration, checkInteger, checkObject, readOption, rejectUnknownOptions } from '../checks.js'
 import { LockOptionError, REDACTED } from '../errors.js'
-import { detectClient, resolveStoreOptions, STORE_OPTIONS, type StoreConfig, type StoreOptions } from '../store/factory.js'
+import { detectClient, PROVIDERS, resolveStoreOptions, STORE_OPTIONS, type StoreConfig, type StoreOptions } from '../store/factory.js'
 import { relocateMisplacedOptions, toOptionsObject } from '../store/misplaced-options.js'
-import { warnIfDefaultServerUnintended } from '../store/redis/options/default-server-warning.js'
-import { IS_WORKERD } from '../util/runtime.js'
 import { type LockWarning, processWarnings, Warnings, warnOnce } from '../warnings.js'
 import { ACQUIRE_DEFAULTS, checkMinReplicas, checkTtlMs, checkWaitMs, type ResolvedAcquireOptions } from './acquire.js'
 import { DURATION_REPLACEMENTS } from './call-styles.js'
@@ -55,16 +53,11 @@ export const LOCKSMITH_OPTION_NAMES = new Set<string>([
   ...['ttlMs', 'waitMs', 'minReplicas', 'name', 'handOverLimit', 'handOverMs', 'detectDeadlocks', 'renewInThread', 'onWarning'],
 ])
 const NAMES = { client: 'client', known: LOCKSMITH_OPTION_NAMES } as const
-const CLIENT_OPTIONS = ['host', 'port', 'username', 'password', 'auth_pass', 'db', 'database', 'tls', 'ssl', 'socket']
 /** Replacements for options of the v2 API, of other lock libraries and of database clients. */
 const REPLACEMENTS = {
   ...DURATION_REPLACEMENTS,
-  redisClient: 'client',
-  pool: 'client',
-  connectionString: 'url',
-  ...Object.fromEntries(['dir', 'directory'].map((option) => [option, "url: 'file:…' for the SQLite store"])),
   timeout: 'ttlMs, in milliseconds',
-  ...Object.fromEntries(CLIENT_OPTIONS.map((option) => [option, `redis: { ${option} }`])),
+  ...Object.fromEntries(PROVIDERS.flatMap(({ replacements = {} }) => Object.entries(replacements))),
 }
 /** Larger values gain little: see the measurements in docs/internals/decisions.md. */
 const DEFAULT_HANDOFF_COUNT = 16
@@ -113,16 +106,6 @@ function normalize(options: LocksmithOptions): LocksmithOptions {
   return relocateMisplacedOptions(toOptionsObject(options, NAMES, detectClient), NAMES, detectClient)
 }
 
-function rejectUnsupportedInWorkerd({ url, renewInThread }: LocksmithOptions, storeConfig: StoreConfig): void {
-  if (url !== undefined && 'dir' in storeConfig) {
-    const reason = 'selects the SQLite store, but Cloudflare Workers have no shared file system. Use Redis or PostgreSQL'
-    throw new LockOptionError('url', url, reason)
-  }
-  if (renewInThread === true) {
-    throw new LockOptionError('renewInThread', true, 'needs a thread, which Cloudflare Workers cannot start. Remove it, and increase ttlMs')
-  }
-}
-
 function toSettings(options: LocksmithOptions): LocksmithSettings {
   rejectUnknownOptions(options, LOCKSMITH_OPTION_NAMES, 'createLocksmith()', REPLACEMENTS)
   const { ttlMs, waitMs, minReplicas, name, handOverLimit, handOverMs, detectDeadlocks = true } = options
@@ -144,9 +127,7 @@ function toSettings(options: LocksmithOptions): LocksmithSettings {
     warnOnce('NO_EFFECT', 'The handOverMs option has no effect with handOverLimit: 0, which disables local handoff. Remove it')
   }
   const storeConfig = resolveStoreOptions(options)
-  if (IS_WORKERD) rejectUnsupportedInWorkerd(options, storeConfig)
   const renewInThread = resolveRenewInThread(options.renewInThread, options, storeConfig)
-  warnIfDefaultServerUnintended(options, storeConfig)
   return {
     defaults,
     label: name,

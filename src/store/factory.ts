@@ -1,113 +1,109 @@
-/** Selects and opens the store that a locksmith's options specify. Each store validates its own options, in its own subdirectory. */
+/** Lists the stores, and selects the one that a locksmith's options specify. */
 
-import { checkObject, readOption } from '../checks.js'
+import { checkObject, checkWellFormed, readOption } from '../checks.js'
 import { LockOptionError } from '../errors.js'
-import { lazy } from '../util/lazy.js'
 import { warnOnce } from '../warnings.js'
 import { adaptStore } from './deprecated-names.js'
-import { parseFileUrl } from './file/url.js'
-import { type ClientDetector, findMissingStoreMethod } from './misplaced-options.js'
-import type { PostgresSettings } from './postgres/connection/store-connections.js'
-import type { PostgresOptions } from './postgres/options.js'
-import { isPostgresUrl } from './postgres/url.js'
-import { checkIntendedForRedis } from './redis/options/mistaken-urls.js'
-import {
-  checkPrefix,
-  DEFAULT_PREFIX,
-  REDIS_OPTIONS,
-  type RedisOptions,
-  type RedisSettings,
-  resolveRedisOptions,
-} from './redis/options/redis-options.js'
+import { fileProvider } from './file/provider.js'
+import { type ClientDetector, findMissingStoreMethod, toUrlText } from './misplaced-options.js'
+import { type PostgresStoreOptions, postgresProvider } from './postgres/provider.js'
+import type { CommonStoreOptions, StoreProvider } from './provider.js'
+import type { RedisOptions } from './redis/options/redis-options.js'
+import { redisProvider } from './redis/provider.js'
 import type { LockStore } from './store.js'
 import { explainUnsupportedClient } from './unsupported-clients.js'
 
-const file = lazy((): typeof import('./file/open.js') => require('./file/open.js'))
-const postgres = lazy((): typeof import('./postgres/open.js') => require('./postgres/open.js'))
-const postgresOptions = lazy((): typeof import('./postgres/options.js') => require('./postgres/options.js'))
-const redisClients = lazy((): typeof import('./redis/clients/detect.js') => require('./redis/clients/detect.js'))
-const redis = lazy((): typeof import('./redis/open.js') => require('./redis/open.js'))
+/** Redis is last, because it is the default. */
+const BUILT_IN = [fileProvider, postgresProvider, redisProvider] as const
+export const PROVIDERS: readonly StoreProvider[] = BUILT_IN
+export type BuiltInProvider = (typeof BUILT_IN)[number]
 
 /** Options that select and configure the store. */
-export interface StoreOptions extends RedisOptions {
-  /** Options for the PostgreSQL store. Requires a PostgreSQL `url` or `client`. */
-  postgres?: PostgresOptions | undefined
+export interface StoreOptions extends CommonStoreOptions, PostgresStoreOptions, RedisOptions {
   /** A store instance, such as a `MemoryStore`. The locksmith never closes it. By default, the other options select the store. */
   store?: LockStore | undefined
 }
 
-export const STORE_OPTIONS = [...REDIS_OPTIONS, 'postgres', 'store'] as const
+export const STORE_OPTIONS = ['url', 'client', 'prefix', 'store', ...PROVIDERS.flatMap(({ options }) => options)]
 /** Mutually exclusive options that select the store. */
 const SOURCES = ['url', 'nodes', 'sentinels', 'client', 'store'] as const
+const MAX_PREFIX_BYTES = 512
 
-interface FileSettings {
-  readonly dir: string
-  readonly prefix: string
-}
-
-/** The settings of a store to open, or a store instance from the application. */
-export type StoreConfig = LockStore | FileSettings | PostgresSettings | RedisSettings
-
-export interface OpenedStore {
-  readonly store: LockStore
-  /** Whether the store was opened here, in which case the locksmith must close it. */
+export interface StoreConfig {
+  readonly provider: Omit<StoreProvider, 'resolve' | 'options'>
+  readonly settings: unknown
+  /** False for a store instance from the application, which the locksmith must not close. */
   readonly ownsStore: boolean
 }
 
+export type WorkerStoreConfig = { readonly name: string } & ({ readonly options: StoreOptions } | { readonly settings: unknown })
+
 /** Detects clients of all supported libraries, in order to find those that were passed as the wrong option. */
 export const detectClient: ClientDetector = (value) => {
-  if (postgresOptions().isPostgresClient(value)) return 'client'
-  if (typeof value !== 'function') return redisClients().recognizeClient(value)
-  const reason = explainUnsupportedClient(value)
-  return reason === undefined ? undefined : { reason }
+  const kind = PROVIDERS.reduce<ReturnType<ClientDetector>>((found, provider) => found ?? provider.detectClient?.(value), undefined)
+  const reason = kind === undefined && typeof value === 'function' ? explainUnsupportedClient(value) : undefined
+  return reason === undefined ? kind : { reason }
+}
+
+/** Returns undefined for the addresses of Redis, which need no scheme. */
+export function findUrlProvider(url: unknown): StoreProvider | undefined {
+  return PROVIDERS.find(({ urlPattern }) => urlPattern?.test(toUrlText(url) ?? ''))
+}
+
+function findClientProvider(client: object): StoreProvider | undefined {
+  const provider = PROVIDERS.find((candidate) => candidate.detectClient?.(client) === 'client')
+  const reason = provider === undefined ? explainUnsupportedClient(client) : undefined
+  if (reason !== undefined) throw new LockOptionError('client', client, reason)
+  return provider
 }
 
 /** @throws {LockOptionError} if an option is invalid or conflicts with another */
 export function resolveStoreOptions(options: StoreOptions): StoreConfig {
-  const sources = SOURCES.filter((source) => options[source] !== undefined)
-  if (sources.length > 1)
-    throw new LockOptionError(sources[1] as string, 'both', `cannot be combined with ${sources[0]}: use only one of them`)
-  if (options.store !== undefined) return checkStore(options.store, options)
-  if (isPostgresUrl(options.url) || (options.client !== undefined && postgresOptions().isPostgresClient(options.client))) {
-    return postgresOptions().resolvePostgresOptions(options, options.postgres, resolvePrefix(options, 'PostgreSQL'))
+  const [source, other] = SOURCES.filter((name) => options[name] !== undefined)
+  if (other !== undefined) throw new LockOptionError(other, 'both', `cannot be combined with ${source}: use only one of them`)
+  const { url, client, store, prefix } = options
+  if (store !== undefined) return resolveStoreInstance(store, options)
+  const selected = client === undefined ? findUrlProvider(url) : readOption('client', client, () => findClientProvider(Object(client)))
+  const provider: StoreProvider = selected ?? redisProvider
+  for (const owner of PROVIDERS.filter((candidate) => candidate !== provider)) {
+    const [option] = findSetOptions(options, owner.options)
+    const reason = `applies only to ${owner.name}, not to the ${provider.name} store. Check the url or client`
+    if (option !== undefined) throw new LockOptionError(option, options[option], reason)
   }
-  const reason = readOption('client', options.client, () => explainUnsupportedClient(options.client))
-  if (reason !== undefined && detectClient(options.client as object) !== 'client')
-    throw new LockOptionError('client', options.client, reason)
-  if (options.postgres !== undefined)
-    throw new LockOptionError('postgres', options.postgres, 'requires a postgres:// url or a PostgreSQL client')
-  const dir = parseFileUrl(options.url)
-  if (dir !== undefined) return { dir, prefix: resolvePrefix(options, 'SQLite') }
-  checkIntendedForRedis(options.url)
-  return resolveRedisOptions(options, detectClient)
+  return { provider, settings: provider.resolve(options, checkPrefix(prefix ?? '__halocksmith:'), detectClient), ownsStore: true }
 }
 
-export function openStore(config: StoreConfig): OpenedStore {
-  if ('acquire' in config) return { store: adaptStore(config), ownsStore: false }
-  if ('dir' in config) return { store: file().openFileStore(config.dir, config.prefix), ownsStore: true }
-  return { store: 'table' in config ? postgres().openPostgresStore(config) : redis().openRedisStore(config), ownsStore: true }
+export function openWorkerStore(config: WorkerStoreConfig): LockStore {
+  const { settings } = 'options' in config ? resolveStoreOptions(config.options) : config
+  return (PROVIDERS.find(({ name }) => name === config.name) as StoreProvider).open(settings)
 }
 
-/** Returns the name prefix for a store other than Redis. @throws {LockOptionError} if a Redis-only option is set */
-function resolvePrefix(options: StoreOptions, storeName: string): string {
-  for (const option of REDIS_OPTIONS) {
-    if (option === 'url' || option === 'client' || option === 'prefix' || options[option] === undefined) continue
-    throw new LockOptionError(option, options[option], `applies only to Redis, not to the ${storeName} store`)
-  }
-  return checkPrefix(options.prefix ?? DEFAULT_PREFIX)
+function findSetOptions(options: StoreOptions, names: readonly string[]): (keyof StoreOptions)[] {
+  return (names as (keyof StoreOptions)[]).filter((name) => options[name] !== undefined)
 }
 
 /** Validates the `store` option. @throws {LockOptionError} if it is not a store, or an option is set that cannot affect it */
-function checkStore(store: LockStore, options: StoreOptions): LockStore {
-  for (const option of ['protocol', 'pollMs', 'batchLimit', 'prefix', 'redis'] as const) {
-    if (options[option] !== undefined)
-      throw new LockOptionError(option, options[option], 'cannot be combined with store, which is already configured')
-  }
+function resolveStoreInstance(store: LockStore, options: StoreOptions): StoreConfig {
+  const [option] = findSetOptions(options, ['protocol', 'pollMs', 'batchLimit', 'prefix', 'redis'])
+  if (option !== undefined) throw new LockOptionError(option, options[option], 'cannot be combined with store, which is already configured')
   checkObject('store', store)
   const missing = findMissingStoreMethod(store)
   if (missing !== undefined) throw new LockOptionError('store', store, `must be a LockStore: it has no ${missing}() method`)
   // Only a warning, because released versions accepted these options.
-  const ignored = (['sentinelName', 'failover', 'failoverAfterMs', 'postgres'] as const).filter((option) => options[option] !== undefined)
+  const ignored = findSetOptions(options, STORE_OPTIONS).filter((name) => name !== 'store')
   if (ignored.length > 0) warnOnce('NO_EFFECT', `These options have no effect with the store option: ${ignored.join(', ')}. Remove them`)
-  return store
+  return { provider: { name: 'custom', open: adaptStore, describe: () => ({}) }, settings: store, ownsStore: false }
+}
+
+export function checkPrefix(value: unknown): string {
+  if (typeof value !== 'string') throw new LockOptionError('prefix', value, 'must be a string')
+  checkWellFormed('prefix', value)
+  if (/\{\}/.test(value) && value.indexOf('{') === value.indexOf('{}')) {
+    const reason = "must not have an empty hash tag '{}': the keys of a lock would map to different Cluster slots"
+    throw new LockOptionError('prefix', value, reason)
+  }
+  if (Buffer.byteLength(value) > MAX_PREFIX_BYTES) {
+    throw new LockOptionError('prefix', value, `must be at most ${MAX_PREFIX_BYTES} bytes in UTF-8`)
+  }
+  return value
 }

@@ -130,6 +130,12 @@ export function isUrl(value: unknown): value is { readonly href: string } {
   return Object.prototype.toString.call(value) === '[object URL]'
 }
 
+/** Returns the text of a string or URL, without the white space and quotes that an .env file may have left. */
+export function toUrlText(url: unknown): string | undefined {
+  const value = isUrl(url) ? url.href : url
+  return typeof value === 'string' ? value.trim().replace(/^(['"])(.*)\1$/, '$2') : undefined
+}
+
 /** Whether an object has own or inherited methods. */
 export function hasMethods(value: object | null): boolean {
   for (let object = value; object !== null; object = Object.getPrototypeOf(object)) {

@@ -250,6 +250,8 @@ export interface GuardRow {
   readonly table: string
   /** The value of the row's `name` column. */
   readonly key: string
+  /** Whether a transaction has locked the row. Absent if the store cannot tell. */
+  readonly isLocked?: () => Promise<boolean>
 }
 
 /** Stores locks. Every method settles in bounded time, even if the network fails, and rejects only with a {@link StoreFailure}. */

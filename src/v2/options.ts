@@ -5,10 +5,8 @@ import { LockOptionError, REDACTED } from '../errors.js'
 import { createLocksmithWithPolicies, type Locksmith } from '../locksmith/locksmith.js'
 import { checkTtlMs } from '../options/acquire.js'
 import { warnIfLongLease, warnIfShortWait } from '../options/unit-warning.js'
-import { detectClient } from '../store/factory.js'
-import { isFileUrl } from '../store/file/url.js'
+import { detectClient, findUrlProvider } from '../store/factory.js'
 import { copyInheritedOptions, isUrl, relocateMisplacedOptions, toOptionsObject } from '../store/misplaced-options.js'
-import { isPostgresUrl } from '../store/postgres/url.js'
 import type { NodeAddress } from '../store/redis/options/targets.js'
 import type { LockStore } from '../store/store.js'
 
@@ -102,7 +100,7 @@ export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings 
   warnIfShortWait('retryTimeout', retryMs)
   // Infinity × 0 would be NaN.
   const waitMs = retryMs === 0 ? 0 : attempts * retryMs
-  const nonRedisUrl = [redis.url, ...(nodes ?? [])].find((address) => isFileUrl(address) || isPostgresUrl(address)) as string | undefined
+  const nonRedisUrl = [redis.url, ...(nodes ?? [])].find(findUrlProvider) as string | undefined
   // An address option that is present but undefined would cause a warning.
   const addresses = { ...(nodes !== undefined && { nodes }), ...(sentinels !== undefined && { sentinels }) }
   const serverOptions = nonRedisUrl === undefined ? { ...addresses, sentinelName, failover, failoverAfterMs, redis } : { url: nonRedisUrl }

@@ -22,13 +22,16 @@ const LAYERS: readonly (readonly string[])[] = [
   // Selects the store from the options.
   ['store/factory.ts'],
   // Redis: store and client selection, topology discovery and primary tracking.
+  ['store/redis/provider.ts'],
   ['store/redis/open.ts'],
   ['store/redis/topology/'],
   ['store/redis/quorum/'],
   ['store/redis/'],
   ['store/redis/options/'],
   ['store/redis/clients/'],
-  ['store/memory/'],
+  ['store/file/', 'store/postgres/', 'store/memory/'],
+  ['store/documents/'],
+  ['store/rules/'],
   // The store interface and shared store code.
   ['store/'],
   // Available to all layers.
@@ -52,6 +55,16 @@ const SHARED_INTERNALS = [
   'checks.ts',
   'store/deprecated-names.ts',
 ]
+
+/** The core reaches the stores only through `store/factory.ts`. */
+const CORE = ['acquire/', 'lease/', 'locks/', 'locksmith/', 'options/']
+const SHARED_BY_STORES = ['documents', 'rules']
+
+/** Returns the directory of the store that a file belongs to. */
+function getStore(path: string): string | undefined {
+  const [, store] = /^store\/(\w+)\//.exec(path) ?? []
+  return SHARED_BY_STORES.includes(store as string) ? undefined : store
+}
 
 /** Files that only one directory may import. */
 const PRIVATE: Record<string, string> = {
@@ -89,6 +102,8 @@ function checkImport(from: string, to: string, files: readonly string[]): string
   const [fromPart, toPart] = [getPart(from), getPart(to)]
   if (!fromPart || !toPart) return 'the file is in no layer: add it to LAYERS'
   if (fromPart === toPart) return undefined
+  if (CORE.includes(fromPart) && /^store\/.*\//.test(to)) return 'the core must not import a store'
+  if (getStore(from) && getStore(to) && getStore(from) !== getStore(to)) return 'a store must not import another store'
   if (OUTER_RING.includes(fromPart))
     return PUBLIC_API.includes(to) || SHARED_INTERNALS.includes(to) ? undefined : 'the outer ring may import only the public API'
   if (fromPart === 'cli/' && CLI_EXCEPTIONS.includes(to)) return undefined
@@ -137,6 +152,12 @@ test('files import only from lower layers', () => {
   expect(findViolations(actual)).toEqual([])
 })
 
+test('the code of the core names no store', () => {
+  const files = Object.keys(actual).filter((file) => CORE.includes(getPart(file) as string))
+  const withoutComments = (file: string) => read(`src/${file}`).replace(/\/\*.*?\*\/|^\s*\/\/[^\n]*/gms, '')
+  expect(files.filter((file) => /redis|postgres|sqlite|mysql|mongo/i.test(withoutComments(file)))).toEqual([])
+})
+
 test('there are no import cycles', () => {
   expect(findCycle(actual)).toBeUndefined()
 })
@@ -153,6 +174,7 @@ describe('the check detects', () => {
     'store/redis/redis-store.ts': [],
     'store/redis/scripts.generated.ts': [],
     'store/redis/clients/index.ts': [],
+    'store/file/url.ts': [],
     'locks/mutex.ts': [],
     'testing/index.ts': [],
     'dashboard/index.ts': [],
@@ -168,6 +190,8 @@ describe('the check detects', () => {
     ['store/redis/redis-store.ts', 'locksmith/locksmith.ts'],
     ['errors.ts', 'store/redis/redis-store.ts'],
     ['errors.ts', 'store/store.ts'],
+    ['locks/mutex.ts', 'store/file/url.ts'],
+    ['store/redis/redis-store.ts', 'store/file/url.ts'],
     ['locksmith/locksmith.ts', 'store/redis/scripts.generated.ts'],
     ['testing/index.ts', 'locksmith/locksmith.ts'],
     ['testing/index.ts', 'util/time/clock.ts'],

@@ -2,6 +2,7 @@
 
 import { readSync } from 'node:fs'
 import { type LocksmithOptions, resolveLocksmithOptions } from '../../options/locksmith.js'
+import { findUrlProvider, PROVIDERS } from '../../store/factory.js'
 import { monotonicMs } from '../../util/time/native-timers.js'
 import { sleepSync } from '../output/terminal.js'
 import type { ParsedArgs } from './options.js'
@@ -38,36 +39,34 @@ function readOptions({ values }: ParsedArgs): LocksmithOptions {
   const sentinelName = values['sentinel-name'] as string | undefined
   const selectors = Object.entries({ url, nodes, sentinels }).filter(([, value]) => value !== undefined)
   if (selectors.length > 1) throw new UsageError(`${selectors.map(([name]) => `--${name}`).join(' and ')} cannot be used together`)
-  const shared = {
-    ...(prefix !== undefined && { prefix }),
-    ...(sentinelName !== undefined && { sentinelName }),
-    ...(table !== undefined && { postgres: { table } }),
-  }
-  if (nodes !== undefined) return { ...shared, nodes: parseServerList('nodes', nodes) }
+  const shared = { ...(prefix !== undefined && { prefix }), ...(sentinelName !== undefined && { sentinelName }) }
+  if (nodes !== undefined) return { ...shared, ...getTableOption(table), nodes: parseServerList('nodes', nodes) }
   const { HALOCKSMITH_URL: halocksmithUrl, REDIS_URL: redisUrl } = process.env
   // An empty variable is a mistake. Unless there is another URL, pass it on so that validation rejects it.
   const envUrl = halocksmithUrl || (redisUrl ?? halocksmithUrl)
   if (sentinels !== undefined) {
     // Sentinels provide the primary's address, but not its credentials.
-    const credentialsUrl = [halocksmithUrl, redisUrl].find((candidate) => candidate && !isFileUrl(candidate) && !isPostgresUrl(candidate))
-    return { ...shared, sentinels: parseServerList('sentinels', sentinels), ...(credentialsUrl && { redis: { url: credentialsUrl } }) }
+    const credentialsUrl = [halocksmithUrl, redisUrl].find((candidate) => candidate && findUrlProvider(candidate) === undefined)
+    const credentials = credentialsUrl && { redis: { url: credentialsUrl } }
+    return { ...shared, ...getTableOption(table), sentinels: parseServerList('sentinels', sentinels), ...credentials }
   }
   const storeUrl = url === '-' ? readStdinLine() : (url ?? envUrl)
-  if (table !== undefined && !isPostgresUrl(storeUrl ?? ''))
-    throw new UsageError('--table applies only to PostgreSQL. Pass --url postgres://…')
-  return { ...shared, ...(storeUrl !== undefined && { url: storeUrl }) }
+  return { ...shared, ...getTableOption(table, storeUrl), ...(storeUrl !== undefined && { url: storeUrl }) }
 }
 
-const isFileUrl = (url: string): boolean => /^file:/i.test(url)
-const isPostgresUrl = (url: string): boolean => /^postgres(ql)?:/i.test(url)
+function getTableOption(table: string | undefined, url?: string): LocksmithOptions {
+  if (table === undefined) return {}
+  const path = findUrlProvider(url)?.tableOption
+  if (path !== undefined) return { [path[0]]: { [path[1]]: table } }
+  const stores = PROVIDERS.filter(({ tableOption }) => tableOption !== undefined).map(({ name }) => name)
+  throw new UsageError(`--table applies only to ${stores.join(', ')}. Select the store with --url`)
+}
 
 function parseServerList(option: string, text: string): string[] {
   const list = text.split(',').map((entry) => entry.trim())
-  const fileUrl = list.find(isFileUrl)
-  if (fileUrl !== undefined)
-    throw new UsageError(`--${option} expects Redis servers, but ${fileUrl} is a SQLite directory. Use --url ${fileUrl}`)
+  const provider = list.map(findUrlProvider).find(Boolean)
   // The message leaves out the address, which may have a password.
-  if (list.some(isPostgresUrl)) throw new UsageError(`--${option} expects Redis servers. Use --url for PostgreSQL`)
+  if (provider !== undefined) throw new UsageError(`--${option} expects Redis servers. Use --url for ${provider.name}`)
   return list
 }
 

@@ -6,11 +6,10 @@
  * process renews it. If this process is killed, `takeover-process.ts` restores the lock and releases it once the command has exited.
  */
 
-import { sep } from 'node:path'
 import type { HeldLock } from '../../locks/held-lock.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
-import { parseFileUrl } from '../../store/file/url.js'
+import { resolveStoreOptions } from '../../store/factory.js'
 import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { monotonicMs, setTimeout } from '../../util/time/native-timers.js'
 import { printMessage } from '../output/terminal.js'
@@ -36,11 +35,10 @@ const TRANSFER_TIMEOUT_MS = 5_000
 /** The lease of a command that is suspended with Ctrl-Z. */
 const SUSPENDED_LEASE_MS = 86_400_000
 
-/** Returns undefined unless the options select the SQLite store. */
-export function getFileStoreContext({ url, prefix }: LocksmithOptions, locksmith: Locksmith): FileStoreContext | undefined {
-  const path = parseFileUrl(url)
-  // Not a standard URL, which cannot express a `\\?\` path. The separator keeps trailing spaces from being trimmed.
-  return path === undefined ? undefined : { options: { url: `file:${path}${sep}`, prefix }, locksmith }
+/** Returns undefined unless the store's locks end with their process. */
+export function getFileStoreContext(options: LocksmithOptions, locksmith: Locksmith): FileStoreContext | undefined {
+  const { provider, settings } = resolveStoreOptions(options)
+  return provider.getTransferUrl && { options: { url: provider.getTransferUrl(settings), prefix: options.prefix }, locksmith }
 }
 
 /** Detaches the lock from this process, and waits until the store has recorded that. Resolves to undefined if the lock is lost first. */

@@ -5,39 +5,24 @@ import { isAbsolute, join } from 'node:path'
 import { LockOptionError } from '../../errors.js'
 import { type Platform, resolvePath, startsWithDrive } from '../../util/platform.js'
 import { warnOnce } from '../../warnings.js'
-import { isUrl } from '../misplaced-options.js'
+import { toUrlText } from '../misplaced-options.js'
 
 const HOME_PREFIX = /^~(?=$|[/\\])/
 
-/** Whether a `url` option has the `file:` scheme. */
-export function isFileUrl(value: unknown): boolean {
-  return /^\s*['"]?file:/i.test(`${isUrl(value) ? value.href : value}`)
-}
-
-/**
- * Returns the directory as an absolute path, because the working directory may change later. Returns undefined for other URL schemes.
- *
- * @throws LockOptionError the URL does not name a local directory
- */
-export function parseFileUrl(url: unknown, platform: Platform = process.platform): string | undefined {
-  const value = isUrl(url) ? url.href : url
-  if (typeof value !== 'string') return undefined
-  // Strip quotes left over from an .env file.
-  const text = value.trim().replace(/^(['"])(.*)\1$/, '$2')
-  const [, rest] = /^file:(.*)$/is.exec(text) ?? []
-  if (/^(\.{1,2}|~)[/\\]/.test(text) || startsWithDrive(text, platform))
-    throw new LockOptionError('url', value, `must start with file: to name a directory, as in file:${text}`)
-  if (rest === undefined) return undefined
+/** Returns an absolute path, because the working directory may change later. @throws LockOptionError the URL names no local directory */
+export function parseFileUrl(url: unknown, platform: Platform = process.platform): string {
+  const text = toUrlText(url) ?? ''
+  const rest = text.slice('file:'.length)
   // In `file://C:\locks`, the drive is not a host.
   const normalized = rest.startsWith('//') && startsWithDrive(rest.slice(2), platform) ? `/${rest}` : rest
   const [, host, absolute] = /^\/\/([^/]*)(.*)$/s.exec(normalized) ?? []
   if (host !== undefined && host !== '' && host !== 'localhost') {
     const remedy = `Write file:${host}${absolute} for a relative path, or file:///… for an absolute path`
-    throw new LockOptionError('url', value, `must name a local directory, but has the host ${host}. ${remedy}`)
+    throw new LockOptionError('url', text, `must name a local directory, but has the host ${host}. ${remedy}`)
   }
   const path = absolute === undefined ? rest : decodePath(absolute)
   if (path === '' || path.includes('\0'))
-    throw new LockOptionError('url', value, 'must name a directory, such as file:.locks or file:/var/lock/app')
+    throw new LockOptionError('url', text, 'must name a directory, such as file:.locks or file:/var/lock/app')
   const expanded = path.replace(HOME_PREFIX, () => join(homedir()))
   try {
     const dir = resolvePath(expanded, platform)
@@ -49,7 +34,7 @@ export function parseFileUrl(url: unknown, platform: Platform = process.platform
     }
     return dir
   } catch (cause) {
-    throw new LockOptionError('url', value, 'is a relative path, but the working directory has been deleted or is unreadable', { cause })
+    throw new LockOptionError('url', text, 'is a relative path, but the working directory has been deleted or is unreadable', { cause })
   }
 }
 

@@ -22,7 +22,7 @@ import type {
 import { isReservationActive } from '../documents/contention.js'
 import { fromKey, toKey } from '../documents/keys.js'
 import { CLOCK_LAG_TOLERANCE_MS } from '../rules/lock-state-machine.js'
-import { closedFailure, type StoreFailure, type StoreFilter } from '../store.js'
+import { closedFailure, type GuardRow, type StoreFailure, type StoreFilter } from '../store.js'
 import {
   type BatchEntry,
   createEntry,
@@ -38,7 +38,7 @@ import { type PostgresSettings, StoreConnections } from './connection/store-conn
 import { isTransactionConflict, isValueError } from './failures.js'
 import { KeyedBatcher } from './keyed-batcher.js'
 import { ServerClock } from './server-clock.js'
-import { getColumn, LIST_PAGE_SIZE, type LockableRow } from './table/lock-table.js'
+import { getColumn, LIST_PAGE_SIZE } from './table/lock-table.js'
 import { Pruner } from './table/pruner.js'
 import { splitReservation } from './table/row-reservations.js'
 import { decodeWriteResult, encodeWrites, type RowWrite } from './table/row-writes.js'
@@ -118,7 +118,7 @@ export class PostgresBackend implements DocumentBackend {
     return this.connections.canAcquireBeforeSubscribe
   }
 
-  readonly guardRow = (name: string): LockableRow => {
+  readonly guardRow = (name: string): GuardRow => {
     const { table, prefix } = this.settings
     const key = toKey(prefix + name)
     const isLocked = () =>

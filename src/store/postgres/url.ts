@@ -2,11 +2,9 @@
 
 import { URL } from 'node:url'
 import { LockOptionError, REDACTED } from '../../errors.js'
-import { isUrl } from '../misplaced-options.js'
+import { toUrlText } from '../misplaced-options.js'
 
-export function isPostgresUrl(url: unknown): boolean {
-  return /^\s*['"]?postgres(ql)?:\/\//i.test(`${isUrl(url) ? url.href : url}`)
-}
+export const URL_PATTERN = /^['"]?postgres(ql)?:\/\//i
 
 /**
  * Returns the URL for the driver to parse. Changes only a password that was typed without percent-encoding.
@@ -14,8 +12,8 @@ export function isPostgresUrl(url: unknown): boolean {
  * @throws LockOptionError the value is not a PostgreSQL URL, or the end of its password is ambiguous
  */
 export function normalizePostgresUrl(option: string, value: unknown): string {
-  const text = (isUrl(value) ? value.href : `${value}`).trim().replace(/^(['"])(.*)\1$/, '$2')
-  if (!isPostgresUrl(text)) throw new LockOptionError(option, REDACTED, 'must start with postgres://')
+  const text = toUrlText(value) ?? `${value}`
+  if (!URL_PATTERN.test(text)) throw new LockOptionError(option, REDACTED, 'must start with postgres://')
   const [start, end] = findPassword(option, text) ?? [0, 0]
   const url = text.slice(0, start) + encodePassword(text.slice(start, end)) + text.slice(end)
   if (!driverAccepts(url)) throw new LockOptionError(option, REDACTED, 'must have the form postgres://user:password@host:5432/database')

@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { ACQUIRE_DEFAULTS } from '../../../src/options/acquire.js'
 import { type LocksmithOptions, resolveLocksmithOptions } from '../../../src/options/locksmith.js'
-import { openStore } from '../../../src/store/factory.js'
 import { MemoryStore } from '../../../src/store/memory/memory-store.js'
 import { DiscoveringStore } from '../../../src/store/redis/topology/discovering-store.js'
 import { expectOptionError } from '../../support/option-error.js'
@@ -10,7 +9,7 @@ import { FakeStore } from '../../support/store/fake-store.js'
 /** Resolves the options and opens the store, as `createLocksmith()` does. */
 function setUp(options: LocksmithOptions) {
   const { storeConfig, ...settings } = resolveLocksmithOptions(options)
-  return { ...settings, ...openStore(storeConfig) }
+  return { ...settings, store: storeConfig.provider.open(storeConfig.settings), ownsStore: storeConfig.ownsStore }
 }
 
 describe('locksmith options', () => {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { checkName, checkNames } from '../../../src/options/names.js'
-import { checkPrefix } from '../../../src/store/redis/options/redis-options.js'
+import { checkPrefix } from '../../../src/store/factory.js'
 import { expectOptionError } from '../../support/option-error.js'
 
 describe('lock names', () => {

@@ -16,7 +16,7 @@ import { expectOptionError } from '../../support/option-error.js'
 const require = createRequire(import.meta.url)
 useSilentServer()
 
-const resolve = (options: unknown) => resolveLocksmithOptions(options as LocksmithOptions).storeConfig
+const resolve = (options: unknown) => resolveLocksmithOptions(options as LocksmithOptions).storeConfig.settings
 const resolveClient = (options: unknown) => (resolve(options) as RedisSettings).client
 const resolveServers = (options: unknown) => (resolve(options) as RedisSettings).servers?.nodes.map(({ label }) => label)
 

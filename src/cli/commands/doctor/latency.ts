@@ -1,15 +1,18 @@
-/** The `doctor` check that measures acquire and handoff latency. */
+/** The `doctor` checks that measure time: acquire and handoff latency, and clock skew. */
 
 import { onLockEvent } from '../../../events.js'
 import { createLocksmith, type Locksmith } from '../../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../../options/locksmith.js'
-import { monotonicMs } from '../../../util/time/native-timers.js'
-import { type Finding, note, unchecked } from './finding.js'
+import { monotonicMs, wallMs } from '../../../util/time/native-timers.js'
+import { formatDuration } from '../../args/duration.js'
+import { type Finding, note, unchecked, warning } from './finding.js'
 import { createTestLockName } from './locks.js'
 
 /** Without notifications, a waiter polls at most once per second. A much faster handoff shows that it was notified. */
 const MAX_WAKEUP_MS = 500
 const WAIT_MS = 10_000
+const MAX_CLOCK_SKEW_MS = 1_000
+export const CLOCK_SKEW_RISK = 'Clock skew does not affect locking, but log timestamps and cron schedules will not match.'
 const MEASUREMENTS = ['lock latency', 'handoff latency']
 
 /** Returns two findings: the latency of an uncontended acquire and release, and that of a handoff, or `slowWakeup` if that is slow. */
@@ -48,3 +51,12 @@ export async function measureLatency(locksmith: Locksmith, options: LocksmithOpt
 }
 
 const formatMs = (ms: number): string => `${ms.toFixed(ms < 10 ? 1 : 0)} ms`
+
+/** @param beforeMs the local time at which the server's time was requested */
+export function checkClockSkew(label: string, serverMs: number, beforeMs: number): Finding[] {
+  // The server read its clock at some point between `beforeMs` and now.
+  const skewMs = serverMs > wallMs() ? serverMs - wallMs() : Math.min(0, serverMs - beforeMs)
+  if (Math.abs(skewMs) < MAX_CLOCK_SKEW_MS) return []
+  const summary = `the clock of ${label} is ${formatDuration(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} the local clock`
+  return [warning(summary, CLOCK_SKEW_RISK, 'Synchronize both clocks with NTP.')]
+}

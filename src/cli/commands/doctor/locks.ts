@@ -1,4 +1,4 @@
-/** The `doctor` checks on locks themselves: a test acquire, abandoned locks, and locks of halocksmith 2. */
+/** The `doctor` checks on locks themselves: a test acquire, and abandoned locks. */
 
 import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
@@ -10,14 +10,9 @@ import { formatDuration } from '../../args/duration.js'
 import { quoteLockName } from '../../completion/shell-words.js'
 import { getStartTime, isAlive } from '../../process/proc.js'
 import { type Finding, note, problem, unchecked, warning } from './finding.js'
-import type { DiscoveredServer } from './redis/discovery.js'
 
 const WAIT_MS = 5_000
 const TTL_MS = 10_000
-/** Bounds the scan for halocksmith 2 locks, because the database may contain very many other keys. */
-const SCAN_ROUNDS = 100
-const SCAN_KEYS = 1_000
-const V2_RISK = 'Processes that use halocksmith 2 and processes that use later versions do not exclude each other.'
 /** The clock tick of Linux, which is the unit of {@link getStartTime}. */
 const TICK_MS = 10
 /** Both times are imprecise, so a process that started up to this long after the acquisition may still be the holder. */
@@ -87,35 +82,4 @@ function getProcessAgeMs(pid: number): number | undefined {
   if (!isAlive(pid)) return Number.NEGATIVE_INFINITY
   const startTicks = getStartTime(pid)
   return startTicks === undefined ? undefined : uptimeMs() - Number(startTicks) * TICK_MS
-}
-
-/** Finds locks of halocksmith 2: string keys that consist of the prefix and the lock name, and whose value is a timestamp. */
-export async function checkV2Keys({ client, label, info }: DiscoveredServer, prefix: string): Promise<Finding[]> {
-  if (typeof info !== 'string' || /^role:slave/m.test(info)) return []
-  const pattern = `${prefix.replace(/[\\*?[\]]/g, '\\$&')}*`
-  const keys: string[] = []
-  let cursor = '0'
-  for (let round = 0; round < SCAN_ROUNDS; round++) {
-    const reply = await client
-      .command(['SCAN', cursor, 'MATCH', pattern, 'COUNT', String(SCAN_KEYS), 'TYPE', 'string'])
-      .catch(() => undefined)
-    if (!Array.isArray(reply) || !Array.isArray(reply[1]))
-      return [
-        unchecked(`whether ${label} has halocksmith 2 locks`, V2_RISK, 'If halocksmith 2 was used with this server, grant the user +scan.'),
-      ]
-    keys.push(...reply[1].map(String))
-    cursor = String(reply[0])
-    if (cursor === '0') break
-  }
-  if (keys.length === 0) {
-    const summary = `found no halocksmith 2 locks in the first ${SCAN_ROUNDS * SCAN_KEYS} keys of ${label}; the rest were not scanned`
-    return cursor === '0' ? [] : [note(summary)]
-  }
-  return [
-    warning(
-      `${label} has ${keys.length} lock keys from halocksmith 2: ${keys.slice(0, 3).join(', ')}${keys.length > 3 ? ', …' : ''}`,
-      V2_RISK,
-      "Use protocol: 'setnx' while halocksmith 2 processes are running. Delete these keys once they have all stopped.",
-    ),
-  ]
 }

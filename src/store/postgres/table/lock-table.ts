@@ -1,7 +1,6 @@
 /** The SQL statements that read and write the PostgreSQL lock table. */
 
 import { MARKER_SEARCH_LENGTH } from '../../documents/backend.js'
-import type { GuardRow } from '../../store.js'
 import type { PostgresRow } from '../drivers/driver-connection.js'
 import { SERVER_TIME_SQL as NOW } from '../server-clock.js'
 import { CHECK_KEYS_SQL } from './connection-keys.js'
@@ -15,12 +14,6 @@ const RETENTION_MS = 3_600_000
 
 /** How many names are listed per query. A driver parses all received rows at once, and blocks the event loop meanwhile. */
 export const LIST_PAGE_SIZE = 1_000
-
-/** The row that `guard()` locks, with a way to find out when its transaction has ended. */
-export interface LockableRow extends GuardRow {
-  /** Whether a transaction has locked the row. Absent if the store cannot tell. */
-  readonly isLocked?: () => Promise<boolean>
-}
 
 /**
  * Each lock name has two rows. Part 0 holds the state and a version: a write that is based on another version has no effect. Part 1, the

@@ -1,7 +1,6 @@
 /** Warns if the default Redis server is probably used by mistake. With a local server on each machine, the locks would exclude nobody. */
 
 import { warnOnce } from '../../../warnings.js'
-import type { StoreConfig, StoreOptions } from '../../factory.js'
 
 const DEFAULT_SERVER = '127.0.0.1:6379'
 const DEFAULT_URL = /^((redis|valkey):\/\/)?(localhost|127\.0\.0\.1)(:6379)?(\/0?)?$/
@@ -9,10 +8,10 @@ const SELECTORS = ['url', 'nodes', 'sentinels', 'client', 'store'] as const
 /** Variables that the CLI reads. The library ignores them, as released versions did: otherwise a rolling deploy would use two stores. */
 const URL_VARIABLES = ['HALOCKSMITH_URL', 'REDIS_URL'] as const
 
-export function warnIfDefaultServerUnintended(options: StoreOptions, config: StoreConfig): void {
-  if (SELECTORS.some((option) => options[option] !== undefined)) return
-  const { redis } = options
-  if (!('servers' in config) || config.servers?.nodes[0]?.label !== DEFAULT_SERVER) return
+/** @param server the address that the options resolved to */
+export function warnIfDefaultServerUnintended(options: { redis?: object | undefined }, server: string | undefined): void {
+  if (server !== DEFAULT_SERVER || SELECTORS.some((option) => Reflect.get(options, option) !== undefined)) return
+  const redis: { url?: unknown; host?: unknown; socket?: { host?: unknown } } | undefined = options.redis
   if ((redis?.url ?? redis?.host ?? redis?.socket?.host) !== undefined) return
   const unset = [...findUndefined(options, [...SELECTORS, 'redis']), ...findUndefined(redis, ['url']).map((name) => `redis.${name}`)]
   const cause = unset.length === 1 ? `The ${unset[0]} option is undefined` : `The options ${unset.join(', ')} are undefined`

@@ -2,8 +2,9 @@
 
 import { type Stats, statSync } from 'node:fs'
 import { LockOptionError, REDACTED } from '../../../errors.js'
+import { type Platform, startsWithDrive } from '../../../util/platform.js'
 import { warnOnce } from '../../../warnings.js'
-import { isUrl } from '../../misplaced-options.js'
+import { toUrlText } from '../../misplaced-options.js'
 
 const USE_FILE_URL = 'For the SQLite store, write file: followed by a directory, as in file:.locks or file:/var/lock/app'
 
@@ -29,10 +30,10 @@ const MISTAKES: readonly (readonly [pattern: RegExp, reason: string])[] = [
 ]
 
 /** @throws LockOptionError if the URL is certainly not that of a Redis server. If that is only likely, emits a warning */
-export function checkIntendedForRedis(url: unknown): void {
-  const value = isUrl(url) ? url.href : url
-  if (typeof value !== 'string') return
-  const text = value.trim().replace(/^(['"])(.*)\1$/, '$2')
+export function checkIntendedForRedis(url: unknown, platform: Platform = process.platform): void {
+  const text = toUrlText(url) ?? ''
+  if (/^(\.{1,2}|~)[/\\]/.test(text) || startsWithDrive(text, platform))
+    throw new LockOptionError('url', url, `must start with file: to name a directory, as in file:${text}`)
   const [, reason] = MISTAKES.find(([pattern]) => pattern.test(text)) ?? []
   if (reason !== undefined) throw new LockOptionError('url', REDACTED, reason)
   if (/^\/[^?,@]*$/.test(text)) checkSocketPath(text)

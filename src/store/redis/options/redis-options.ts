@@ -1,8 +1,11 @@
 /** Declares the Redis options of `createLocksmith`, validates them individually and in combination, and applies defaults. */
 
-import { checkDuration, checkInteger, checkObject, checkWellFormed } from '../../../checks.js'
+import { checkDuration, checkInteger, checkObject } from '../../../checks.js'
 import { LockOptionError, REDACTED } from '../../../errors.js'
 import { type ClientDetector, checkConnectionOptions, hasMethods, isUrl } from '../../misplaced-options.js'
+import type { CommonStoreOptions } from '../../provider.js'
+import { warnIfDefaultServerUnintended } from './default-server-warning.js'
+import { checkIntendedForRedis } from './mistaken-urls.js'
 import {
   getPrimaryTarget,
   type NodeAddress,
@@ -23,19 +26,7 @@ export interface RedisClientOptions {
 }
 
 /** The options of `createLocksmith` that select and configure Redis. */
-export interface RedisOptions {
-  /**
-   * The URL of the store:
-   *
-   * - SQLite, in a local directory: `file:.locks` or `file:/var/lock/app`
-   * - PostgreSQL: `postgres://user:password@host:port/database`
-   * - Redis: `redis://user:password@host:port/database`, `rediss://` for TLS, `unix:///path`, or `host:port`. `valkey://` and `valkeys://`
-   *   are aliases. The query parameters are `db`, `tls`, `username`, `password`, `family` and `protocol`. A comma-separated list of
-   *   addresses is equivalent to `nodes`.
-   *
-   * @default 'redis://127.0.0.1:6379'
-   */
-  url?: string | undefined
+export interface RedisOptions extends CommonStoreOptions {
   /**
    * The addresses of several Redis servers. Their topology is detected on first use, which needs replies from a majority: independent
    * servers (used as a quorum), a primary and its replicas (the primary is tracked), sentinels, or a Cluster. If the servers match none of
@@ -62,13 +53,6 @@ export interface RedisOptions {
   failoverAfterMs?: number | undefined
   /** The name under which the sentinels monitor the primary. Required only if they monitor more than one. */
   sentinelName?: string | undefined
-  /** An existing client of any supported Redis library. halocksmith never closes it. If omitted, halocksmith opens its own connections. */
-  client?: unknown
-  /**
-   * The prefix of all keys and channels. At most 512 bytes.
-   * @default '__halocksmith:'
-   */
-  prefix?: string | undefined
   /**
    * Redis connection options, named as in node-redis' `createClient`: `username`, `password`, `database`, `socket` and so on. The names of
    * other clients also work: `host`, `port`, `path`, `db`, and `tls` (`true`, or an object with `ca`, `servername`, …).
@@ -92,13 +76,7 @@ export interface RedisOptions {
   pollMs?: number | undefined
 }
 
-export const REDIS_OPTIONS = [
-  ...(['url', 'nodes', 'sentinels', 'sentinelName', 'failover', 'failoverAfterMs', 'client', 'redis'] as const),
-  ...(['prefix', 'batchLimit', 'protocol', 'pollMs'] as const),
-]
 const ADDRESS_OPTIONS = ['url', 'host', 'port', 'path', 'socket']
-export const DEFAULT_PREFIX = '__halocksmith:'
-const MAX_PREFIX_BYTES = 512
 const MIN_POLL_MS = 10
 /** A server needs a few milliseconds for this many operations, and is blocked meanwhile. */
 const MAX_BATCH_LIMIT = 1_024
@@ -130,8 +108,8 @@ export interface RedisServers {
 }
 
 /** @param detectClient recognizes a client that was passed as another option, so that it can be rejected */
-export function resolveRedisOptions(options: RedisOptions, detectClient: ClientDetector): RedisSettings {
-  const prefix = checkPrefix(options.prefix ?? DEFAULT_PREFIX)
+export function resolveRedisOptions(options: RedisOptions, prefix: string, detectClient: ClientDetector): RedisSettings {
+  checkIntendedForRedis(options.url)
   const batchLimit = options.batchLimit === undefined ? undefined : checkInteger('batchLimit', options.batchLimit, 1, MAX_BATCH_LIMIT)
   const pollMs = checkProtocol(options)
   const { client, protocol = 'queue', sentinelName } = options
@@ -148,6 +126,7 @@ export function resolveRedisOptions(options: RedisOptions, detectClient: ClientD
   } else if (sentinelName !== undefined && (servers === undefined || (servers.option === 'url' && servers.nodes.length === 1))) {
     throw new LockOptionError('sentinelName', sentinelName, 'has no effect without sentinels')
   }
+  warnIfDefaultServerUnintended(options, servers?.nodes[0]?.label)
   return { prefix, batchLimit, protocol, pollMs, servers, client, sentinelName, promoteAfterMs }
 }
 
@@ -204,17 +183,4 @@ function checkProtocol(options: RedisOptions): number | undefined {
   if (pollMs === undefined) return undefined
   if (protocol !== 'setnx') throw new LockOptionError('pollMs', pollMs, "requires protocol: 'setnx'. Otherwise waiters are notified")
   return checkDuration('pollMs', pollMs, MIN_POLL_MS, Math.ceil)
-}
-
-export function checkPrefix(value: unknown): string {
-  if (typeof value !== 'string') throw new LockOptionError('prefix', value, 'must be a string')
-  checkWellFormed('prefix', value)
-  if (/\{\}/.test(value) && value.indexOf('{') === value.indexOf('{}')) {
-    const reason = "must not have an empty hash tag '{}': the keys of a lock would map to different Cluster slots"
-    throw new LockOptionError('prefix', value, reason)
-  }
-  if (Buffer.byteLength(value) > MAX_PREFIX_BYTES) {
-    throw new LockOptionError('prefix', value, `must be at most ${MAX_PREFIX_BYTES} bytes in UTF-8`)
-  }
-  return value
 }

@@ -1,6 +1,7 @@
 import { resolve } from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { parseFileUrl } from '../../../../src/store/file/url.js'
+import { checkIntendedForRedis } from '../../../../src/store/redis/options/mistaken-urls.js'
 import { collectEvents } from '../../../support/locksmiths.js'
 
 describe('on Windows', () => {
@@ -24,7 +25,7 @@ describe('on Windows', () => {
   })
 
   test('a path without the scheme is rejected with the correct form', () => {
-    expect(() => parseFileUrl('C:\\locks', 'win32')).toThrow('as in file:C:\\locks')
+    expect(() => checkIntendedForRedis('C:\\locks', 'win32')).toThrow('as in file:C:\\locks')
   })
 })
 

@@ -2,17 +2,19 @@
 
 import { lstatSync, mkdtempSync, rmSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
-import { createLocksmith } from '../../../../locksmith/locksmith.js'
+import { createLocksmith, type Locksmith } from '../../../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../../../options/locksmith.js'
 import { translateFileError } from '../../../../store/file/directory/failures.js'
 import { shutDown } from '../../../signals/shutdown.js'
+import { describeMissingStore } from '../../missing-store.js'
 import { type Finding, note, problem } from '../finding.js'
 import { checkFileStore } from './checks.js'
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
-/** @param missing says what is missing at `dir` */
-export async function checkMissingFileStore(dir: string, missing: string, options: LocksmithOptions): Promise<Finding[]> {
+export async function checkDirectory(locksmith: Locksmith, { dir }: { dir: string }, options: LocksmithOptions): Promise<Finding[]> {
+  const missing = describeMissingStore(options)
+  if (missing === undefined) return checkFileStore(locksmith, dir, options)
   const resumeSignals = deferSignals()
   try {
     const tempDir = mkdtempSync(join(findExistingAncestor(dir), '.halocksmith-doctor-'))

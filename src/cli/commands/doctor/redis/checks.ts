@@ -1,17 +1,43 @@
-/** The `doctor` checks for one Redis server: version, eviction, persistence, replication and clock. */
+/** The `doctor` checks for Redis: each server's version, eviction, persistence, replication, clock and halocksmith 2 locks. */
 
+import type { Locksmith } from '../../../../locksmith/locksmith.js'
+import type { LocksmithOptions } from '../../../../options/locksmith.js'
 import { isCommandDenied } from '../../../../store/redis/clients/shared/library-errors.js'
+import type { RedisSettings } from '../../../../store/redis/options/redis-options.js'
 import { wallMs } from '../../../../util/time/native-timers.js'
-import { formatDuration } from '../../../args/duration.js'
 import { type Finding, note, problem, unchecked, warning } from '../finding.js'
-import { createInfoDeniedFinding, type DiscoveredServer } from './discovery.js'
+import { CLOCK_SKEW_RISK, checkClockSkew, measureLatency } from '../latency.js'
+import { checkAbandonedLocks, checkAcquire } from '../locks.js'
+import { createInfoDeniedFinding, type DiscoveredServer, discoverServers } from './discovery.js'
 
-const MAX_CLOCK_SKEW_MS = 1_000
 const MAX_REPLICA_LAG_BYTES = 1_000_000
 const MIN_REDIS_VERSION = 6
-const CLOCK_SKEW_RISK = 'Clock skew does not affect locking, but log timestamps and cron schedules will not match.'
+const ACL_REMEDY = 'If a permission is missing, grant the ACL rules listed in docs/redis.md.'
+/** Bounds the scan for halocksmith 2 locks, because the database may contain very many other keys. */
+const SCAN_ROUNDS = 100
+const SCAN_KEYS = 1_000
+const V2_RISK = 'Processes that use halocksmith 2 and processes that use later versions do not exclude each other.'
 
-export async function checkRedisSettings({ client, label, info }: DiscoveredServer): Promise<Finding[]> {
+export async function checkRedis(locksmith: Locksmith, settings: RedisSettings, options: LocksmithOptions): Promise<Finding[]> {
+  const { servers, findings, canLock } = await discoverServers(settings)
+  try {
+    const checks = servers.map(async (server) => [
+      ...(await checkRedisSettings(server)),
+      ...(await checkRedisClock(server)),
+      ...(await checkV2Keys(server, settings.prefix)),
+    ])
+    findings.push(...(await Promise.all(checks)).flat())
+    if (!canLock) return findings
+    const acquired = await checkAcquire(locksmith, ACL_REMEDY, 'docs/redis.md')
+    const latency = acquired.some(({ level }) => level === 'problem') ? [] : await measureLatency(locksmith, options)
+    findings.push(...acquired, ...latency, ...(await checkAbandonedLocks(locksmith)))
+    return findings
+  } finally {
+    await Promise.all(servers.map(({ client }) => client.close()))
+  }
+}
+
+async function checkRedisSettings({ client, label, info }: DiscoveredServer): Promise<Finding[]> {
   if (typeof info !== 'string') {
     if (isCommandDenied(info)) return [createInfoDeniedFinding(`${label}: ${info.message}`)]
     const remedy = 'Start the server, or check the network and its ACL rules.'
@@ -77,18 +103,40 @@ function checkReplication(label: string, field: InfoReader, info: string): Findi
   return findings
 }
 
-export async function checkRedisClock({ client, label }: DiscoveredServer): Promise<Finding[]> {
+async function checkRedisClock({ client, label }: DiscoveredServer): Promise<Finding[]> {
   const beforeMs = wallMs()
   const reply = await client.command(['TIME']).catch(() => undefined)
   if (!Array.isArray(reply)) return [unchecked(`the clock of ${label}`, CLOCK_SKEW_RISK, 'Grant the user +time.')]
   return checkClockSkew(label, Number(reply[0]) * 1_000 + Number(reply[1]) / 1_000, beforeMs)
 }
 
-/** @param beforeMs the local time at which the server's time was requested */
-export function checkClockSkew(label: string, serverMs: number, beforeMs: number): Finding[] {
-  // The server read its clock at some point between `beforeMs` and now.
-  const skewMs = serverMs > wallMs() ? serverMs - wallMs() : Math.min(0, serverMs - beforeMs)
-  if (Math.abs(skewMs) < MAX_CLOCK_SKEW_MS) return []
-  const summary = `the clock of ${label} is ${formatDuration(Math.abs(skewMs))} ${skewMs > 0 ? 'ahead of' : 'behind'} the local clock`
-  return [warning(summary, CLOCK_SKEW_RISK, 'Synchronize both clocks with NTP.')]
+/** Finds locks of halocksmith 2: string keys that consist of the prefix and the lock name, and whose value is a timestamp. */
+async function checkV2Keys({ client, label, info }: DiscoveredServer, prefix: string): Promise<Finding[]> {
+  if (typeof info !== 'string' || /^role:slave/m.test(info)) return []
+  const pattern = `${prefix.replace(/[\\*?[\]]/g, '\\$&')}*`
+  const keys: string[] = []
+  let cursor = '0'
+  for (let round = 0; round < SCAN_ROUNDS; round++) {
+    const reply = await client
+      .command(['SCAN', cursor, 'MATCH', pattern, 'COUNT', String(SCAN_KEYS), 'TYPE', 'string'])
+      .catch(() => undefined)
+    if (!Array.isArray(reply) || !Array.isArray(reply[1]))
+      return [
+        unchecked(`whether ${label} has halocksmith 2 locks`, V2_RISK, 'If halocksmith 2 was used with this server, grant the user +scan.'),
+      ]
+    keys.push(...reply[1].map(String))
+    cursor = String(reply[0])
+    if (cursor === '0') break
+  }
+  if (keys.length === 0) {
+    const summary = `found no halocksmith 2 locks in the first ${SCAN_ROUNDS * SCAN_KEYS} keys of ${label}; the rest were not scanned`
+    return cursor === '0' ? [] : [note(summary)]
+  }
+  return [
+    warning(
+      `${label} has ${keys.length} lock keys from halocksmith 2: ${keys.slice(0, 3).join(', ')}${keys.length > 3 ? ', …' : ''}`,
+      V2_RISK,
+      "Use protocol: 'setnx' while halocksmith 2 processes are running. Delete these keys once they have all stopped.",
+    ),
+  ]
 }

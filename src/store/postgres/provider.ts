@@ -1,0 +1,32 @@
+/** The PostgreSQL store, which a `postgres://` URL, a `pg` Pool or a postgres.js instance selects. */
+
+import { lazy } from '../../util/lazy.js'
+import { toUrlText } from '../misplaced-options.js'
+import type { StoreProvider } from '../provider.js'
+import type { PostgresSettings } from './connection/store-connections.js'
+import type { PostgresOptions } from './options.js'
+import { URL_PATTERN } from './url.js'
+
+const store = lazy((): typeof import('./open.js') => require('./open.js'))
+const validation = lazy((): typeof import('./options.js') => require('./options.js'))
+
+export interface PostgresStoreOptions {
+  /** Options for the PostgreSQL store. Requires a PostgreSQL `url` or `client`. */
+  postgres?: PostgresOptions | undefined
+}
+
+export const postgresProvider: StoreProvider<PostgresStoreOptions, PostgresSettings, 'PostgreSQL'> = {
+  name: 'PostgreSQL',
+  options: ['postgres'],
+  replacements: { pool: 'client', connectionString: 'url' },
+  tableOption: ['postgres', 'table'],
+  urlPattern: URL_PATTERN,
+  detectClient: (value) => (validation().isPostgresClient(value) ? 'client' : undefined),
+  resolve: (options, prefix) => validation().resolvePostgresOptions(options, options.postgres, prefix),
+  open: (settings) => store().openPostgresStore(settings),
+  // With `pg`, the address is known only after the first connection attempt.
+  describe: ({ driver: { address }, prefix }) => ({ ...(/:\d+$/.test(address) && { servers: address.split(',') }), prefix }),
+  toWorkerConfig: ({ prefix }, { url, postgres }) => ({
+    options: { url: toUrlText(url), prefix, postgres: { ...postgres, listenUrl: toUrlText(postgres?.listenUrl) } },
+  }),
+}

@@ -1,0 +1,47 @@
+/** What the rest of the library knows about a store. Each store has a `provider.ts`, which loads its other modules on demand. */
+
+import type { ClientDetector } from './misplaced-options.js'
+import type { LockStore } from './store.js'
+
+/** The options of `createLocksmith()` that all stores share. */
+export interface CommonStoreOptions {
+  /**
+   * The URL of the store:
+   *
+   * - SQLite, in a local directory: `file:.locks` or `file:/var/lock/app`
+   * - PostgreSQL: `postgres://user:password@host:port/database`
+   * - Redis: `redis://user:password@host:port/database`, `rediss://` for TLS, `unix:///path`, or `host:port`. `valkey://` and `valkeys://`
+   *   are aliases. The query parameters are `db`, `tls`, `username`, `password`, `family` and `protocol`. A comma-separated list of
+   *   addresses is equivalent to `nodes`.
+   *
+   * @default 'redis://127.0.0.1:6379'
+   */
+  url?: string | undefined
+  /** An existing client or pool of a supported library. halocksmith never closes it. If omitted, halocksmith opens its own connections. */
+  client?: unknown
+  /** The prefix of all keys and channels. At most 512 bytes. @default '__halocksmith:' */
+  prefix?: string | undefined
+}
+
+export interface StoreProvider<Options = object, Settings = unknown, Name extends string = string> {
+  readonly name: Name
+  /** The options that only this store accepts. */
+  readonly options: readonly string[]
+  /** For unknown options that suggest this store: what to use instead. */
+  readonly replacements?: Readonly<Record<string, string>>
+  /** The option and its member that the `--table` flag sets. */
+  readonly tableOption?: readonly [string, string]
+  readonly urlPattern?: RegExp
+  readonly detectClient?: ClientDetector
+  /** @param detectClient recognizes the clients of all stores. @throws LockOptionError if an option is invalid */
+  resolve(options: CommonStoreOptions & Options, prefix: string, detectClient: ClientDetector): Settings
+  open(settings: Settings): LockStore
+  /** Describes the store for `console.log()` and JSON, without a URL or client, because these may contain a password. */
+  describe(settings: Settings): object
+  /** Returns a configuration that can be cloned to the thread of `renewInThread`. Absent if locks survive a blocked event loop. */
+  toWorkerConfig?(settings: Settings, options: CommonStoreOptions & Options): { options: object } | { settings: Settings }
+  /** Says what is missing if the store does not exist. Commands that only inspect locks do not create it. */
+  describeMissing?(settings: Settings): string | undefined
+  /** If locks end with their process: returns the URL with which a process in any working directory can take one over. */
+  getTransferUrl?(settings: Settings): string
+}
