@@ -62,9 +62,14 @@ export interface BackendListener {
   isIdle?(): boolean
 }
 
+interface ExitDetector {
+  /** Starts monitoring the processes of these sessions. An exit is reported to the {@link SessionExitHandler}. */
+  watch(sessions: readonly string[]): void
+  /** Checks immediately whether the process of any of these sessions has exited. */
+  check(sessions: readonly string[]): Promise<boolean>
+}
+
 export interface DocumentBackend {
-  /** Whether the backend detects that a session's process has exited. */
-  readonly detectsProcessExit: boolean
   /** Whether the backend's time never decreases, even if the system clock is set back. */
   readonly hasMonotonicClock: boolean
   /** Whether messages are delivered. If not, waiters poll frequently. */
@@ -92,10 +97,8 @@ export interface DocumentBackend {
   listen(session: string, listener: BackendListener): Promise<() => Promise<void>>
   /** Converts a backend time to this process's clock. The result may be slightly early, but never late. */
   toLocalTime(timeMs: number): number
-  /** Starts monitoring the processes of these sessions. An exit is reported to the {@link SessionExitHandler}. */
-  watchSessions(sessions: readonly string[]): void
-  /** Checks immediately whether the process of any of these sessions has exited. */
-  checkForExits(sessions: readonly string[]): Promise<boolean>
+  /** Absent if the backend cannot detect that a session's process has exited. */
+  readonly exits?: ExitDetector | undefined
   /** Makes the completed updates survive a power loss. Absent if they always do. */
   persist?(): Promise<void>
   /** See {@link LockStore.guardRow}. */

@@ -73,7 +73,7 @@ export class DocumentStore implements LockStore {
   ) {
     this.backend = openBackend((sessions, isFirst) => this.onSessionsExited(sessions, isFirst))
     this.batcher = new OperationBatcher(this.backend, (name, operations, snapshot) => this.applyOperations(name, operations, snapshot))
-    this.detectsProcessExit = this.backend.detectsProcessExit
+    this.detectsProcessExit = this.backend.exits !== undefined
     this.guardRow = this.backend.guardRow
     this.claimWindowMs = timings.claimWindowMs
   }
@@ -128,7 +128,7 @@ export class DocumentStore implements LockStore {
     }
     let reply = await this.update(name, acquire)
     // A claim that does not queue cannot be notified of a dead holder, so check now. Each round removes a holder; the bound is a safeguard.
-    for (let rounds = 0; isDenied(reply) && rounds < MAX_CLAIMS && (await this.backend.checkForExits(holders)); rounds += 1) {
+    for (let rounds = 0; isDenied(reply) && rounds < MAX_CLAIMS && (await this.backend.exits?.check(holders)); rounds += 1) {
       reply = await this.update(name, acquire)
     }
     if (reply.status === 'waiting') this.watchBlockers(id)
@@ -183,7 +183,7 @@ export class DocumentStore implements LockStore {
     const deferred = this.batcher.whenDeferredSettled()
     if (deferred !== undefined) await deferred
     const { snapshot, names, sessions } = await this.readLocks(filter)
-    if (!(await this.backend.checkForExits([...sessions]))) return snapshot
+    if (!(await this.backend.exits?.check([...sessions]))) return snapshot
     // Every update removes the holders whose sessions have ended.
     await forEachYielding(names, (name) => this.update(name, () => undefined))
     return (await this.readLocks(filter)).snapshot
@@ -327,7 +327,7 @@ export class DocumentStore implements LockStore {
   }
 
   private watchBlockers(id: string, sessions = this.blockingSessions.get(id)): void {
-    if (sessions !== undefined) this.backend.watchSessions(sessions.filter((session) => !this.listeners.has(session)))
+    if (sessions !== undefined) this.backend.exits?.watch(sessions.filter((session) => !this.listeners.has(session)))
   }
 
   /** Converts the backend times in a reply to this process's clock. */

@@ -1,13 +1,7 @@
-/**
- * The backend of the SQLite store: keeps lock documents in a database that the processes of one machine share. It also detects when one of
- * those processes exits, and when the lock directory is deleted or replaced.
- */
+/** The backend of the SQLite store: keeps lock documents in a shared database, and recovers when its directory is deleted or replaced. */
 
-import { backoff } from '../../util/async/backoff.js'
-import { sleep } from '../../util/async/timeout.js'
 import { BoundedMap } from '../../util/collections/bounded-map.js'
 import { atExit } from '../../util/process/at-exit.js'
-import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { hrtimeClock, type Timer } from '../../util/time/clock.js'
 import type {
   BackendListener,
@@ -31,15 +25,8 @@ import { MoveDetector } from './directory/move-detector.js'
 import { DirectoryOpener, type OpenDirectory } from './directory-opener.js'
 import { decodeMessage, encodeMessage } from './peers/message-codec.js'
 import { PeerMonitor } from './peers/peer-monitor.js'
+import { HEALTH_CHECK_MS, PeerReaper } from './peers/peer-reaper.js'
 import { isBusyError } from './sqlite.js'
-
-/** The interval of the health check, which verifies the directory and retries failed connections to watched processes. */
-const HEALTH_CHECK_MS = 500
-/** The delay before checking again on a process that has closed its connection but not yet exited. */
-const exitRecheckDelayMs = backoff({ baseMs: 5 })
-const MAX_EXIT_RECHECKS = 5
-/** The search for the files of killed processes ends at this many live ones, which suggest that there is little to clean up. */
-const MAX_LIVE_SAMPLES = 2
 
 interface Transaction extends OpenDirectory {
   readonly tables: Tables
@@ -55,24 +42,20 @@ const schedulers = new BoundedMap<string, { queue: TransactionQueue<Transaction>
 const exitingPeers: PeerMonitor[] = []
 
 export class FileBackend implements DocumentBackend {
-  readonly detectsProcessExit = true
   readonly hasMonotonicClock = true
   canNotify = true
   private opened: OpenDirectory | undefined
   private readonly listeners = new Map<string, BackendListener>()
-  /** By process id, the sessions that hold a lock for which a local claim is waiting. */
-  private readonly sessionsByProcess = new Map<string, Set<string>>()
   private readonly queue: TransactionQueue<Transaction>
   private readonly mutexRecovery: MutexRecovery
   private readonly opener: DirectoryOpener
   private readonly moveDetector: MoveDetector
-  private readonly exitChecks = new Map<string, Promise<boolean>>()
+  private readonly reaper: PeerReaper
   /** Why locally held locks may have been lost. Set until the listeners have been notified. */
   private pendingLoss: StoreFailure | undefined
   /** Why this process receives no notifications. Set until it has been reported. */
   private listenError: Error | undefined
   private hasWaited = false
-  private checkingAllPeers: Promise<unknown> | undefined
   private healthTimer: Timer | undefined
   private closed = false
 
@@ -90,7 +73,8 @@ export class FileBackend implements DocumentBackend {
     this.moveDetector = new MoveDetector(dir)
     this.queue = shared.queue
     this.mutexRecovery = shared.mutexRecovery
-    const onDisconnect = (process: string) => void this.onPeerDisconnected(process)
+    this.reaper = new PeerReaper(this.transact, () => (this.closed ? undefined : this.opened?.peers), onSessionsEnded)
+    const onDisconnect = (process: string) => void this.reaper.onPeerDisconnected(process)
     const createPeers = () => new PeerMonitor(dir, (line) => this.onLine(line), onDisconnect)
     this.opener = new DirectoryOpener(dir, prepare, createPeers, (error) => this.onListenError(error))
   }
@@ -164,27 +148,14 @@ export class FileBackend implements DocumentBackend {
     }
   }
 
-  watchSessions(sessions: readonly string[]): void {
-    this.hasWaited = true
-    this.reportListenError()
-    // After a failure, the waiter's next poll calls this method again.
-    if (this.opened !== undefined && sessions.length > 0) this.watch(sessions).catch(() => undefined)
-  }
-
-  private async watch(sessions: readonly string[]): Promise<void> {
-    const { peers, processes, endedSessions } = await this.transact((transaction) => this.trackProcesses(transaction, sessions))
-    if (this.opened?.peers !== peers) return
-    for (const process of processes) peers.watch(process)
-    // These sessions ended after the store's reply, and their exit will not be reported again.
-    if (endedSessions.length > 0) await this.onSessionsEnded(endedSessions, false)
-  }
-
-  async checkForExits(sessions: readonly string[]): Promise<boolean> {
-    if (sessions.length === 0) return false
-    const { processes, endedSessions } = await this.transact((transaction) => this.trackProcesses(transaction, sessions))
-    // The caller awaits the checks, which may sleep.
-    const exits = await withProcessAlive(() => Promise.all([...processes].map((process) => this.reapIfExited(process))))
-    return endedSessions.length > 0 || exits.includes(true)
+  readonly exits = {
+    watch: (sessions: readonly string[]): void => {
+      this.hasWaited = true
+      this.reportListenError()
+      // After a failure, the waiter's next poll calls this method again.
+      if (this.opened !== undefined && sessions.length > 0) this.reaper.watch(sessions).catch(() => undefined)
+    },
+    check: (sessions: readonly string[]) => this.reaper.checkForExits(sessions),
   }
 
   async close(): Promise<void> {
@@ -202,9 +173,7 @@ export class FileBackend implements DocumentBackend {
     if (this.opened !== undefined) this.closeDirectory(this.opened)
   }
 
-  private transact<Result>(work: (transaction: Transaction) => Result): Promise<Result> {
-    return this.queue.run(this.attempt, work)
-  }
+  private readonly transact = <Result>(work: (transaction: Transaction) => Result): Promise<Result> => this.queue.run(this.attempt, work)
 
   private readonly attempt = (work: (transaction: Transaction) => void, spin: boolean): typeof BUSY | undefined => {
     if (this.closed) throw closedFailure()
@@ -237,7 +206,7 @@ export class FileBackend implements DocumentBackend {
     atExit(this.onProcessExit, true)
     void Promise.resolve().then(() => this.reportLoss())
     // Cleaning up is left to a later process while many compete for the database.
-    if (!this.queue.isContended) void this.reapSampledPeers(opened)
+    if (!this.queue.isContended) void this.reaper.reapSampledPeers(opened.peers)
     return opened
   }
 
@@ -296,90 +265,6 @@ export class FileBackend implements DocumentBackend {
     }
   }
 
-  /** Reaps processes that were killed while no other process was waiting for their locks. */
-  private async reapSampledPeers({ peers }: OpenDirectory): Promise<void> {
-    try {
-      let liveCount = 0
-      for (const process of peers.samplePeers()) if (!(await this.reapIfExited(process)) && ++liveCount === MAX_LIVE_SAMPLES) return
-    } catch {
-      // The next process that opens the directory tries again.
-    }
-  }
-
-  /** The connection to a process closed or failed. If the process is exiting, its liveness file may stay locked for a moment. */
-  private async onPeerDisconnected(process: string, recheck = 0): Promise<void> {
-    const hasExited = await this.reapIfExited(process).catch(() => false)
-    if (hasExited || this.closed || recheck === MAX_EXIT_RECHECKS) return
-    hrtimeClock.after(exitRecheckDelayMs(recheck), () => void this.onPeerDisconnected(process, recheck + 1))
-  }
-
-  /** Resolves to whether a process has exited, after releasing its locks if it has. */
-  private reapIfExited(process: string): Promise<boolean> {
-    // One check per process at a time: a check may try to connect, and a failed connection triggers a check.
-    const check = this.exitChecks.get(process) ?? this.runExitCheck(process).finally(() => this.exitChecks.delete(process))
-    this.exitChecks.set(process, check)
-    return check
-  }
-
-  private async runExitCheck(process: string): Promise<boolean> {
-    const { opened, sessionsByProcess } = this
-    if (this.closed || opened === undefined) return false
-    const status = await opened.peers.getStatus(process)
-    if (status === 'alive' || (status === 'unknown' && (await this.reappears(process, opened)))) return false
-    const deletedSessions = await this.reap(process)
-    if (deletedSessions === undefined) return false
-    const sessions = [...new Set([...deletedSessions, ...(sessionsByProcess.get(process) ?? [])])]
-    sessionsByProcess.delete(process)
-    if (sessions.length > 0) await this.onSessionsEnded(sessions, deletedSessions.length > 0)
-    // The second pass deletes the process's files.
-    if (deletedSessions.length > 0) await this.reap(process)
-    return true
-  }
-
-  /**
-   * Deletes and returns the sessions of an exited process or, if it has none, deletes its files. Never both in one transaction: until the
-   * commit (forever, if this process is killed first), others would see sessions without a file and wait in {@link reappears}.
-   * Resolves to undefined if the process is alive after all: it was still starting when it was checked.
-   */
-  private reap(process: string): Promise<string[] | undefined> {
-    return this.transact(({ tables, peers }) => {
-      if (peers.isLivenessFileLocked(process)) return undefined
-      const sessions = tables.listSessions(process)
-      if (sessions.length > 0) tables.deleteProcessSessions(process)
-      else peers.removePeer(process)
-      return sessions
-    })
-  }
-
-  /** Whether a process of unknown status is alive. It then repairs its liveness file and its socket within {@link HEALTH_CHECK_MS}. */
-  private async reappears(process: string, { peers }: OpenDirectory): Promise<boolean> {
-    if (await this.transact(({ tables }) => tables.listSessions(process).length === 0)) return false
-    // After a reboot, all processes are in this state. Checked one by one, each waiter in a queue would cost another grace period.
-    this.checkingAllPeers ??= this.checkAllPeers().finally(() => (this.checkingAllPeers = undefined))
-    await sleep(hrtimeClock, 2 * HEALTH_CHECK_MS)
-    return this.opened?.peers === peers && (await peers.getStatus(process)) === 'alive'
-  }
-
-  /** Never rejects: a process that blocks a claim is checked again. */
-  private async checkAllPeers(): Promise<void> {
-    const processes = await this.transact(({ tables, peers }) => tables.listProcesses().filter((id) => id !== peers.id)).catch(() => [])
-    await Promise.allSettled(processes.map((process) => this.reapIfExited(process)))
-  }
-
-  /** Finds the other processes that these sessions belong to, and the sessions that have ended. */
-  private trackProcesses({ tables, peers }: Transaction, sessions: readonly string[]) {
-    const processes = new Set<string>()
-    const endedSessions: string[] = []
-    for (const session of sessions) {
-      const process = tables.getProcess(session)
-      if (process === undefined) endedSessions.push(session)
-      if (process === undefined || process === peers.id) continue
-      processes.add(process)
-      this.sessionsByProcess.set(process, (this.sessionsByProcess.get(process) ?? new Set<string>()).add(session))
-    }
-    return { peers, processes, endedSessions }
-  }
-
   private send(message: SessionMessage, process: string | undefined): Promise<void> | undefined {
     if (!this.listeners.has(message.session))
       return process === undefined ? undefined : this.opened?.peers.send(process, encodeMessage(message))
@@ -430,7 +315,7 @@ export class FileBackend implements DocumentBackend {
   private closeDirectory({ database, peers }: OpenDirectory): void {
     atExit(this.onProcessExit, false)
     this.opened = undefined
-    this.sessionsByProcess.clear()
+    this.reaper.sessionsByProcess.clear()
     let isDeregistered = false
     try {
       isDeregistered = database.tryTransaction((tables) => tables.deleteProcessSessions(peers.id), true) !== BUSY

@@ -79,7 +79,6 @@ interface PlannedWrite extends RowWrite {
 type Plan = Omit<PlannedWrite, 'state'> & { readonly state: string | null | undefined }
 
 export class PostgresBackend implements DocumentBackend {
-  readonly detectsProcessExit = false
   readonly hasMonotonicClock = false
   private readonly connections: StoreConnections
   private cache = new BoundedMap<string, CachedRow>(CACHE_SIZE)
@@ -161,12 +160,6 @@ export class PostgresBackend implements DocumentBackend {
 
   listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
     return this.connections.listen(session, listener)
-  }
-
-  watchSessions(): void {}
-
-  async checkForExits(): Promise<boolean> {
-    return false
   }
 
   async close(): Promise<void> {

@@ -13,7 +13,7 @@ const EPOCH_MS = 1_700_000_000_000
 
 /** Keeps documents in memory. A session that unsubscribes counts as an exited process. */
 export class MemoryBackend implements DocumentBackend {
-  readonly detectsProcessExit: boolean = true
+  readonly exits: DocumentBackend['exits'] = { watch() {}, check: async () => false }
   readonly hasMonotonicClock = false
   /** The skew of the backend's clock. */
   aheadMs = 0
@@ -52,12 +52,6 @@ export class MemoryBackend implements DocumentBackend {
     return async () => {
       if (this.listeners.delete(session)) await this.onSessionsEnded([session], true)
     }
-  }
-
-  watchSessions(): void {}
-
-  async checkForExits(): Promise<boolean> {
-    return false
   }
 
   async close(): Promise<void> {

@@ -53,13 +53,13 @@ function fromReleasedReply<Reply extends object>(reply: Reply): Reply {
 
 function toReleasedEngine(backend: DocumentBackend): object {
   return {
-    knowsDeath: backend.detectsProcessExit,
+    knowsDeath: backend.exits !== undefined,
     isSteady: backend.hasMonotonicClock,
     canWake: backend.canNotify,
     behindMs: 0,
     momentOf: (timeMs: number) => backend.toLocalTime(timeMs),
-    watch: (sessions: readonly string[]) => backend.watchSessions(sessions),
-    haveEnded: (sessions: readonly string[]) => backend.checkForExits(sessions),
+    watch: (sessions: readonly string[]) => backend.exits?.watch(sessions),
+    haveEnded: async (sessions: readonly string[]) => backend.exits?.check(sessions) ?? false,
     close: () => backend.close(),
     change<Result>(name: string, step: (snapshot: object) => ReleasedUpdate<Result>, firstLineOnly?: boolean) {
       const apply = (snapshot: DocumentSnapshot) => fromReleasedUpdate(step({ ...snapshot, text: snapshot.document }))

@@ -52,10 +52,10 @@ test('keeps the files of a killed process until the removal of its sessions is c
   const snapshots: object[] = []
   const engine = new FileBackend(dir, '', async () => void snapshots.push({ sessions: await readSessions(), files: listRemainingFiles() }))
   onTestFinished(() => engine.close())
-  expect(await engine.checkForExits(sessions)).toBe(false)
+  expect(await engine.exits.check(sessions)).toBe(false)
 
   await holder.process.kill()
-  expect(await engine.checkForExits(sessions)).toBe(true)
+  expect(await engine.exits.check(sessions)).toBe(true)
   expect(snapshots).toEqual([{ sessions: [], files: holderFiles }])
   expect(listRemainingFiles()).toEqual([])
 })

@@ -54,7 +54,8 @@ test('grants a try-acquire when the holder has exited undetected', async () => {
   const [holder] = [await subscribe('a'), await subscribe('b')]
   await documents.store.acquire(claim('a.1'))
   expect((await documents.store.acquire(claim('b.1', { queue: false }))).status).toBe('busy')
-  documents.backend.checkForExits = async () => {
+  const exits = documents.backend.exits as { check: unknown }
+  exits.check = async () => {
     await holder.end()
     return true
   }
@@ -176,7 +177,7 @@ describe('a waiter that does not poll for a long time', () => {
   test('loses its queue position if the backend cannot detect process exit', async () => {
     documents = openDocumentStore(
       class extends MemoryBackend {
-        override readonly detectsProcessExit = false
+        override readonly exits = undefined
       },
     )
     expect(await releaseAfterLongWait()).not.toHaveBeenCalled()
@@ -261,7 +262,7 @@ test('keepForMs extends a lease only if the store can detect the exit of the hol
 test('a poll rewrites the document only if the timestamp of the waiter is a quarter of waiterLifeMs old', async () => {
   documents = openDocumentStore(
     class extends MemoryBackend {
-      override readonly detectsProcessExit = false
+      override readonly exits = undefined
     },
   )
   const pollAfter = async (delayMs: number) => {
