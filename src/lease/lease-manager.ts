@@ -229,11 +229,8 @@ export class LeaseManager {
       affected.markLost('the store no longer has it')
       this.untrack(affected)
     }
-    const { sharedGrant, terms } = lease
-    if (sharedGrant.isFinished) return
-    sharedGrant.isFinished = true
     // The holder may never release a lost lock, so cancel the id here: a late in-doubt request would create a lock without an owner.
-    this.context.releaser.cancelIfInDoubt(lease, this.clock.now() + terms.ttlMs)
+    if (!lease.sharedGrant.isFinished) this.context.releaser.finishGrant(lease, this.clock.now() + lease.terms.ttlMs)
   }
 
   private firstDueMs(lease: Lease): number {

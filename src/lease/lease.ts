@@ -15,6 +15,9 @@ import { describeStall } from './stall-diagnosis.js'
 /** `unknown`: a renewal failed, or the machine may have been suspended. The lock is still held for `remainingMs`, which may be 0. */
 export type LeaseState = 'held' | 'unknown' | 'lost' | 'released'
 
+/** Who has ended the hold. `close()` releases the locks that their holders have not. */
+export type ReleaseOrigin = 'holder' | 'close'
+
 /** The parameters of a claim that still apply while the lock is held. */
 export interface LeaseTerms {
   readonly name: string
@@ -91,8 +94,8 @@ export class Lease implements HeapEntry {
   private stopReason: LockLostError | undefined
   /** `serialize()` has transferred the lock. This process can no longer know whether it is held. */
   isDetached = false
-  /** The store did not reply to the release, so it is unknown whether the lock was held until then. */
-  isReleaseUnconfirmed = false
+  /** Undefined until the first release. `unconfirmed`: the store did not reply to it. */
+  private outcome: ReleaseOrigin | 'unconfirmed' | undefined
   private renewalsLeft: number
 
   constructor(
@@ -198,9 +201,18 @@ export class Lease implements HeapEntry {
     return this.currentState === 'held' || this.currentState === 'unknown'
   }
 
-  /** Unlike `state`, does not read the clock. */
-  get isReleased(): boolean {
-    return this.currentState === 'released'
+  get isRevoked(): boolean {
+    return this.outcome === 'close' && this.currentState === 'released'
+  }
+
+  get isReleaseUnconfirmed(): boolean {
+    return this.outcome === 'unconfirmed'
+  }
+
+  /** The remainder of `minHoldMs`, during which the lock must not be granted again. */
+  get keepMs(): number {
+    const { minHoldMs } = this.terms
+    return minHoldMs === 0 ? 0 : Math.max(0, Math.ceil(this.grantedAtMs + minHoldMs - this.clock.now()))
   }
 
   /** Whether no renewal has succeeded yet and the store may keep the lock for less than `ttlMs`, for example only for the claim window. */
@@ -287,18 +299,27 @@ export class Lease implements HeapEntry {
 
   /** Marks an active lease as lost and aborts its signal. */
   markLost(reason: string, cause?: unknown): void {
-    if (this.currentState === 'lost' || this.currentState === 'released') return
-    this.setLost(reason, cause)
+    if (this.isActive) this.setLost(reason, cause)
   }
 
-  /** Called when the holder releases the lock. From now on, expiry does not count as a loss. */
-  markReleased(): void {
-    this.currentState = 'released'
+  /** From now on, expiry does not count as a loss. Returns whether this is the first release. */
+  markReleased(origin: ReleaseOrigin = 'holder'): boolean {
+    // Only the store knows whether a transferred lock is still held.
+    if (this.isActive || this.isDetached) this.currentState = 'released'
+    const isFirst = this.outcome === undefined
+    this.outcome ??= origin
+    return isFirst
   }
 
-  /** Called when the release found that the lock had already been lost. */
-  markLostOnRelease(reason: string): void {
+  /** Records the store's reply to the release. */
+  finishRelease(status: 'released' | 'absent' | 'unanswered'): { released: boolean; reason?: 'lost' } {
+    const released = status === 'released'
+    this.emit('halocksmith:released', { released })
+    if (released) return { released }
+    if (status === 'unanswered') this.outcome = 'unconfirmed'
+    const reason = status === 'absent' ? 'the store no longer had it at release' : 'the store did not respond to the release'
     if (this.currentState !== 'lost') this.setLost(reason)
+    return { released, reason: 'lost' }
   }
 
   /** Marks an expired lease as lost. Runs on every access: no timer fires while the process is paused or the event loop is blocked. */

@@ -19,7 +19,7 @@ import { toUnavailableError } from './store-errors.js'
 const RELEASE_TIMEOUT_MS = 5_000
 const CANCEL: ReleaseOptions = { withdraw: true }
 
-type ReleaseResult = { released: true } | { released: false; reason: 'lost' }
+type ReleaseResult = ReturnType<Lease['finishRelease']>
 
 export class Releaser {
   private readonly warnings = currentWarnings()
@@ -38,7 +38,6 @@ export class Releaser {
     const { store, clock } = this
     const { terms, sharedGrant, id } = lease
     const { name } = terms
-    sharedGrant.isFinished = true
     const options = buildReleaseOptions(sharedGrant, keepMs, outcome)
     const endMs = lease.isDetached ? Number.POSITIVE_INFINITY : lease.deadlineMs
     const releasing = releaseWithRetry(store, clock, name, id, Math.min(endMs, nowMs + RELEASE_TIMEOUT_MS), options, true).then(
@@ -48,31 +47,31 @@ export class Releaser {
         if (status === 'unanswered') void this.send(name, id, lease.deadlineMs, options)
         // If the lock is absent although its lease is certainly still valid, an earlier attempt released it and the reply was lost.
         const wasReleased = status === 'absent' && isInDoubt && clock.now() + missedMs(clock, sharedGrant.validFromMs) < lease.deadlineMs
-        return finishRelease(lease, wasReleased ? 'released' : status)
+        return lease.finishRelease(wasReleased ? 'released' : status)
       },
       (error) => {
         this.releases.delete(lease)
         // The lock's key contains other data, so the lock no longer exists.
-        if (error instanceof StoreFailure && error.kind === 'conflict') return finishRelease(lease, 'absent')
+        if (error instanceof StoreFailure && error.kind === 'conflict') return lease.finishRelease('absent')
         lease.emit('halocksmith:dropped', {})
         throw toUnavailableError(error, 'release', name, '. The lock will expire with its lease')
       },
     )
     this.releases.set(lease, releasing)
-    this.cancelIfInDoubt(lease, lease.deadlineMs)
+    this.finishGrant(lease, lease.deadlineMs)
     return releasing
   }
 
   /** The store may keep a lost lease for the rest of its safety margin. Releases it in the background, so that waiters are not delayed. */
   releaseLost(lease: Lease): void {
     const untilMs = this.clock.now() + RELEASE_TIMEOUT_MS
-    lease.sharedGrant.isFinished = true
     void this.send(lease.terms.name, lease.id, untilMs, buildReleaseOptions(lease.sharedGrant, 0))
-    this.cancelIfInDoubt(lease, untilMs)
+    this.finishGrant(lease, untilMs)
   }
 
-  /** Leaves the tombstone for a lock that is being released, which counts as the first cancellation, or that the store no longer has. */
-  cancelIfInDoubt({ terms, sharedGrant }: Lease, untilMs: number): void {
+  /** Ends a grant that is being released, which counts as the first cancellation, or that the store no longer has. */
+  finishGrant({ terms, sharedGrant }: Lease, untilMs: number): void {
+    sharedGrant.finish()
     if (sharedGrant.inDoubt) void this.send(terms.name, sharedGrant.id, untilMs, CANCEL)
   }
 
@@ -101,15 +100,6 @@ export class Releaser {
     const problem = `Failed to cache the result of once(${JSON.stringify(name)}), so other callers will run the callback again`
     this.warnings.warn('ONCE_RESULT', `${problem}: ${failure.message}`, name)
   }
-}
-
-function finishRelease(lease: Lease, status: 'released' | 'absent' | 'unanswered'): ReleaseResult {
-  const released = status === 'released'
-  lease.emit('halocksmith:released', { released })
-  if (released) return { released }
-  lease.isReleaseUnconfirmed = status === 'unanswered'
-  lease.markLostOnRelease(status === 'absent' ? 'the store no longer had it at release' : 'the store did not respond to the release')
-  return { released, reason: 'lost' }
 }
 
 /** Returns undefined if no option applies, which saves an allocation for most releases. */

@@ -46,7 +46,7 @@ export class SharedGrant {
   /** `validUntilMs` minus a safety margin. */
   deadlineMs = 0
   /** The lock was released or lost. */
-  isFinished = false
+  private finished = false
   /** A renewal has succeeded, so a pushed grant now has its full lease. */
   private confirmed = false
   /** Set, for example, when another process may know the id, which must then not outlive its current holder. */
@@ -97,6 +97,14 @@ export class SharedGrant {
   /** Whether a token larger than the store's has been used. The release reports it. */
   get hasUnreportedToken(): boolean {
     return this.lastToken !== this.firstToken
+  }
+
+  get isFinished(): boolean {
+    return this.finished
+  }
+
+  finish(): void {
+    this.finished = true
   }
 
   /** Records a token shared with other locks that are held as one. Later tokens must be larger. */

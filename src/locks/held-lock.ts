@@ -1,7 +1,7 @@
 /** The lock handle that a successful acquire returns. It delegates to its `Lease`, the `LeaseManager` and the `Releaser`. */
 
 import { isLockError, LockConflictError, LockLostError, LockOptionError, REDACTED, withCurrentStack } from '../errors.js'
-import type { Lease, LeaseState, LeaseTerms } from '../lease/lease.js'
+import type { Lease, LeaseState, LeaseTerms, ReleaseOrigin } from '../lease/lease.js'
 import type { LeaseManager } from '../lease/lease-manager.js'
 import type { SessionContext } from '../lease/session-context.js'
 import type { SharedGrant } from '../lease/shared-grant.js'
@@ -120,18 +120,11 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
   // Private fields, so that logging a lock does not reveal the client's password.
   readonly #lease: Lease
   readonly #services: LockServices
-  private releasing: Promise<ReleaseOutcome> | undefined
-  private isReleasedAfterLoss = false
-  private resultToShare: CachedResult | undefined
-  /** No caller ever received this lock, so `minHoldMs` does not apply. */
-  private isUnused = false
   /** The number of `guard()` calls with this lock. */
   guardCount = 0
   isLossKnown = false
   /** Whether `signal` has been read. */
   isSignalInUse = false
-  /** `close()` releases a lease through another instance. */
-  #isReleasedByHolder = false
 
   constructor(lease: Lease, services: LockServices) {
     super()
@@ -214,41 +207,11 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
   }
 
   release(): Promise<ReleaseOutcome> {
-    try {
-      this.#services.assertSameRequest?.()
-    } catch (error) {
-      return Promise.reject(error)
-    }
-    const { clock, handOff, releaser } = this.#services
-    // Concurrent calls share the release in flight.
-    if (this.releasing !== undefined && releaser.releases.has(this.#lease)) return this.releasing
-    // Read the clock only once: a whole local handoff costs little more than a clock read.
-    const nowMs = clock.now()
-    const state = this.#lease.stateAt(nowMs)
-    if (state === 'released') return Promise.resolve({ released: false, reason: 'already released' })
-    // Only the store knows whether a transferred lock is still held.
-    if (state === 'lost' && !this.#lease.isDetached) return this.releaseLost()
-    const isCertain = state === 'held' && this.missedMs === 0
-    const { terms, sharedGrant } = this.#lease
-    const canHandOff = isCertain && this.keepMs === 0 && this.resultToShare === undefined && !areHandoffsDisabled(this.#services.store)
-    if (canHandOff && handOff(terms.name, sharedGrant, nowMs)) {
-      this.markReleased()
-      this.#lease.emit('halocksmith:released', { released: true })
-      return Promise.resolve({ released: true })
-    }
-    this.markReleased()
-    this.releasing = releaser.release(this.#lease, nowMs, this.keepMs, this.resultToShare)
-    return this.releasing
+    return releaseLease(this.#lease, this.#services, 'holder')
   }
 
-  async releaseUnlessDetached(): Promise<ReleaseOutcome> {
-    this.#services.assertSameRequest?.()
-    const lease = this.#lease
-    if (!lease.isDetached || lease.state === 'released') return this.release()
-    await lease.pendingRenewal
-    this.#services.leaseManager.untrack(lease)
-    if (lease.isActive) lease.emit('halocksmith:dropped', {})
-    return { released: false, reason: 'already released' }
+  releaseUnlessDetached(): Promise<ReleaseOutcome> {
+    return releaseUnlessDetached(this.#lease, this.#services, 'holder')
   }
 
   get terms(): Pick<LeaseTerms, 'ttlMs' | 'maxHoldMs'> {
@@ -265,7 +228,7 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
   }
 
   get isRevoked(): boolean {
-    return this.#lease.isReleased && !this.#isReleasedByHolder
+    return this.#lease.isRevoked
   }
 
   get isReleaseUnconfirmed(): boolean {
@@ -289,8 +252,7 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
 
   /** Releases the lock and shares a result with the other `once` callers, unless the lock was already released or lost. */
   releaseWithResult(result: CachedResult): Promise<ReleaseOutcome> {
-    this.resultToShare = result
-    return this.release()
+    return releaseLease(this.#lease, this.#services, 'holder', this.#lease.keepMs, result)
   }
 
   /**
@@ -323,10 +285,9 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
     return this.#services.leaseManager.restart(this.#lease, extraMs)
   }
 
-  /** Releases a lock that no caller received. */
+  /** Releases a lock that no caller received, so that `minHoldMs` does not apply. */
   releaseUnused(): Promise<ReleaseOutcome> {
-    this.isUnused = true
-    return this.release()
+    return releaseLease(this.#lease, this.#services, 'holder', 0)
   }
 
   serialize(): string {
@@ -355,31 +316,9 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
     return waitUntilUnguarded(store.guardRow?.(this.name), clock, shouldWait)
   }
 
-  /** The remainder of `minHoldMs`, during which the lock must not be granted again. */
-  private get keepMs(): number {
-    const { minHoldMs } = this.#lease.terms
-    return minHoldMs === 0 || this.isUnused ? 0 : Math.max(0, Math.ceil(this.#lease.grantedAtMs + minHoldMs - this.#services.clock.now()))
-  }
-
   /** How much time the clock may have missed since the last renewal. `guard()` reads this by name, also across package copies. */
-  private get missedMs(): number {
+  get missedMs(): number {
     return missedMs(this.#services.clock, this.#lease.sharedGrant.validFromMs)
-  }
-
-  /** Stops renewing the lease, and ignores its expiry. */
-  private markReleased(): void {
-    this.#services.leaseManager.untrack(this.#lease)
-    this.#lease.markReleased()
-    this.#isReleasedByHolder = true
-  }
-
-  private releaseLost(): Promise<ReleaseOutcome> {
-    this.#services.leaseManager.untrack(this.#lease)
-    if (!this.isReleasedAfterLoss) {
-      this.isReleasedAfterLoss = true
-      this.#services.releaser.releaseLost(this.#lease)
-    }
-    return Promise.resolve({ released: false, reason: 'lost' })
   }
 
   /** Unlike `assertHeld`, does not throw if the lock only may have been lost: the store decides in that case. */
@@ -394,6 +333,42 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
     if (state === 'lost' || state === 'released') this.isLossKnown = true
     throw getNotHeldError(this.#lease)
   }
+}
+
+/** Hands the lock off, or releases it in the store. Not async, to avoid allocating extra promises. */
+function releaseLease(lease: Lease, services: LockServices, origin: ReleaseOrigin, keepMs = lease.keepMs, result?: CachedResult) {
+  const { store, clock, handOff, releaser, leaseManager, assertSameRequest } = services
+  try {
+    assertSameRequest?.()
+  } catch (error) {
+    return Promise.reject(error)
+  }
+  // Read the clock only once: a whole local handoff costs little more than a clock read.
+  const nowMs = clock.now()
+  const state = lease.stateAt(nowMs)
+  // Concurrent calls of the holder share the release in flight.
+  if (state === 'released') return (!lease.isRevoked && releaser.releases.get(lease)) || toUnreleased('already released')
+  const isCertain = state === 'held' && missedMs(clock, lease.sharedGrant.validFromMs) === 0
+  const canHandOff = isCertain && keepMs === 0 && result === undefined && !areHandoffsDisabled(store)
+  const isHandedOff = canHandOff && handOff(lease.terms.name, lease.sharedGrant, nowMs)
+  leaseManager.untrack(lease)
+  const isFirst = lease.markReleased(origin)
+  if (isHandedOff) return Promise.resolve(lease.finishRelease('released'))
+  if (state !== 'lost' || lease.isDetached) return releaser.release(lease, nowMs, keepMs, result)
+  if (isFirst) releaser.releaseLost(lease)
+  return toUnreleased('lost')
+}
+
+const toUnreleased = async (reason: 'lost' | 'already released'): Promise<ReleaseOutcome> => ({ released: false, reason })
+
+/** See {@link ManagedLock.releaseUnlessDetached}. */
+export async function releaseUnlessDetached(lease: Lease, services: LockServices, origin: ReleaseOrigin): Promise<ReleaseOutcome> {
+  if (!lease.isDetached || lease.state === 'released') return releaseLease(lease, services, origin)
+  services.assertSameRequest?.()
+  await lease.pendingRenewal
+  services.leaseManager.untrack(lease)
+  if (lease.isActive) lease.emit('halocksmith:dropped', {})
+  return { released: false, reason: 'already released' }
 }
 
 function getNotHeldError({ state, lossError, terms: { name } }: Lease): LockLostError {

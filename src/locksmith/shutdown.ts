@@ -3,7 +3,7 @@
 import type { AcquireCoordinator } from '../acquire/acquire-coordinator.js'
 import { LockClosedError } from '../errors.js'
 import type { Lease } from '../lease/lease.js'
-import { type LockServices, SingleHeldLock } from '../locks/held-lock.js'
+import { type LockServices, releaseUnlessDetached } from '../locks/held-lock.js'
 import { waitAtMost } from '../util/async/timeout.js'
 import type { Subscription } from './subscription.js'
 
@@ -17,8 +17,7 @@ export async function shutDown(drainMs: number, services: LockServices, coordina
   const { clock, leaseManager } = services
   const { releases } = services.releaser
   const isSection = ({ terms }: Lease) => terms.isSection === true
-  const release = (leases: Lease[]) =>
-    Promise.allSettled(leases.map((lease) => new SingleHeldLock(lease, services).releaseUnlessDetached()))
+  const release = (leases: Lease[]) => Promise.allSettled(leases.map((lease) => releaseUnlessDetached(lease, services, 'close')))
   // Must come first, or locks would be handed off to claims that are about to be rejected.
   const claimsCanceled = coordinator.close()
   if (drainMs > 0) await leaseManager.waitUntilDrained(drainMs, (lease) => !lease.isDetached || isSection(lease))

@@ -431,7 +431,7 @@ describe('a request that becomes in doubt after a notification granted its claim
 
   test('is canceled immediately if the lock has already been released', async () => {
     const { sharedGrant, request } = await grantBeforeReply()
-    sharedGrant.isFinished = true
+    sharedGrant.finish()
     await request.fail(unreachableFailure())
     expect([store.take('release').args[2], store.take('release').args[2]]).toEqual([{ withdraw: true }, { withdraw: true }])
   })
