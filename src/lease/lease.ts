@@ -181,11 +181,7 @@ export class Lease implements HeapEntry {
 
   /** Whether the lease may have expired, counting time that the clock may have missed since the last renewal. */
   get mayHaveExpired(): boolean {
-    return this.mayHaveExpiredAt(this.clock.now())
-  }
-
-  private mayHaveExpiredAt(nowMs: number): boolean {
-    return this.isActive && this.getLatestPossibleNowMs(nowMs) >= this.deadlineMs
+    return this.isActive && this.getLatestPossibleNowMs(this.clock.now()) >= this.deadlineMs
   }
 
   private getLatestPossibleNowMs(nowMs: number): number {
@@ -325,7 +321,7 @@ export class Lease implements HeapEntry {
   /** Marks an expired lease as lost. Runs on every access: no timer fires while the process is paused or the event loop is blocked. */
   private checkDeadline(nowMs = this.clock.now()): void {
     this.renewalSupport?.applyWorkerReports?.()
-    if (!this.mayHaveExpiredAt(nowMs)) return
+    if (!this.isActive || this.getLatestPossibleNowMs(nowMs) < this.deadlineMs) return
     if (nowMs < this.deadlineMs) return this.setUnknown(new Error('The machine may have been suspended: the wall clock jumped ahead'))
     if (this.isDetached) return this.setLost('it was transferred by serialize(). Use the lock that restore() returned')
     const cause = this.currentState === 'unknown' ? ' because no renewal succeeded' : this.explainMissedRenewal(nowMs)

@@ -4,7 +4,7 @@ import { LockOptionError } from '../errors.js'
 import type { Lease } from '../lease/lease.js'
 import { type GuardRow, type LockStore, StoreFailure } from '../store/store.js'
 import { sleep } from '../util/async/timeout.js'
-import { createKeepAliveToggle } from '../util/process/keep-alive.js'
+import { withProcessAlive } from '../util/process/keep-alive.js'
 import type { Clock } from '../util/time/clock.js'
 
 /** How often to check whether a guarded transaction has finished. */
@@ -70,18 +70,14 @@ export function prepareGuardTarget({ sharedGrant, terms }: Lease, store: LockSto
  * @returns false if a transaction still guards the lock
  * @throws StoreFailure if the database did not respond
  */
-export async function waitUntilUnguarded(row: GuardRow | undefined, clock: Clock, shouldWait: () => boolean): Promise<boolean> {
-  const keepAlive = createKeepAliveToggle()
-  keepAlive(true)
-  try {
+export function waitUntilUnguarded(row: GuardRow | undefined, clock: Clock, shouldWait: () => boolean): Promise<boolean> {
+  return withProcessAlive(async () => {
     while (await row?.isLocked?.()) {
       if (!shouldWait()) return false
       await sleep(clock, POLL_MS)
     }
     return true
-  } finally {
-    keepAlive(false)
-  }
+  })
 }
 
 /** For a downgrade: readers must not be admitted before the writer commits. @throws StoreFailure if the transaction stays open */

@@ -35,7 +35,7 @@ export function toOptionsObject(value: object, names: OptionNames, detectClient:
   const kind = classify(value, detectClient)
   if (kind === undefined) return checkInstance('options', value, names.known)
   if (typeof kind === 'object') throw new LockOptionError('options', value, kind.reason)
-  return { [getOptionName(kind, names)]: value }
+  return { [kind === 'client' ? names.client : kind]: value }
 }
 
 /**
@@ -59,7 +59,7 @@ export function relocateMisplacedOptions(options: Options, names: OptionNames, d
     const kind = (isList ? value : [value]).map(classifyItem).find(Boolean)
     if (kind === undefined) continue
     if (typeof kind === 'object') throw new LockOptionError(option, value, kind.reason)
-    const correctOption = getOptionName(kind, names)
+    const correctOption = kind === 'client' ? names.client : kind
     if (correctOption === option) continue
     if (isList && value.length > 1) {
       throw new LockOptionError(option, value, `must contain only addresses, but contains a ${kind}: pass a single one as ${correctOption}`)
@@ -103,10 +103,6 @@ export function copyInheritedOptions(options: Options, names: Iterable<string> =
 /** Returns the first required store method that the object lacks, or undefined if it is a store. */
 export function findMissingStoreMethod(value: object): string | undefined {
   return STORE_METHODS.find((method) => typeof (value as Options)[method] !== 'function')
-}
-
-function getOptionName(kind: 'client' | 'store', names: OptionNames): string {
-  return kind === 'client' ? names.client : kind
 }
 
 function classify(value: unknown, detectClient: ClientDetector): 'store' | ReturnType<ClientDetector> {

@@ -1,7 +1,7 @@
 /** Releases a claim, with retries in case the network loses requests or replies. */
 
 import { sleep } from '../util/async/timeout.js'
-import { createKeepAliveToggle } from '../util/process/keep-alive.js'
+import { withProcessAlive } from '../util/process/keep-alive.js'
 import type { Clock } from '../util/time/clock.js'
 import { retryDelayMs } from '../util/time/lease-timing.js'
 import { type LockStore, type ReleaseOptions, type ReleaseReply, StoreFailure } from './store.js'
@@ -36,7 +36,7 @@ export function releaseWithRetry(
       if (options?.outcome === undefined) throw failure
       return releaseWithoutResult(store, name, id, options, failure)
     })
-    return isAwaited ? withProcessAlive(retries) : retries
+    return isAwaited ? withProcessAlive(() => retries) : retries
   })
 }
 
@@ -50,13 +50,6 @@ async function releaseWithoutResult(
 ): Promise<ReleaseRetryResult> {
   const { status } = await store.release(name, id, { ...options, outcome: undefined }).catch(() => Promise.reject(failure))
   return { status, isInDoubt: true, resultFailure: failure }
-}
-
-/** Keeps the process alive until the promise settles, because the application awaits it and then continues. */
-async function withProcessAlive<T>(retries: Promise<T>): Promise<T> {
-  const setKeepAlive = createKeepAliveToggle()
-  setKeepAlive(true)
-  return retries.finally(() => setKeepAlive(false))
 }
 
 function toConfirmedResult({ status }: ReleaseReply): ReleaseRetryResult {

@@ -397,3 +397,7 @@ export class OptionFailure extends StoreFailure {
     super('refused', `${option} ${reason}`)
   }
 }
+
+export function rejectMinReplicas(minReplicas = 0): void {
+  if (minReplicas > 0) throw new OptionFailure('minReplicas', minReplicas, 'must be 0: only a Redis primary can wait for its replicas')
+}

@@ -16,11 +16,11 @@ import {
   type DowngradeReply,
   type HolderUpdate,
   type LockStore,
-  OptionFailure,
   type OwnerBinding,
   type ReleaseOptions,
   type ReleaseReply,
   type RenewReply,
+  rejectMinReplicas,
   type SessionListener,
   StoreFailure,
   type StoreFilter,
@@ -370,8 +370,4 @@ function toMessage(notification: SessionNotification): SessionMessage {
 /** Whether the claim was denied because of other claims, and was not queued. */
 function isDenied({ status }: ClaimReply): boolean {
   return status === 'busy' || status === 'conflict'
-}
-
-function rejectMinReplicas(minReplicas = 0): void {
-  if (minReplicas > 0) throw new OptionFailure('minReplicas', minReplicas, 'must be 0: the SQLite and PostgreSQL stores do not support it')
 }

@@ -18,10 +18,10 @@ import {
   type HolderRecord,
   type HolderUpdate,
   type LockStore,
-  OptionFailure,
   type ReleaseOptions,
   type ReleaseReply,
   type RenewReply,
+  rejectMinReplicas,
   type SessionListener,
   type StoreFilter,
   type StoreSnapshot,
@@ -204,10 +204,6 @@ export class MemoryStore implements LockStore {
 }
 
 defineDeprecatedNames(MemoryStore.prototype, 'store')
-
-function rejectMinReplicas(minReplicas = 0): void {
-  if (minReplicas > 0) throw new OptionFailure('minReplicas', minReplicas, 'must be 0: MemoryStore has no replicas')
-}
 
 function checkOptions(options: MemoryStoreOptions): MemoryStoreOptions {
   checkObject('options', options)

@@ -31,11 +31,6 @@ const OPTION_NAMES = new Set(['table', 'create', 'listenUrl'])
 /** PostgreSQL truncates longer identifiers. */
 const MAX_IDENTIFIER_BYTES = 63
 
-/** Whether the value is a `pg` Pool or a postgres.js instance. */
-export function isPostgresClient(client: unknown): boolean {
-  return createDriverForClient(client) !== undefined
-}
-
 /** @throws LockOptionError an option is unknown or invalid */
 export function resolvePostgresOptions(
   source: { readonly url?: unknown; readonly client?: unknown },

@@ -8,6 +8,7 @@ import type { PostgresOptions } from './options.js'
 import { URL_PATTERN } from './url.js'
 
 const store = lazy((): typeof import('./open.js') => require('./open.js'))
+const drivers = lazy((): typeof import('./drivers/drivers.js') => require('./drivers/drivers.js'))
 const validation = lazy((): typeof import('./options.js') => require('./options.js'))
 
 export interface PostgresStoreOptions {
@@ -21,7 +22,7 @@ export const postgresProvider: StoreProvider<PostgresStoreOptions, PostgresSetti
   replacements: { pool: 'client', connectionString: 'url' },
   tableOption: ['postgres', 'table'],
   urlPattern: URL_PATTERN,
-  detectClient: (value) => (validation().isPostgresClient(value) ? 'client' : undefined),
+  detectClient: (value) => drivers().createDriverForClient(value) && 'client',
   resolve: (options, prefix) => validation().resolvePostgresOptions(options, options.postgres, prefix),
   open: (settings) => store().openPostgresStore(settings),
   // With `pg`, the address is known only after the first connection attempt.

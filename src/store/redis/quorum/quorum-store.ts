@@ -24,6 +24,7 @@ import {
   type ReleaseOptions,
   type ReleaseReply,
   type RenewReply,
+  rejectMinReplicas,
   type SessionListener,
   type StoreFilter,
   type StoreSnapshot,
@@ -337,11 +338,6 @@ export class QuorumStore implements LockStore {
 
 const ONCE_UNSUPPORTED_REASON =
   'cannot be used with once() on a Redis quorum, which cannot cache results. Use a single server, a primary with replicas, or a Cluster'
-
-function rejectMinReplicas(minReplicas = 0): void {
-  if (minReplicas === 0) return
-  throw new OptionFailure('minReplicas', minReplicas, 'must be 0 on a Redis quorum, which stores each lock on a majority')
-}
 
 /** Returns the time until which a majority holds the lock. */
 function getMajorityExpiryMs(held: readonly RenewReply[], majority: number): number {
