@@ -1,13 +1,17 @@
 import { defineConfig } from 'vitest/config'
 import { requireAsImport } from './scripts/require-as-import.mjs'
 
-/** A project for the tests in these directories of `test/`. CONTRIBUTING.md says which command runs which. */
-function project(name: string, directories: string, options: object = {}) {
+/** These directories have a project or a configuration of their own. Elsewhere, the suffix of a file is its tier. */
+const OTHER_DIRECTORIES = ['test/{unit,tidy,package,mutants}/**', '**/node_modules/**']
+
+/** CONTRIBUTING.md says which command runs which project. */
+function project(name: string, include: string, options: object = {}) {
   return {
     plugins: [requireAsImport],
     test: {
       name,
-      include: [`test/${directories}/**/*.test.ts`],
+      include: [`test/${include}.test.ts`],
+      exclude: OTHER_DIRECTORIES,
       // Each test file has its own process, which can be killed, paused and checked for leaks without affecting other files.
       pool: 'forks',
       // Tests mostly wait, so more of them run at once than there are cores.
@@ -29,13 +33,13 @@ export default defineConfig({
   test: {
     projects: [
       // Starting a process takes longer than most files of unit tests, so they share processes.
-      project('unit', 'unit', { ...QUIET, isolate: false, setupFiles: './test/support/reset-modules.ts' }),
-      project('integration', '{conformance,integration}', QUIET),
-      project('tidy', 'tidy'),
-      project('ci', 'ci'),
-      project('matrix', 'matrix'),
+      project('unit', 'unit/**/*', { ...QUIET, exclude: [], isolate: false, setupFiles: './test/support/reset-modules.ts' }),
+      project('integration', '**/*', { ...QUIET, exclude: [...OTHER_DIRECTORIES, '**/*.{ci,matrix,timing}.test.ts'] }),
+      project('tidy', 'tidy/*', { exclude: [] }),
+      project('ci', '**/*.ci'),
+      project('matrix', '**/*.matrix'),
       // These depend on real time or keep both cores busy, so each runs alone.
-      project('timing', 'timing', { maxWorkers: 1, sequence: { groupOrder: 1 } }),
+      project('timing', '**/*.timing', { maxWorkers: 1, sequence: { groupOrder: 1 } }),
     ],
     globalSetup: './test/support/global-setup.ts',
     reporters: ['default', './test/support/summary-reporter.ts'],

@@ -3,7 +3,7 @@ import { inject, test, vi } from 'vitest'
 import type { FoundServer } from '../../../scripts/find-redis.mjs'
 import { startRedis } from '../../../scripts/redis-server.mjs'
 import type { ConformanceCase } from '../../../src/testing/conformance/case.js'
-import { redisStoreSuite } from '../../conformance/redis-store-suite.js'
+import { redisStoreSuite } from '../../stores/redis/conformance/redis-store-suite.js'
 import { TestRedis } from '../../support/servers/redis.js'
 
 /**

@@ -21,9 +21,10 @@ export default defineConfig({
     include: [
       'test/unit/{acquire,fence,lease,locks,locksmith,options,util}/**/*.test.ts',
       'test/unit/store/**/*.test.ts',
-      'test/conformance/{document,memory}-store.test.ts',
-      'test/integration/{locksmith/{api,lead,once,once-keep-time,operators,printing,reentrant,using,web-locks/requests},locks/{downgrade,shared-modes},options/validation,store/file/event-loop}.test.ts',
-      'test/ci/integration/locksmith/{once-results,reentrant-concurrent,web-locks/*}.test.ts',
+      'test/stores/{documents,memory}/conformance.test.ts',
+      'test/stores/sqlite/event-loop.test.ts',
+      'test/api/{locksmith/{api,lead,once,once-keep-time,operators,printing,reentrant,using,web-locks/requests},locks/{downgrade,shared-modes},options/validation}.test.ts',
+      'test/api/locksmith/{once-results,reentrant-concurrent,web-locks/*}.ci.test.ts',
     ],
     globalSetup: './test/support/global-setup.ts',
     testTimeout: 60_000,

@@ -1,0 +1,67 @@
+import { expect, test } from 'vitest'
+import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
+import { createTempDir } from '../../support/file/temp-dir.js'
+import { waitForWaiters } from '../../support/locksmiths.js'
+import { useWorkers } from '../../support/processes/processes.js'
+import { usePostgres } from '../../support/servers/postgres.js'
+import { startQuorumServers } from '../../support/servers/quorum.js'
+import { useRedis } from '../../support/servers/redis.js'
+
+/** Two processes acquire the same two locks in opposite order: one fails with LOCK_DEADLOCK, and the other acquires both. */
+
+const spawnWorker = useWorkers()
+
+async function expectOneVictim(backend: LocksmithOptions): Promise<void> {
+  const orders = [
+    { outer: 'a', inner: 'b' },
+    { outer: 'b', inner: 'a' },
+  ]
+  const workers = orders.map((order) => spawnWorker('both-locks.mjs', { place: backend, ...order }))
+  await Promise.all(workers.map((worker) => worker.next('holds')))
+  for (const worker of workers) worker.send({ type: 'go' })
+  const results = await Promise.all(workers.map((worker) => worker.next('outcome', 40_000)))
+  const victim = results.findIndex(({ value }) => value === 'LOCK_DEADLOCK')
+  const [{ outer, inner }, other] = [orders[victim] as (typeof orders)[0], workers[1 - victim]]
+  expect(results[1 - victim], JSON.stringify(backend)).toMatchObject({ value: 'has both' })
+  expect(results[victim]?.circle, JSON.stringify(backend)).toEqual([
+    { name: inner, pid: other?.pid },
+    { name: outer, pid: workers[victim]?.pid },
+  ])
+  expect(results[victim]?.message).toContain(`"${inner}" is held by process ${other?.pid} on `)
+}
+
+/** A reader of `config` waits for `cache`, whose holder asks to read `config` behind a waiting writer. */
+async function expectOneVictimBehindWriter(backend: LocksmithOptions): Promise<void> {
+  const locksmiths = [1, 2, 3].map(() => createLocksmith(backend))
+  const [reader, writer, other] = locksmiths as [Locksmith, Locksmith, Locksmith]
+  const config = (locksmith: Locksmith) => locksmith.readWriteLock('config')
+  const calls: Promise<unknown>[] = []
+  const start = (call: Promise<unknown>) => calls[calls.push(call.catch((error) => error.code)) - 1]
+  const queueBehindWriter = async (onHeld: () => void) => {
+    onHeld()
+    await waitForWaiters(other, 'config')
+    return config(other).read.using(() => 'done')
+  }
+  try {
+    await start(
+      config(reader).read.using(async () => {
+        await new Promise<void>((resolve) => start(other.using('cache', () => queueBehindWriter(resolve))))
+        start(config(writer).write.using(() => 'done'))
+        return reader.using('cache', () => 'done')
+      }),
+    )
+    expect((await Promise.all(calls)).sort(), JSON.stringify(backend)).toEqual(['LOCK_DEADLOCK', 'done', 'done'])
+  } finally {
+    await Promise.all(locksmiths.map((locksmith) => locksmith.close()))
+  }
+}
+
+const redis = useRedis()
+const postgres = usePostgres()
+
+// The stores are tested concurrently, because confirming a deadlock takes seconds on each.
+test('detects a deadlock on Redis, a Redis quorum, PostgreSQL and SQLite', async ({ skip }) => {
+  const { nodes } = await startQuorumServers(3, skip)
+  const backends = [{ url: redis.url }, { nodes }, { url: postgres.server.url() }, { url: `file:${createTempDir()}` }]
+  await Promise.all(backends.flatMap((backend) => [expectOneVictim(backend), expectOneVictimBehindWriter(backend)]))
+})

@@ -1,0 +1,41 @@
+import { execFile } from 'node:child_process'
+import { readdirSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
+import { promisify } from 'node:util'
+import { expect, inject, test } from 'vitest'
+import { findPostgres, NO_POSTGRES } from '../../scripts/postgres-server.mjs'
+
+// Checks that the benchmark runs, not its results. The libraries that it compares against need not be installed.
+
+const root = new URL('../../', import.meta.url)
+const WORKLOADS = readdirSync(new URL('bench/workloads', root)).map((file) => file.replace('.mjs', ''))
+const NOT_APPLICABLE: Record<string, string[]> = {
+  file: ['network', 'round-trips', 'statements'],
+  postgres: ['crowd', 'first-lock'],
+  redis: ['crowd', 'first-lock', 'round-trips', 'statements', 'summary'],
+}
+const IN_SUMMARY: Record<string, string[]> = {
+  file: ['uncontended cycle', 'first lock together', 'ms/handoff', 'handoffs/s'],
+  postgres: ['uncontended cycle', 'round trips', 'ms/handoff', 'statements/cycle'],
+}
+const bench = (...args: string[]) =>
+  promisify(execFile)(process.execPath, ['bench/main.mjs', ...args], { cwd: fileURLToPath(root), timeout: 280_000 })
+
+test.concurrent.for(['file', 'postgres', 'redis'])('every workload prints results on %s', { timeout: 300_000 }, async (store, context) => {
+  const redis = inject('redisProgram')
+  if (store === 'redis' && redis.path === null) context.skip(redis.reason)
+  if (store === 'postgres' && findPostgres() === undefined) context.skip(NO_POSTGRES)
+  const { stdout } = await bench('--tiny', '--no-fsync', '--store', store)
+  const sections = stdout.split('\n## ').slice(1)
+  const expected = WORKLOADS.filter((name) => !NOT_APPLICABLE[store]?.includes(name))
+  context.expect(sections.map((section) => section.split(' ')[0]).sort()).toEqual(expected.sort())
+  // The first row of each table is halocksmith or the baseline, and ends with a number.
+  for (const section of sections) context.expect(section).toMatch(/-:\|\n\|.*\d \|$/m)
+  const summary = sections.find((section) => section.startsWith('summary'))
+  for (const figure of IN_SUMMARY[store] ?? []) context.expect(summary).toContain(figure)
+})
+
+test('rejects an unknown workload and lists the valid ones', async () => {
+  const failed = await bench('--only', 'everything').catch((error) => error)
+  expect(failed).toMatchObject({ code: 2, stderr: expect.stringContaining('workloads: latency, ') })
+})

@@ -1,0 +1,31 @@
+import { describe, expect, test } from 'vitest'
+import { useLockDir } from '../support/file/temp-dir.js'
+import { useLocksmiths } from '../support/locksmiths.js'
+import { useCli } from '../support/processes/cli.js'
+import { usePostgres } from '../support/servers/postgres.js'
+import { useRedis } from '../support/servers/redis.js'
+
+const SKIPPED = /The job is skipped until .*\d\d:\d\d:\d\d \(in 21h 3\dm\)\. To run it sooner: halocksmith forget report\n$/
+
+describe.each([
+  ['Redis', useRedis()],
+  ['PostgreSQL', usePostgres()],
+  ['SQLite', { url: `file:${useLockDir()}` }],
+])('on %s', (_, server) => {
+  const { call } = useCli(server)
+  const createLocksmith = useLocksmiths(server)
+  const runJob = (...flags: string[]) => call('run', ...flags, '--every', '24h', 'report', '--', 'echo', 'ran')
+
+  test('shows until when a job is skipped, but not its result, and forget lets it run', async () => {
+    await createLocksmith().once('report', { everyMs: 86_400_000 }, () => 'secret')
+    const results = await Promise.all([call('show', 'report'), call('show', '--json', 'report'), runJob('--verbose')])
+    const [shown, json, skipped] = results
+    expect(shown.out).toMatch(SKIPPED)
+    expect(JSON.parse(json.out).skippedForMs).toBeGreaterThan(77_000_000)
+    expect(skipped).toMatchObject({ code: 0, out: '', err: expect.stringMatching(SKIPPED) })
+    expect(JSON.stringify(results)).not.toContain('secret')
+    expect(await call('forget', 'report')).toMatchObject({ code: 0, out: 'cleared the cached result of report\n' })
+    expect(await call('forget', 'report')).toMatchObject({ code: 0, out: 'report has no cached result\n' })
+    expect(await runJob()).toMatchObject({ code: 0, out: 'ran\n', err: '' })
+  })
+})

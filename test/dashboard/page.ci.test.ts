@@ -1,0 +1,298 @@
+import type { Page } from 'playwright-core'
+import { describe, expect, test } from 'vitest'
+import { createDashboard } from '../../src/dashboard/index.js'
+import type { Locksmith } from '../../src/index.js'
+import { findLowContrastText, useBrowser } from '../support/dashboard/browser.js'
+import { exampleReply } from '../support/dashboard/example.js'
+import { proxyTo, useHttpServer } from '../support/dashboard/http.js'
+import { createTempDir } from '../support/file/temp-dir.js'
+import { useLocksmiths, waitForWaiters, waitUntilFree } from '../support/locksmiths.js'
+import { useRedis } from '../support/servers/redis.js'
+import { eventually } from '../support/util/until.js'
+
+// The dashboard page in a real browser, with a Redis server. The HTTP handler has its own tests.
+
+const redis = useRedis()
+const makeLocksmith = useLocksmiths(redis)
+const serve = useHttpServer()
+const open = useBrowser()
+
+const row = (page: Page, name: string) => page.getByRole('row').filter({ has: page.getByRole('link', { name, exact: true }) })
+/** Resolves when the text is visible. The page polls once a second, or less often on a busy machine. */
+const waitForText = (page: Page, text: string | RegExp) =>
+  page.getByText(text).filter({ visible: true }).first().waitFor({ timeout: 30_000 })
+const linkTo = (name: string) => `#${new URLSearchParams({ name })}`
+
+async function serveLocks(options = {}): Promise<{ locksmith: Locksmith; url: string }> {
+  const locksmith = makeLocksmith({ name: 'dashboard' })
+  return { locksmith, url: `${await serve(createDashboard(locksmith, options))}/` }
+}
+
+test('updates as a lock is acquired, a waiter joins and the holder releases', async () => {
+  const { url } = await serveLocks()
+  const page = await open(url)
+  await waitForText(page, 'No locks are held')
+  const [first, second] = [makeLocksmith({ name: 'first' }), makeLocksmith({ name: 'second' })]
+  const held = await first.acquire('invoice:42', { metadata: { order: '8841' } })
+  await row(page, 'invoice:42').getByText('first').waitFor()
+  expect(await row(page, 'invoice:42').innerText()).toMatch(new RegExp(`PID ${process.pid}\\s+order=8841`))
+  const next = second.acquire('invoice:42')
+  await row(page, 'invoice:42').getByText('1', { exact: true }).waitFor()
+  await page.getByRole('link', { name: 'invoice:42' }).click()
+  await waitForText(page, '1 waiter')
+  await waitForText(page, String(held.fencingToken))
+  await held.release()
+  await waitForText(page, 'No waiters')
+  const { fencingToken } = await next
+  await waitForText(page, String(fencingToken))
+  expect(await page.locator('#holding').innerText()).toContain('second')
+  await (await next).release()
+  await waitForText(page, 'No holders')
+  await page.getByRole('link', { name: 'All locks' }).click()
+  await waitForText(page, 'No locks are held')
+})
+
+test('shows the store, and how much of a semaphore is in use', async () => {
+  const { locksmith, url } = await serveLocks()
+  const encoders = locksmith.semaphore('encoders', 5)
+  const locks = [await encoders.acquire({ permits: 3 }), await encoders.acquire({ permits: 2 })]
+  const page = await open(url)
+  await row(page, 'encoders').getByText('5 of 5 permits in use').waitFor()
+  expect(await page.locator('#store').innerText()).toContain(`Redis 127.0.0.1:${redis.port}`)
+  await page.getByRole('link', { name: 'encoders' }).click()
+  await waitForText(page, '2 holders, 5 of 5 permits in use')
+  await Promise.all(locks.map((lock) => lock.release()))
+})
+
+describe('a lock in the SQLite store', () => {
+  test('is shown as bound to its process', async () => {
+    const locksmith = makeLocksmith({ url: `file:${createTempDir()}` })
+    await locksmith.acquire('invoice:42')
+    const page = await open(`${await serve(createDashboard(locksmith))}/${linkTo('invoice:42')}`)
+    await waitForText(page, 'until the process exits')
+  })
+})
+
+test('the chart has one line for holders and one for waiters, as in the picture in the docs', async () => {
+  const { url } = await serveLocks()
+  const page = await open('about:blank', { viewport: { width: 900, height: 590 } })
+  const reply = exampleReply()
+  await page.route('**/locks.json?*', (route) => route.fulfill({ json: reply }))
+  await page.goto(url)
+  await row(page, 'invoice:8841').waitFor()
+  const lines = await page.locator('#chart path').evaluateAll((paths) => paths.map((path) => path.getAttribute('d') ?? ''))
+  expect(lines.map((line) => line.match(/[\d.]+[ ,][\d.]+/g)?.length)).toEqual([reply.history.length, reply.history.length])
+  // See `npm run docs:dashboard`.
+  const { HALOCKSMITH_PICTURE: path } = process.env
+  if (path !== undefined) await page.screenshot({ path })
+})
+
+describe('force release', () => {
+  test('asks for confirmation, then grants the lock to the next waiter', async () => {
+    const { locksmith, url } = await serveLocks({ allowRelease: true })
+    const held = await makeLocksmith({ name: 'hung' }).acquire('job')
+    const next = locksmith.acquire('job')
+    await waitForWaiters(locksmith, 'job')
+    const page = await open(url + linkTo('job'))
+    const button = page.getByRole('button', { name: 'Force release' })
+    await button.click()
+    expect(await page.getByRole('dialog').innerText()).toMatch(/Force-release job\?[\s\S]*hung \(.*\) has held the lock for/)
+    await page.getByRole('button', { name: 'Cancel' }).click()
+    held.assertHeld()
+    await button.click()
+    await page.getByRole('button', { name: 'Release', exact: true }).click()
+    await waitForText(page, 'Released 1 holder.')
+    await next
+    await eventually(async () => expect(held.state).toBe('lost'))
+  })
+
+  test('releases one of several holders, and says that the others keep the lock', async () => {
+    const { locksmith, url } = await serveLocks({ allowRelease: true })
+    const slots = locksmith.semaphore('encode', 3)
+    const held = [await slots.acquire(), await slots.acquire(), await slots.acquire()]
+    const page = await open(url + linkTo('encode'))
+    await page.getByRole('button', { name: 'Force release all 3' }).waitFor()
+    // Holders are listed oldest first.
+    await page.getByRole('listitem').getByRole('button', { name: 'Release' }).nth(1).click()
+    expect(await page.getByRole('dialog').innerText()).toMatch(/has held the lock for .*\. 2 other holders keep the lock\./)
+    await page.getByRole('dialog').getByRole('button', { name: 'Release' }).click()
+    await waitForText(page, 'Released 1 holder.')
+    await eventually(async () => expect(held.map(({ state }) => state)).toEqual(['held', 'lost', 'held']))
+  })
+
+  test('is not offered without the option', async () => {
+    const { locksmith, url } = await serveLocks()
+    await locksmith.acquire('job')
+    const page = await open(url + linkTo('job'))
+    await waitForText(page, '1 holder')
+    expect(await page.getByRole('button', { name: 'Force release' }).count()).toBe(0)
+  })
+})
+
+test('shows an alert during a server outage and recovers afterwards', async () => {
+  const { locksmith, url } = await serveLocks()
+  await locksmith.acquire('a')
+  const page = await open(url)
+  await row(page, 'a').waitFor()
+  await redis.server.kill()
+  await page.getByRole('alert').getByText('may be out of date').waitFor({ timeout: 30_000 })
+  expect(await row(page, 'a').count()).toBe(1)
+  await redis.server.start()
+  await page.getByRole('alert').waitFor({ state: 'hidden', timeout: 30_000 })
+  await waitForText(page, 'live')
+})
+
+test('does not claim that no locks are held while the state is unknown', async () => {
+  const { locksmith, url } = await serveLocks()
+  await locksmith.acquire('a')
+  await redis.server.kill()
+  const page = await open(url)
+  await page.getByRole('alert').getByText('Cannot load the locks').waitFor({ timeout: 30_000 })
+  expect(await page.locator('main').innerText()).not.toMatch(/no locks|holders/i)
+  await redis.server.start()
+  await waitForText(page, /holders/)
+})
+
+test('renders untrusted names, labels and metadata as text', async () => {
+  const { locksmith, url } = await serveLocks()
+  const markup = '<img src=x onerror="document.title=1"><script>document.title=1</script>'
+  const names = [markup, '\u202egnp.exe', 'a\u0000b\u001b[31m', 'שלום עולם', 'x'.repeat(512), '', '__proto__', 'a&name=b#c%20+d']
+  for (const name of names) await makeLocksmith({ name: markup }).acquire(name, { metadata: { [markup]: markup } })
+  const page = await open(url)
+  await waitForText(page, `${names.length} locks`)
+  expect(await page.locator('main img, main script').count()).toBe(0)
+  const linkTexts = await page.getByRole('row').getByRole('link').allInnerTexts()
+  expect(linkTexts).toEqual(
+    expect.arrayContaining([markup, '\\u202egnp.exe', 'a\\u0000b\\u001b[31m', 'שלום עולם', '(empty name)', '__proto__']),
+  )
+  for (const [i, name] of names.entries()) {
+    await page.goto(url + linkTo(name))
+    await waitForText(page, '1 holder')
+    if (i === 0) expect(await page.locator('#holding').innerText()).toContain(markup)
+    expect(await page.evaluate('document.documentElement.scrollWidth - innerWidth')).toBeLessThanOrEqual(0)
+  }
+  expect(await page.title()).toContain('Locks')
+  await locksmith.close()
+})
+
+test('lists and searches 10,000 names', async () => {
+  const { locksmith, url } = await serveLocks()
+  const names = Array.from({ length: 10_000 }, (_, i) => `order:${i}`)
+  await Promise.all(names.map((name) => locksmith.acquire(name, { ttlMs: 600_000 })))
+  const page = await open(url)
+  await waitForText(page, '10,000 locks. Showing the first 200')
+  await page.getByRole('searchbox').fill('order:7777')
+  await waitForText(page, '1 of 10,000 locks')
+  expect(await page.getByRole('row').getByRole('link').allInnerTexts()).toEqual(['order:7777'])
+})
+
+test('can be operated with the keyboard alone', async () => {
+  const { locksmith, url } = await serveLocks({ allowRelease: true })
+  await locksmith.acquire('alpha')
+  await locksmith.acquire('omega')
+  const page = await open(url)
+  await row(page, 'omega').waitFor()
+  const focused = () => page.evaluate<string>('document.activeElement.textContent')
+  await page.keyboard.press('/')
+  await page.keyboard.type('omega')
+  await row(page, 'alpha').waitFor({ state: 'detached' })
+  for (const expected of [/Most waiters/, /^omega$/]) {
+    await page.keyboard.press('Tab')
+    expect(await focused()).toMatch(expected)
+  }
+  // The focus survives a refresh of the list.
+  await new Promise((resolve) => setTimeout(resolve, 1_500))
+  expect(await focused()).toBe('omega')
+  await page.keyboard.press('Enter')
+  await waitForText(page, '1 holder')
+  expect(await focused()).toBe('omega')
+  await page.keyboard.press('Tab')
+  await page.keyboard.press('Enter')
+  expect(await focused()).toBe('Cancel')
+  await page.keyboard.press('Escape')
+  expect(await focused()).toBe('Force release')
+  await page.keyboard.press('Enter')
+  await page.keyboard.press('Tab')
+  await page.keyboard.press('Enter')
+  await waitUntilFree(locksmith, 'omega')
+  await waitForText(page, 'No holders')
+})
+
+test.each([
+  ['light', 1_000],
+  ['dark', 1_000],
+  ['light', 360],
+  ['dark', 360],
+] as const)('is readable in %s mode at a width of %i px', async (colorScheme, width) => {
+  const { locksmith, url } = await serveLocks({ allowRelease: true })
+  const waiting = Promise.allSettled(
+    [locksmith, makeLocksmith()].map((contender) => contender.acquire('a', { metadata: { key: 'value' } })),
+  )
+  await waitForWaiters(locksmith, 'a')
+  const page = await open(url, { colorScheme, viewport: { width, height: 740 } })
+  for (const hash of ['', linkTo('a')]) {
+    await page.goto(url + hash)
+    await waitForText(page, /1 (waiter|lock)$/)
+    expect(await findLowContrastText(page)).toEqual([])
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(width)
+  }
+  // The card layout keeps its table roles.
+  await page.goto(url)
+  expect(await page.getByRole('table').getByRole('row').first().getByRole('columnheader').count()).toBe(4)
+  await Promise.all([locksmith.close(), page.close()])
+  await makeLocksmith().forceRelease('a')
+  await waiting
+})
+
+test('prompts for the token, or reads it from the URL and removes it there', async () => {
+  const token = 'a-token-for-the-tests'
+  const { locksmith, url } = await serveLocks({ token })
+  await locksmith.acquire('a')
+  const page = await open(url)
+  await page.getByLabel('Access token').fill('a-wrong-one')
+  await page.keyboard.press('Enter')
+  await waitForText(page, 'Invalid access token.')
+  await page.getByLabel('Access token').fill(token)
+  await page.keyboard.press('Enter')
+  await row(page, 'a').waitFor()
+  await page.reload()
+  await row(page, 'a').waitFor()
+  const other = await open(`${url}#token=${token}`)
+  await row(other, 'a').waitFor()
+  expect(other.url()).toBe(url)
+})
+
+test('explains the fix behind a proxy that hides the host name', async () => {
+  const locksmith = makeLocksmith()
+  await locksmith.acquire('a')
+  const url = await serve(createDashboard(locksmith, { hosts: ['locks.test'], allowRelease: true }))
+  const byName = (address: string, name: string) => address.replace('127.0.0.1', name)
+  await waitForText(await open(url), /PID \d+/)
+  const hidingProxy = await serve(proxyTo(url))
+  for (const name of ['locks.test', 'other.test'])
+    await waitForText(await open(byName(hidingProxy, name)), 'proxy_set_header Host $http_host')
+  const forwardingProxy = await serve(proxyTo(url, ({ host }) => ({ host })))
+  await waitForText(await open(byName(forwardingProxy, 'other.test')), 'Host other.test is not allowed')
+  const page = await open(`${byName(forwardingProxy, 'locks.test')}/${linkTo('a')}`)
+  await page.getByRole('button', { name: 'Release' }).first().click()
+  await page.getByRole('dialog').getByRole('button', { name: 'Release' }).click()
+  await waitForText(page, 'Released 1 holder.')
+})
+
+test('stops polling while paused', async () => {
+  const { locksmith, url } = await serveLocks()
+  await locksmith.acquire('a')
+  const page = await open(url)
+  await row(page, 'a').waitFor()
+  let requests = 0
+  page.on('request', () => {
+    requests += 1
+  })
+  await page.getByRole('button', { name: 'Pause' }).click()
+  await waitForText(page, 'paused')
+  requests = 0
+  await new Promise((resolve) => setTimeout(resolve, 2_500))
+  expect(requests).toBe(0)
+  await page.getByRole('button', { name: 'Resume' }).click()
+  await eventually(async () => expect(requests).toBeGreaterThan(1))
+})

@@ -1,0 +1,260 @@
+// Verifies the behavior that the guides describe, by running their examples in several processes against a real server.
+
+import { once } from 'node:events'
+import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { getGuideExample } from '../support/guides.js'
+import { useLocksmiths } from '../support/locksmiths.js'
+import { type Program, usePrograms } from '../support/processes/programs.js'
+import { usePostgres } from '../support/servers/postgres.js'
+import { createRoleWithDatabase } from '../support/servers/postgres-role.js'
+import { useRedis } from '../support/servers/redis.js'
+import { until } from '../support/util/until.js'
+
+const root = fileURLToPath(new URL('../..', import.meta.url))
+const redis = useRedis()
+const makeLocksmith = useLocksmiths(redis)
+const startProgram = usePrograms()
+
+/** Prefixes each printed line with a timestamp, because the pipes of several processes are not ordered. */
+const TIMESTAMP_PRELOAD = `data:text/javascript,const log = console.log; console.log = (...words) => log(Number(process.hrtime.bigint() / 1000n), ...words)`
+
+/** Starts a program on the store at `url`, whichever store the example names. */
+function start(code: string, url = redis.url): Program {
+  const args = ['--import', TIMESTAMP_PRELOAD, '--input-type=module', '-e', code.replace("'file:.locks'", JSON.stringify(url))]
+  return startProgram(process.execPath, args, { cwd: root, env: { REDIS_URL: url, DATABASE_URL: url } })
+}
+
+/** Returns the programs' output lines in chronological order. */
+function mergeOutput(...programs: Program[]): string[] {
+  const lines = programs.flatMap(({ lines }) => lines.map((line) => [Number(line.split(' ', 1)), line.replace(/^\d+ /, '')] as const))
+  return lines.sort(([a], [b]) => a - b).map(([, text]) => text)
+}
+
+/** Runs a program in several processes, asserts that all succeed, and returns their output in chronological order. */
+async function runProcesses(code: string, processes: number, url?: string): Promise<string[]> {
+  const programs = Array.from({ length: processes }, () => start(code, url))
+  for (const { exited } of programs) expect(await exited).toEqual({ code: 0, stderr: '' })
+  return mergeOutput(...programs)
+}
+
+test('Scheduled job: runs once across three instances, and not on a late instance', async () => {
+  const code = getGuideExample('scheduled-jobs', 'One run per interval')
+  expect(await runProcesses(code, 3)).toEqual(['running the nightly job'])
+  expect(await runProcesses(code, 1)).toEqual([])
+})
+
+test('CPU-bound work: runs to completion', async () => {
+  expect(await runProcesses(getGuideExample('mutex', 'CPU-bound work'), 1)).toEqual(['5000000050000000'])
+})
+
+test('Scheduled job: runs again after the cached result expires', async () => {
+  const code = getGuideExample('scheduled-jobs', 'One run per interval', { '86_400_000': '100' })
+  expect(await runProcesses(code, 1)).toEqual(['running the nightly job'])
+  expect(await runProcesses(code, 1)).toEqual(['running the nightly job'])
+})
+
+test('Scheduled job: a late instance reruns a failed job', async () => {
+  const failing = getGuideExample('scheduled-jobs', 'One run per interval', {
+    "console.log('running the nightly job')": "throw new Error('not now')",
+  })
+  expect(await start(failing).exited).toMatchObject({ code: 1, stderr: expect.stringContaining('not now') })
+  expect(await runProcesses(getGuideExample('scheduled-jobs', 'One run per interval'), 1)).toEqual(['running the nightly job'])
+})
+
+const MIGRATING = "console.log('applying pending migrations')"
+
+test('Migration: runs on one instance at a time', async () => {
+  const slow = "console.log('begin'); await new Promise((resolve) => setTimeout(resolve, 100)); console.log('end')"
+  const output = await runProcesses(getGuideExample('mutex', 'Database migrations', { [MIGRATING]: slow }), 3)
+  expect(output).toEqual(['begin', 'end', 'begin', 'end', 'begin', 'end'])
+})
+
+test('Migration: a failure exits with an error and releases the lock', async () => {
+  const { code, stderr } = await start(
+    getGuideExample('mutex', 'Database migrations', { [MIGRATING]: "throw new Error('no such column')" }),
+  ).exited
+  expect([code, stderr]).toEqual([1, expect.stringContaining('no such column')])
+  expect(await makeLocksmith().tryAcquire('migration')).not.toBeNull()
+})
+
+describe('in PostgreSQL', () => {
+  const postgres = usePostgres()
+
+  test('Scheduled job: runs once across three instances, and not on a late instance', async () => {
+    const url = await createRoleWithDatabase(postgres)
+    expect(await runProcesses(getGuideExample('scheduled-jobs', 'One run per interval'), 3, url)).toHaveLength(1)
+    expect(await runProcesses(getGuideExample('scheduled-jobs', 'One run per interval'), 1, url)).toEqual([])
+  })
+
+  test('Migration: runs on one instance at a time', async () => {
+    const slow = "console.log('begin'); await new Promise((resolve) => setTimeout(resolve, 100)); console.log('end')"
+    const output = await runProcesses(
+      getGuideExample('mutex', 'Database migrations', { [MIGRATING]: slow }),
+      3,
+      await createRoleWithDatabase(postgres),
+    )
+    expect(output).toEqual(['begin', 'end', 'begin', 'end', 'begin', 'end'])
+  })
+})
+
+test.each(['SIGTERM', 'SIGINT'] as const)('Graceful shutdown: %s lets the running job finish and starts no other', async (signal) => {
+  // Long enough for the signal to arrive before the job finishes.
+  const program = start(getGuideExample('shutdown', 'Signal handling', { '500': '2_000' }))
+  await until(() => program.lines.length > 0, { description: 'the first job has started', timeoutMs: 30_000 })
+  program.signal(signal)
+  // A program started by npm receives Ctrl-C twice: from the terminal, then from npm.
+  await setTimeout(100)
+  program.signal(signal)
+  expect(await program.exited).toEqual({ code: 0, stderr: '' })
+  expect(mergeOutput(program)).toEqual(['first started', 'first finished'])
+  expect(await makeLocksmith().tryAcquire('jobs')).not.toBeNull()
+})
+
+test('Leader: one instance leads, and another takes over when it is stopped', async () => {
+  const programs = Array.from({ length: 3 }, () => start(getGuideExample('leader-election', 'Basic usage')))
+  const leading = () => programs.filter(({ lines }) => lines.length > 0)
+  const [first] = await until(() => leading().length > 0 && leading(), { description: 'a leader is elected', timeoutMs: 30_000 })
+  const locksmith = makeLocksmith()
+  await until(async () => (await locksmith.query({ name: 'leader' })).pending.length === 2, {
+    description: 'two instances are waiting',
+    timeoutMs: 30_000,
+  })
+  expect(leading()).toEqual([first])
+  first?.signal('SIGTERM')
+  expect(await first?.exited).toEqual({ code: 0, stderr: '' })
+  await until(() => leading().length === 2, { description: 'a second leader is elected' })
+  for (const program of programs) program.signal('SIGTERM')
+  for (const { exited } of programs) expect(await exited).toEqual({ code: 0, stderr: '' })
+})
+
+test('Leader: an instance that hangs during shutdown steps down, and another takes over', async () => {
+  const hanging = getGuideExample('leader-election', 'Basic usage', {
+    "console.log('leading')": "console.log('leading'); setInterval(() => {}, 1_000); await new Promise(() => {})",
+  })
+  const first = start(hanging)
+  await until(() => first.lines.length > 0, { description: 'the first instance leads', timeoutMs: 30_000 })
+  const second = start(getGuideExample('leader-election', 'Basic usage'))
+  await until(async () => (await makeLocksmith().query({ name: 'leader' })).pending.length === 1, {
+    description: 'the second instance is waiting',
+    timeoutMs: 30_000,
+  })
+  first.signal('SIGTERM')
+  // Long before the lease would expire.
+  await until(() => second.lines.length > 0, { description: 'the second instance leads', timeoutMs: 10_000 })
+  second.signal('SIGTERM')
+  expect(await second.exited).toEqual({ code: 0, stderr: '' })
+})
+
+test('Leader: all instances exit cleanly when a deploy stops them at once', async () => {
+  const programs = Array.from({ length: 3 }, () => start(getGuideExample('leader-election', 'Basic usage')))
+  await until(async () => (await makeLocksmith().query({ name: 'leader' })).pending.length === 2, {
+    description: 'two instances are waiting',
+    timeoutMs: 30_000,
+  })
+  for (const program of programs) program.signal('SIGTERM')
+  for (const { exited } of programs) expect(await exited).toEqual({ code: 0, stderr: '' })
+})
+
+test('Leader: with drainMs and a signal, the leader keeps the lock until its batch has finished', async () => {
+  // The batch takes longer than the two seconds that close() allows without drainMs.
+  const code = getGuideExample('leader-election', 'Slow shutdown')
+  const locksmith = makeLocksmith()
+  const waitForStandbys = (count: number) =>
+    until(async () => (await locksmith.query({ name: 'leader' })).pending.length === count, {
+      description: `${count} instances are waiting`,
+      timeoutMs: 30_000,
+    })
+  const lock = await locksmith.acquire('leader')
+  const leader = start(code)
+  await waitForStandbys(1)
+  const standby = start(code)
+  await waitForStandbys(2)
+  standby.signal('SIGTERM')
+  expect(await standby.exited).toEqual({ code: 0, stderr: '' })
+  expect(standby.lines).toEqual([])
+
+  const successor = start(getGuideExample('leader-election', 'Basic usage'))
+  await waitForStandbys(2)
+  await lock.release()
+  await until(() => leader.lines.length > 0, { description: 'the batch has started', timeoutMs: 30_000 })
+  leader.signal('SIGTERM')
+  expect(await leader.exited).toEqual({ code: 0, stderr: '' })
+  await until(() => successor.lines.length > 0, { description: 'the successor leads', timeoutMs: 10_000 })
+  expect(mergeOutput(leader, successor).slice(0, 3)).toEqual(['batch started', 'batch finished', 'leading'])
+})
+
+test('Token refresh: one process requests the token, and all receive it', async () => {
+  const output = await runProcesses(getGuideExample('single-flight', 'Token refresh'), 3)
+  expect(output.filter((text) => text === 'requesting a token')).toHaveLength(1)
+  const tokens = output.filter((text) => text.startsWith('token '))
+  expect([tokens.length, new Set(tokens).size]).toEqual([3, 1])
+})
+
+test('Webhook: an event is handled once, however often it is delivered', async () => {
+  expect(await runProcesses(getGuideExample('single-flight', 'Webhook deduplication'), 3)).toEqual(['handling evt_1'])
+})
+
+test('Webhook: an event is handled again after a failure', async () => {
+  const failing = getGuideExample('single-flight', 'Webhook deduplication', {
+    "console.log('handling', event.id)": "console.log('handling', event.id); throw new Error('not now')",
+    'await Promise.all(': 'for (const { reason } of await Promise.allSettled(',
+    "'evt_1' })])": "'evt_1' })])) console.log(reason.code ?? reason.message)",
+  })
+  expect(await runProcesses(failing, 1)).toEqual(['handling evt_1', 'not now', 'LOCK_ONCE_FAILED'])
+  expect(await runProcesses(getGuideExample('single-flight', 'Webhook deduplication'), 1)).toEqual(['handling evt_1'])
+})
+
+test('Semaphore: concurrency across all processes stays within the limit', async () => {
+  const output = await runProcesses(getGuideExample('semaphore', 'Concurrency limit'), 3)
+  let running = 0
+  const counts = output.map((text) => (running += text.startsWith('begin') ? 1 : -1))
+  expect([output.length, Math.max(...counts), running]).toEqual([18, 2, 0])
+})
+
+test('Hot reload: the reloaded module reuses the locksmith', async () => {
+  const dir = mkdtempSync(join(process.env.HALOCKSMITH_RUN_DIR ?? tmpdir(), 'guides-'))
+  onTestFinished(() => rmSync(dir, { recursive: true }))
+  mkdirSync(join(dir, 'node_modules'))
+  symlinkSync(root, join(dir, 'node_modules/halocksmith'), 'junction')
+  writeFileSync(join(dir, 'locksmith.mjs'), getGuideExample('http-servers', 'Hot reload'))
+  const module = JSON.stringify(new URL(`file://${dir}/locksmith.mjs`))
+  const output = await runProcesses(
+    `const [first, second] = [await import(${module}), await import(${module} + '?again')]
+     console.log(first !== second, first.locksmith === second.locksmith, await first.locksmith.using('k', () => 'works'))
+     await first.locksmith.close()`,
+    1,
+  )
+  expect(output).toEqual(['true true works'])
+})
+
+test('Failing open: the work runs without the lock', async () => {
+  const brokenServer = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1')
+  onTestFinished(() => void brokenServer.close())
+  await once(brokenServer, 'listening')
+  const program = start(getGuideExample('mutex', 'Failing open'), `redis://127.0.0.1:${(brokenServer.address() as AddressInfo).port}`)
+  expect(await program.exited).toMatchObject({ code: 0, stderr: expect.stringContaining('Continuing without a lock') })
+  expect(mergeOutput(program)).toEqual(['creating thumbnails'])
+})
+
+test('Failing open: a busy lock is still an error', async () => {
+  await makeLocksmith().acquire('thumbnails')
+  const program = start(getGuideExample('mutex', 'Failing open', { '3_000': '1_000' }))
+  expect(await program.exited).toMatchObject({ code: 1, stderr: expect.stringContaining('LOCK_TIMEOUT') })
+  expect(program.lines).toEqual([])
+})
+
+test('Failing open: the work does not run again if it throws LOCK_UNAVAILABLE itself', async () => {
+  const code = getGuideExample('mutex', 'Failing open', {
+    '{ createLocksmith, isLockError }': '{ createLocksmith, isLockError, LockUnavailableError }',
+    "console.log('creating thumbnails')": "{ console.log('creating thumbnails'); throw new LockUnavailableError('inner lock') }",
+  })
+  const program = start(code)
+  expect(await program.exited).toMatchObject({ code: 1, stderr: expect.stringContaining('inner lock') })
+  expect(mergeOutput(program)).toEqual(['creating thumbnails'])
+})

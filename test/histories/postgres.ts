@@ -1,0 +1,81 @@
+/** A single PostgreSQL server, which keeps its data across a crash. */
+
+import { PostgresProxy } from '../support/servers/postgres-proxy.js'
+import { PostgresServer } from '../support/servers/postgres-server.js'
+import type { Deployment, Fault, Topology } from './topology.js'
+
+export interface PostgresDeployment extends Deployment {
+  readonly server: PostgresServer
+  readonly proxy: PostgresProxy
+}
+
+async function deploy(): Promise<PostgresDeployment> {
+  const server = await PostgresServer.startNew()
+  const proxy = await PostgresProxy.start(server.port)
+  return {
+    server,
+    proxy,
+    source: { options: { url: server.url({ port: proxy.port }) } },
+    waitUntilStable: async () => {},
+    // This topology has no Redis servers.
+    primaries: async () => [],
+    async close() {
+      proxy.close()
+      await server.dispose()
+    },
+  }
+}
+
+const KILLED: Fault<PostgresDeployment> = {
+  description: 'the server crashes, and recovers',
+  async inject({ server }, random) {
+    await server.stop(random.pick(['SIGQUIT', 'SIGKILL']))
+    return () => server.start()
+  },
+}
+
+const SESSIONS_TERMINATED: Fault<PostgresDeployment> = {
+  description: 'an administrator terminates all sessions',
+  async inject({ server }) {
+    await server.query('SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datname IS NOT NULL AND pid <> pg_backend_pid()')
+    return () => {}
+  },
+}
+
+const CUT: Fault<PostgresDeployment> = {
+  description: 'the server is disconnected, with new connections refused',
+  async inject({ proxy }) {
+    proxy.refuse()
+    proxy.resetConnections()
+    return () => proxy.accept()
+  },
+}
+
+const BLACK_HOLE: Fault<PostgresDeployment> = {
+  description: 'the server is partitioned silently',
+  async inject({ proxy }) {
+    proxy.blackHole()
+    return () => {
+      proxy.resetConnections()
+      proxy.heal()
+    }
+  },
+}
+
+const REPLIES_LOST: Fault<PostgresDeployment> = {
+  description: 'replies to executed statements are lost',
+  async inject({ proxy }, random) {
+    proxy.dropReplies(random.intInRange([1, 10]))
+    return () => proxy.dropReplies(0)
+  },
+}
+
+export const POSTGRES: Topology<PostgresDeployment> = {
+  name: 'one PostgreSQL server',
+  store: 'postgres',
+  start: deploy,
+  faults: [KILLED, SESSIONS_TERMINATED, CUT, BLACK_HOLE, REPLIES_LOST],
+  guarantees: { exclusive: true, reason: 'committed data survives a crash', strictOrder: true },
+  ttlMs: 2_000,
+  recoverMs: 5_000,
+}

@@ -1,5 +1,0 @@
-import { ON_ALL_STORES } from '../../../support/released.js'
-import { testRollingDeploy } from '../../../support/rolling-deploy.js'
-
-// test/ci covers the latest release.
-testRollingDeploy(ON_ALL_STORES.slice(0, -1))

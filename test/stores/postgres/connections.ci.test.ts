@@ -1,0 +1,120 @@
+import postgresJs from 'postgres'
+import { describe, expect, onTestFinished, type TestContext, test } from 'vitest'
+import type { Locksmith } from '../../../src/index.js'
+import { collectEvents, getRejection, waitForWaiters } from '../../support/locksmiths.js'
+import { skipAhead } from '../../support/real-clocks.js'
+import { findPgBouncer, NO_PGBOUNCER, type PgBouncerOptions, startPgBouncer } from '../../support/servers/pgbouncer.js'
+import { usePostgres } from '../../support/servers/postgres.js'
+import { usePostgresLocksmiths } from '../../support/servers/postgres-locks.js'
+import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
+import { settles } from '../../support/util/settles.js'
+import { until } from '../../support/util/until.js'
+
+/** What the first lock costs, and locking without a LISTEN connection. */
+
+const postgres = usePostgres()
+const createLocksmith = usePostgresLocksmiths()
+/** What a password adds to the login. */
+const SCRAM_ROUND_TRIPS = 2
+const getUrl = ({ port }: { port: number } = postgres.server) => postgres.server.url({ port })
+
+async function startPooler({ skip }: TestContext, options: PgBouncerOptions) {
+  skip(findPgBouncer() === undefined, NO_PGBOUNCER)
+  const bouncer = await startPgBouncer(postgres.server, options)
+  onTestFinished(() => bouncer.close())
+  return bouncer
+}
+
+async function expectHandoff(waiter: Locksmith): Promise<void> {
+  const holder = createLocksmith({ url: getUrl() })
+  const lock = await holder.acquire('busy')
+  const waiting = waiter.using('busy', () => 'granted')
+  await waitForWaiters(holder, 'busy')
+  await lock.release()
+  expect(await settles(waiting)).toBe('granted')
+}
+
+/** The lease is too long for a renewal to find the loss. */
+async function expectNotification(holder: Locksmith): Promise<void> {
+  const lock = await holder.acquire('forced', { ttlMs: 3_600_000 })
+  await createLocksmith({ url: getUrl() }).forceRelease('forced')
+  await until(() => lock.signal.aborted)
+}
+
+describe.each([
+  ['pg', (url: string) => ({ url })],
+  ['postgres.js', (url: string) => ({ client: postgresJs(url) })],
+])('%s', (_, getOptions) => {
+  test.for(['direct', 'transaction', 'session'] as const)(
+    'the first lock takes one connection and 5 round trips: %s',
+    async (mode, context) => {
+      await createLocksmith({ url: getUrl() }).using('first', () => {})
+      const { port } = mode === 'direct' ? postgres.server : await startPooler(context, { mode })
+      const proxy = await PostgresProxy.start(port)
+      const locksmith = createLocksmith(getOptions(getUrl(proxy)))
+      const counts = await locksmith.using('first', () => [proxy.acceptedCount, proxy.roundTripCount - SCRAM_ROUND_TRIPS])
+      expect(counts).toEqual([1, 5])
+    },
+  )
+
+  test('receives notifications on its only connection behind a session pooler', async (context) => {
+    const proxy = await PostgresProxy.start((await startPooler(context, { mode: 'session' })).port)
+    const locksmith = createLocksmith(getOptions(getUrl(proxy)))
+    await expectHandoff(locksmith)
+    await until(() => proxy.openCount === 1)
+    await expectNotification(locksmith)
+  })
+})
+
+test('grants free and busy locks if the session pool has no spare connection', async (context) => {
+  const locksmith = createLocksmith({ url: getUrl(await startPooler(context, { mode: 'session', poolSize: 1 })) })
+  await settles(locksmith.using('free', () => {}))
+  await expectHandoff(locksmith)
+})
+
+test('does not subscribe while it is idle', async () => {
+  const proxy = await PostgresProxy.start(postgres.server.port)
+  const locksmith = createLocksmith({ url: getUrl(), postgres: { listenUrl: getUrl(proxy) } })
+  await locksmith.using('free', () => {})
+  const { acceptedCount } = proxy
+  await skipAhead(1_000)
+  await locksmith.query()
+  expect(proxy.acceptedCount).toBe(acceptedCount)
+  await expectNotification(locksmith)
+})
+
+test('polls with a warning while listenUrl is unreachable, and subscribes when it is back', async () => {
+  const proxy = await PostgresProxy.start(postgres.server.port)
+  proxy.refuse()
+  const locksmith = createLocksmith({ url: getUrl(), postgres: { listenUrl: getUrl(proxy) } })
+  const warnings = await collectEvents('halocksmith:warning', () => expectHandoff(locksmith))
+  expect(warnings).toMatchObject([{ code: 'NO_WAKE_UP', message: expect.stringMatching(`at [^ ]+:${proxy.port}.*listenUrl`) }])
+  await proxy.accept()
+  await expectNotification(locksmith)
+})
+
+test('runs once() although listenUrl does not respond', async () => {
+  const proxy = await PostgresProxy.start(postgres.server.port)
+  proxy.blackHole()
+  const locksmith = createLocksmith({ url: getUrl(), postgres: { listenUrl: `${getUrl(proxy)}?connect_timeout=600` } })
+  let runCount = 0
+  await settles(locksmith.once('once', () => ++runCount))
+  expect(runCount).toBe(1)
+})
+
+test('keeps its locks if listenUrl becomes unreachable', async () => {
+  const proxy = await PostgresProxy.start(postgres.server.port)
+  const locksmith = createLocksmith({ url: getUrl(), postgres: { listenUrl: getUrl(proxy) } })
+  await expectHandoff(locksmith)
+  const lock = await locksmith.acquire('kept', { ttlMs: 3_600_000 })
+  proxy.close()
+  await expectHandoff(locksmith)
+  await until(() => lock.state === 'held')
+})
+
+test('reports LOCK_TIMEOUT if waitMs elapses while a distant server sets up the connection', async () => {
+  const proxy = await PostgresProxy.start(postgres.server.port)
+  proxy.delay(75)
+  const error = await getRejection(createLocksmith({ url: getUrl(proxy) }).acquire('distant', { waitMs: 700 }))
+  expect(error.code).toBe('LOCK_TIMEOUT')
+})

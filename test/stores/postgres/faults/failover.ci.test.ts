@@ -1,0 +1,78 @@
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { getRejection } from '../../../support/locksmiths.js'
+import { useWorkers } from '../../../support/processes/processes.js'
+import { usePostgres } from '../../../support/servers/postgres.js'
+import { Contenders, expectPermanentError, usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
+import { PostgresProxy } from '../../../support/servers/postgres-proxy.js'
+import type { PostgresServer } from '../../../support/servers/postgres-server.js'
+import { settles } from '../../../support/util/settles.js'
+
+/** A replica is promoted and replaces the primary at the same address. */
+
+describe.each([true, false])('synchronous replication: %j', (synchronous) => {
+  const postgres = usePostgres()
+  const createLocksmith = usePostgresLocksmiths()
+  useWorkers()
+
+  async function startReplica(): Promise<PostgresServer> {
+    const replica = await postgres.server.startReplica({ synchronous })
+    onTestFinished(async () => {
+      await replica.dispose()
+      await postgres.server.start()
+      await postgres.server.query('ALTER SYSTEM RESET synchronous_standby_names')
+      await postgres.server.query('SELECT pg_reload_conf()')
+    })
+    return replica
+  }
+
+  test('continues locking, and can lose only unreplicated writes', async () => {
+    const { server } = postgres
+    const database = await postgres.createDatabase()
+    const replica = await startReplica()
+    const proxy = await PostgresProxy.start(server.port)
+    const contenders = await Contenders.start(database.url({ port: proxy.port }), { ttlMs: synchronous ? 600_000 : 10_000 })
+    for (let holds = 0; holds < 50; holds++) await contenders.measureNextAcquire()
+    await server.stop()
+    proxy.refuse()
+    await replica.promote()
+    proxy.routeTo(replica.port)
+    proxy.resetConnections()
+    await proxy.accept()
+    // If a release was lost in the failover, its grant may have to expire first.
+    await contenders.measureNextAcquire()
+    for (let holds = 0; holds < 50; holds++) await contenders.measureNextAcquire()
+    const { violations, failures } = await contenders.stop()
+    expect(failures).toEqual([])
+    if (synchronous) expect(violations).toEqual([])
+  })
+
+  test('rejects the address of a replica until the replica is promoted', async () => {
+    const database = await postgres.createDatabase()
+    const replica = await startReplica()
+    const locksmith = createLocksmith({ url: replica.url({ database: database.name }) })
+    // The replica may be a demoted primary whose address will soon point elsewhere, so a call without a timeout keeps waiting.
+    const waiting = locksmith.acquire('k')
+    await expectPermanentError(() => locksmith.acquire('other', { waitMs: 1_000 }), /replica|read-only|standby/, /primary/)
+    await postgres.server.stop()
+    await replica.promote()
+    await settles(waiting)
+  })
+
+  test.runIf(synchronous)('grants no more locks on a former primary that is still running', async () => {
+    const database = await postgres.createDatabase()
+    const [before, after] = [
+      createLocksmith({ url: database.url() }),
+      () => createLocksmith({ url: replica.url({ database: database.name }) }),
+    ]
+    await before.using('k', () => {})
+    const replica = await startReplica()
+    await replica.promote()
+    const lock = await after().acquire('k')
+    expect(await getRejection(before.acquire('k', { waitMs: 3_000 }))).toMatchObject({
+      code: expect.stringMatching(/LOCK_(UNAVAILABLE|TIMEOUT)/),
+    })
+    lock.assertHeld()
+    // The former primary cannot commit anymore, so a graceful close would be impossible.
+    await postgres.server.stop()
+  })
+})

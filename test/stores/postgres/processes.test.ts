@@ -1,0 +1,17 @@
+import { expect, test } from 'vitest'
+import { LIST_PAGE_SIZE } from '../../../src/store/postgres/table/lock-table.js'
+import { testBetweenProcesses } from '../../support/processes/between-processes.js'
+import { usePostgres } from '../../support/servers/postgres.js'
+import { usePostgresLocksmiths } from '../../support/servers/postgres-locks.js'
+
+const postgres = usePostgres()
+const makeLocksmith = usePostgresLocksmiths()
+testBetweenProcesses(postgres, () => makeLocksmith({ url: postgres.url }), false)
+
+test.each([LIST_PAGE_SIZE, 2 * LIST_PAGE_SIZE + 1])('query() lists each of %i locks once, and none with another prefix', async (count) => {
+  const locksmith = makeLocksmith({ url: postgres.url })
+  const names = Array.from({ length: count }, (_, i) => `many:"ä${i}`)
+  await Promise.all([...names, 'man', 'many;'].map((name) => locksmith.acquire(name)))
+  const { held } = await locksmith.query({ prefix: 'many:' })
+  expect(held.map(({ name }) => name).sort()).toEqual(names.sort())
+})
