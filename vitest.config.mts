@@ -29,14 +29,20 @@ function project(name: string, include: string, options: object = {}) {
 /** Many tests provoke the library's warnings, and observe them as events. Printed, they would bury the summary. */
 const QUIET = { execArgv: ['--disable-warning=HalocksmithWarning'] }
 
+const FAST = { ...QUIET, exclude: [...OTHER_DIRECTORIES, '**/*.{ci,matrix,timing}.test.ts'] }
+
+/** Selects the entries of test/support/stores.ts on which a project runs `test/api`. The matrix narrows them to one store. */
+const on = (stores: string) => ({ provide: { stores: `^(?=${process.env.HALOCKSMITH_TEST_STORE ?? ''})(${stores})$` } })
+
 export default defineConfig({
   test: {
     projects: [
       // Starting a process takes longer than most files of unit tests, so they share processes.
       project('unit', 'unit/**/*', { ...QUIET, exclude: [], isolate: false, setupFiles: './test/support/reset-modules.ts' }),
-      project('integration', '**/*', { ...QUIET, exclude: [...OTHER_DIRECTORIES, '**/*.{ci,matrix,timing}.test.ts'] }),
+      project('integration', '**/*', { ...FAST, ...on('memory|sqlite|redis') }),
       project('tidy', 'tidy/*', { exclude: [] }),
-      project('ci', '**/*.ci'),
+      project('ci', '**/*.ci', on('memory|sqlite|redis|postgres')),
+      project('ci-api', 'api/**/*', { ...FAST, ...on('postgres') }),
       project('matrix', '**/*.matrix'),
       // These depend on real time or keep both cores busy, so each runs alone.
       project('timing', '**/*.timing', { maxWorkers: 1, sequence: { groupOrder: 1 } }),

@@ -11,15 +11,16 @@ import {
 import { withModeOptions } from './mode.mjs'
 import { eventually } from './util/until.js'
 
-/** Returns a function that creates locksmiths on a server. They are closed after each test. */
-export function useLocksmiths(redis: { readonly url: string }): (options?: LocksmithOptions) => Locksmith {
+/** Returns a function that creates locksmiths, by default on `store`. They are closed after each test. */
+export function useLocksmiths(store?: { readonly url: string } | (() => LocksmithOptions)): (options?: LocksmithOptions) => Locksmith {
   const locksmiths: Locksmith[] = []
   afterEach(async () => {
     await Promise.all(locksmiths.splice(0).map((locksmith) => locksmith.close()))
   })
   return (options = {}) => {
-    const hasOwnStore = options.client !== undefined || options.nodes !== undefined || options.store !== undefined
-    const locksmith = createLocksmith(withModeOptions(hasOwnStore ? options : { url: redis.url, ...options }))
+    const hasOwnStore = store === undefined || (options.url ?? options.client ?? options.nodes ?? options.store) !== undefined
+    const defaults = hasOwnStore ? {} : typeof store === 'function' ? store() : { url: store.url }
+    const locksmith = createLocksmith(withModeOptions({ ...defaults, ...options }))
     locksmiths.push(locksmith)
     return locksmith
   }

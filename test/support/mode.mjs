@@ -14,8 +14,9 @@ export const MODE_OPTIONS = Object.freeze(JSON.parse(process.env.HALOCKSMITH_TES
  */
 export function withModeOptions(options) {
   const { batchLimit, ...others } = MODE_OPTIONS
-  // An existing store has its own batch limit.
-  const mode = batchLimit === undefined || 'store' in options ? others : { ...others, batchLimit }
+  // Only Redis has this option.
+  const isRedis = !('store' in options) && !/^(file|postgres)/.test(`${Reflect.get(options, 'url')}`)
+  const mode = batchLimit === undefined || !isRedis ? others : { ...others, batchLimit }
   return { ...mode, ...options }
 }
 

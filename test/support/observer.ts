@@ -1,5 +1,5 @@
 import { afterAll } from 'vitest'
-import { createLocksmith, type LockInfo, type Locksmith } from '../../src/index.js'
+import { createLocksmith, type LockInfo, type Locksmith, type LocksmithOptions } from '../../src/index.js'
 import { eventually, type UntilOptions, until } from './util/until.js'
 
 /** The location of a store. The URL is not read until the first query. */
@@ -16,10 +16,11 @@ interface LockSnapshot {
 export class Observer {
   #locksmith: Locksmith | undefined
 
-  constructor(private readonly location: StoreLocation) {}
+  constructor(private readonly location: StoreLocation | (() => LocksmithOptions)) {}
 
   private get locksmith(): Locksmith {
-    this.#locksmith ??= createLocksmith({ url: this.location.url, name: 'observer' })
+    const { location } = this
+    this.#locksmith ??= createLocksmith({ ...(typeof location === 'function' ? location() : { url: location.url }), name: 'observer' })
     return this.#locksmith
   }
 

@@ -3,7 +3,8 @@
 import { beforeEach, onTestFinished, vi } from 'vitest'
 import { WaitTimeouts } from '../../src/acquire/wait-timeouts.js'
 import type { HeldLock } from '../../src/index.js'
-import { type Clock, memoryClock, systemClock } from '../../src/util/time/clock.js'
+import { FileBackend } from '../../src/store/file/file-backend.js'
+import { type Clock, hrtimeClock, memoryClock, systemClock } from '../../src/util/time/clock.js'
 import { until } from './util/until.js'
 
 /** A lease that expires only if a test skips ahead. */
@@ -12,13 +13,18 @@ export const LEASE_MS = 15_000
 /** The time after which a renewal of that lease is due. */
 export const RENEWAL_DUE_MS = 0.35 * LEASE_MS
 
-const CLOCKS = [systemClock, memoryClock as Clock & { rearm(): void }]
+const CLOCKS = [systemClock, memoryClock, hrtimeClock] as (Clock & { rearm(): void })[]
 
 /**
  * Advances the clocks of all locksmiths and memory stores in this process, for the rest of the test file. Resolves when the timers that
  * became due have fired. Server clocks are not affected.
  */
 export async function skipAhead(ms: number): Promise<void> {
+  // The SQLite store converts its times to the real monotonic clock.
+  const { toLocalTime } = FileBackend.prototype
+  FileBackend.prototype.toLocalTime = function (timeMs) {
+    return toLocalTime.call(this, timeMs) + ms
+  }
   for (const clock of CLOCKS) {
     const now = clock.now.bind(clock)
     clock.now = () => now() + ms

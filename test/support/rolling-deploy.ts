@@ -1,16 +1,13 @@
 import { describe } from 'vitest'
-import { useFileLocksmiths } from './file/locks.js'
 import { useLockDir } from './file/temp-dir.js'
 import { testContention, testProcessExit, useMixedFleet } from './mixed-fleet.js'
 import { useObserver } from './observer.js'
 import type { ReleasedVersion } from './released.js'
 import { usePostgres } from './servers/postgres.js'
-import { usePostgresLocksmiths } from './servers/postgres-locks.js'
 
 /** A rolling deploy under load, on SQLite and PostgreSQL: mutual exclusion holds whichever process is killed. */
 export function testRollingDeploy(releases: readonly ReleasedVersion[]): void {
   describe('with the SQLite store', () => {
-    useFileLocksmiths()
     const backend = { url: `file:${useLockDir()}` }
     const observer = useObserver(backend)
     describe.each(releases)('$commit and the current version', (release) => {
@@ -22,7 +19,6 @@ export function testRollingDeploy(releases: readonly ReleasedVersion[]): void {
 
   describe('with the PostgreSQL store', () => {
     const postgres = usePostgres()
-    usePostgresLocksmiths()
     const observer = useObserver(postgres)
     describe.each(releases)('$commit and the current version', (release) => {
       const sides = useMixedFleet(release, postgres)

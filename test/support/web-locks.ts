@@ -1,31 +1,4 @@
-import { describe } from 'vitest'
-import {
-  createLocksmith,
-  type Locksmith,
-  type LocksmithOptions,
-  type WebLock,
-  type WebLockManager,
-  type WebLockOptions,
-} from '../../src/index.js'
-import { TestStore } from '../../src/testing/index.js'
-import { useLocksmiths } from './locksmiths.js'
-import { useRedis } from './servers/redis.js'
-
-/** Runs the same tests on Redis and in memory. Each locksmith acts as a separate process. */
-export function describeEachStore(
-  title: string,
-  tests: (create: (options?: LocksmithOptions) => Locksmith, uniqueName: () => string) => void,
-): void {
-  const redis = useRedis()
-  const locksmiths = useLocksmiths(redis)
-  const store = new TestStore()
-  const stores: [string, (options?: LocksmithOptions) => Locksmith][] = [
-    ['Redis', locksmiths],
-    ['memory', (options) => createLocksmith({ store, ...options })],
-  ]
-  let count = 0
-  describe.each(stores)(`${title}, with locks in %s`, (_, create) => tests(create, () => `resource ${count++}`))
-}
+import { type WebLock, type WebLockManager, type WebLockOptions } from '../../src/index.js'
 
 /** A request whose callback runs until `end()` is called. */
 export interface PendingWebLock {

@@ -1,14 +1,12 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
 import type { HeldLock, Locksmith } from '../../../src/index.js'
-import { collectEvents, useLocksmiths, waitUntilFree } from '../../support/locksmiths.js'
+import { onLockEvent } from '../../../src/index.js'
+import { collectEvents, waitUntilFree } from '../../support/locksmiths.js'
 import { LEASE_MS, outlastLease, RENEWAL_DUE_MS, skipAhead } from '../../support/real-clocks.js'
-import { useRedis } from '../../support/servers/redis.js'
+import { describeEachStore } from '../../support/stores.js'
 import { until } from '../../support/util/until.js'
 
 /** `serialize()` detaches a lock: it then belongs to the process that restores the string. */
-
-const redis = useRedis()
-const makeLocksmith = useLocksmiths(redis)
 
 const SCOPE_EXITS: [string, (locksmith: Locksmith) => Promise<string>][] = [
   [
@@ -62,101 +60,108 @@ async function serializeAndThrow(run: (fail: (lock: HeldLock) => never) => Promi
   return serialized
 }
 
-test.each(SCOPE_EXITS)('%s keeps a serialized lock held for restore()', async (_, serializeAndExit) => {
-  const [locksmith, worker, other] = [makeLocksmith(), makeLocksmith(), makeLocksmith()]
-  const serialized = await serializeAndExit(locksmith)
-  expect(await other.tryAcquire('job')).toBeNull()
-  const lock = await worker.restore(serialized)
-  expect(lock.state).toBe('held')
-  expect(await other.tryAcquire('job')).toBeNull()
-  expect(await lock.release()).toEqual({ released: true })
-  await waitUntilFree(other, 'job')
-})
+describeEachStore((store) => {
+  const { create } = store
 
-test.each([
-  ['once', (locksmith: Locksmith, fn: (lock: HeldLock) => void) => locksmith.once('job', fn)],
-  ['tryOnce', (locksmith: Locksmith, fn: (lock: HeldLock) => void) => locksmith.tryOnce('job', fn)],
-  ['lead', (locksmith: Locksmith, fn: (lock: HeldLock) => void) => locksmith.lead('job', fn)],
-])('%s releases a serialized lock, because the end of its callback means that the work is done', async (_, run) => {
-  const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
-  await run(locksmith, (lock) => void lock.serialize())
-  expect(await other.tryAcquire('job')).not.toBeNull()
-})
-
-describe('after serialize()', () => {
-  test('a full lease remains for restore(), even if the lock was waited for', async () => {
-    const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
-    const first = await other.acquire('job')
-    const waiting = locksmith.acquire('job', { ttlMs: 60_000 })
-    await until(async () => (await other.query({ name: 'job' })).pending.length === 1)
-    await first.release()
-    ;(await waiting).serialize()
-    // A lock that was waited for has a five-second lease until it is renewed.
-    await until(async () => ((await other.query({ name: 'job' })).held[0]?.expiresInMs ?? 0) > 50_000)
-  })
-
-  test('the original process stops renewing, and the signal aborts at its local deadline', async () => {
-    const locksmith = makeLocksmith()
-    const getServerExpiry = () => locksmith.query({ name: 'job' }).then(() => redis.command('HGET', '__halocksmith:{job}', 'ends'))
-    const dropped = await collectEvents('halocksmith:dropped', async () => {
-      const lost = await collectEvents('halocksmith:lost', async () => {
-        const lock = await locksmith.acquire('job', { ttlMs: LEASE_MS })
-        const aborted = new Promise((resolve) => lock.signal.addEventListener('abort', resolve))
-        lock.serialize()
-        const expiry = await getServerExpiry()
-        expect(expiry).not.toBeNull()
-        for (let elapsedMs = 0; elapsedMs <= LEASE_MS; elapsedMs += RENEWAL_DUE_MS) {
-          await skipAhead(RENEWAL_DUE_MS)
-          expect(await getServerExpiry()).toBe(expiry)
-        }
-        await aborted
-        expect(lock.signal.reason).toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('transferred by serialize()') })
-        expect(() => lock.assertHeld()).toThrow('transferred by serialize()')
-      })
-      expect(lost).toEqual([])
-    })
-    expect(dropped).toMatchObject([{ name: 'job' }])
-  })
-
-  test('release() still releases the lock, even after the original lease would have expired', async () => {
-    const [locksmith, worker, other] = [makeLocksmith(), makeLocksmith(), makeLocksmith()]
-    const lock = await locksmith.acquire('job', { ttlMs: LEASE_MS })
-    const restored = await worker.restore(lock.serialize())
-    await outlastLease(restored)
-    expect(lock.state).toBe('lost')
+  test.each(SCOPE_EXITS)('%s keeps a serialized lock held for restore()', async (_, serializeAndExit) => {
+    const [locksmith, worker, other] = [create(), create(), create()]
+    const serialized = await serializeAndExit(locksmith)
+    expect(await other.tryAcquire('job')).toBeNull()
+    const lock = await worker.restore(serialized)
+    expect(lock.state).toBe('held')
     expect(await other.tryAcquire('job')).toBeNull()
     expect(await lock.release()).toEqual({ released: true })
-    await until(() => restored.state === 'lost')
+    await waitUntilFree(other, 'job')
+  })
+
+  test.each([
+    ['once', (locksmith: Locksmith, fn: (lock: HeldLock) => void) => locksmith.once('job', fn)],
+    ['tryOnce', (locksmith: Locksmith, fn: (lock: HeldLock) => void) => locksmith.tryOnce('job', fn)],
+    ['lead', (locksmith: Locksmith, fn: (lock: HeldLock) => void) => locksmith.lead('job', fn)],
+  ])('%s releases a serialized lock, because the end of its callback means that the work is done', async (_, run) => {
+    const [locksmith, other] = [create(), create()]
+    await run(locksmith, (lock) => void lock.serialize())
     expect(await other.tryAcquire('job')).not.toBeNull()
   })
 
-  test('the same locksmith can restore the lock, and then releases it on close()', async () => {
-    const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
-    const lock = await locksmith.acquire('job', { ttlMs: LEASE_MS })
-    const restored = await locksmith.restore(lock.serialize())
-    await outlastLease(restored)
-    expect(lock.state).toBe('lost')
-    expect(restored.state).toBe('held')
-    expect(await other.tryAcquire('job')).toBeNull()
-    await locksmith.close()
-    expect(await other.tryAcquire('job')).not.toBeNull()
-  })
-})
+  describe('after serialize()', () => {
+    test('a full lease remains for restore(), even if the lock was waited for', async () => {
+      const [locksmith, other] = [create(), create()]
+      const first = await other.acquire('job')
+      const waiting = locksmith.acquire('job', { ttlMs: 60_000 })
+      await until(async () => (await other.query({ name: 'job' })).pending.length === 1)
+      await first.release()
+      ;(await waiting).serialize()
+      // A lock that was waited for has a five-second lease until it is renewed.
+      await until(async () => ((await other.query({ name: 'job' })).held[0]?.expiresInMs ?? 0) > 50_000)
+    })
 
-describe('a restored lock keeps its mode', () => {
-  test('a semaphore permit cannot be downgraded, also after a second transfer', async () => {
-    const permit = await makeLocksmith().semaphore('exports', 3).acquire({ permits: 2 })
-    const restored = await makeLocksmith().restore((await makeLocksmith().restore(permit.serialize())).serialize())
-    await expect(restored.downgrade()).rejects.toMatchObject({ code: 'LOCK_OPTION', option: 'downgrade' })
-    expect((await makeLocksmith().query({ name: 'exports' })).held).toMatchObject([{ permits: 2, limit: 3 }])
-    expect(await restored.release()).toEqual({ released: true })
+    test('the original process stops renewing, and the signal aborts at its local deadline', async () => {
+      const locksmith = create()
+      const dropped = await collectEvents('halocksmith:dropped', async () => {
+        const lost = await collectEvents('halocksmith:lost', async () => {
+          const lock = await locksmith.acquire('job', { ttlMs: LEASE_MS })
+          const aborted = new Promise((resolve) => lock.signal.addEventListener('abort', resolve))
+          await new Promise((resolve) => {
+            onTestFinished(onLockEvent('halocksmith:renewed', resolve))
+            lock.serialize()
+          })
+          const renewals = await collectEvents('halocksmith:renewed', async () => {
+            for (let elapsedMs = 0; elapsedMs <= LEASE_MS; elapsedMs += RENEWAL_DUE_MS) {
+              await skipAhead(RENEWAL_DUE_MS)
+              await locksmith.query({ name: 'job' })
+            }
+          })
+          expect(renewals).toEqual([])
+          await aborted
+          expect(lock.signal.reason).toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('transferred by serialize()') })
+          expect(() => lock.assertHeld()).toThrow('transferred by serialize()')
+        })
+        expect(lost).toEqual([])
+      })
+      expect(dropped).toMatchObject([{ name: 'job' }])
+    })
+
+    test('release() still releases the lock, even after the original lease would have expired', async () => {
+      const [locksmith, worker, other] = [create(), create(), create()]
+      const lock = await locksmith.acquire('job', { ttlMs: LEASE_MS })
+      const restored = await worker.restore(lock.serialize())
+      await outlastLease(restored)
+      expect(lock.state).toBe('lost')
+      expect(await other.tryAcquire('job')).toBeNull()
+      expect(await lock.release()).toEqual({ released: true })
+      await until(() => restored.state === 'lost')
+      expect(await other.tryAcquire('job')).not.toBeNull()
+    })
+
+    test('the same locksmith can restore the lock, and then releases it on close()', async () => {
+      const [locksmith, other] = [create(), create()]
+      const lock = await locksmith.acquire('job', { ttlMs: LEASE_MS })
+      const restored = await locksmith.restore(lock.serialize())
+      await outlastLease(restored)
+      expect(lock.state).toBe('lost')
+      expect(restored.state).toBe('held')
+      expect(await other.tryAcquire('job')).toBeNull()
+      await locksmith.close()
+      expect(await other.tryAcquire('job')).not.toBeNull()
+    })
   })
 
-  test('a write lock can be downgraded, and is then serialized as a read lock', async () => {
-    const restored = await makeLocksmith().restore((await makeLocksmith().acquire('config')).serialize())
-    await restored.downgrade()
-    expect((await makeLocksmith().query({ name: 'config' })).held).toMatchObject([{ mode: 'shared' }])
-    expect(JSON.parse(restored.serialize()).locks).toMatchObject([{ shared: { permits: 1, limit: 0 } }])
-    await restored.release()
+  describe('a restored lock keeps its mode', () => {
+    test('a semaphore permit cannot be downgraded, also after a second transfer', async () => {
+      const permit = await create().semaphore('exports', 3).acquire({ permits: 2 })
+      const restored = await create().restore((await create().restore(permit.serialize())).serialize())
+      await expect(restored.downgrade()).rejects.toMatchObject({ code: 'LOCK_OPTION', option: 'downgrade' })
+      expect((await create().query({ name: 'exports' })).held).toMatchObject([{ permits: 2, limit: 3 }])
+      expect(await restored.release()).toEqual({ released: true })
+    })
+
+    test('a write lock can be downgraded, and is then serialized as a read lock', async () => {
+      const restored = await create().restore((await create().acquire('config')).serialize())
+      await restored.downgrade()
+      expect((await create().query({ name: 'config' })).held).toMatchObject([{ mode: 'shared' }])
+      expect(JSON.parse(restored.serialize()).locks).toMatchObject([{ shared: { permits: 1, limit: 0 } }])
+      await restored.release()
+    })
   })
 })

@@ -1,11 +1,9 @@
 import { expect, test } from 'vitest'
 import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
-import { createTempDir } from '../../support/file/temp-dir.js'
 import { waitForWaiters } from '../../support/locksmiths.js'
 import { useWorkers } from '../../support/processes/processes.js'
-import { usePostgres } from '../../support/servers/postgres.js'
 import { startQuorumServers } from '../../support/servers/quorum.js'
-import { useRedis } from '../../support/servers/redis.js'
+import { describeEachStore } from '../../support/stores.js'
 
 /** Two processes acquire the same two locks in opposite order: one fails with LOCK_DEADLOCK, and the other acquires both. */
 
@@ -56,12 +54,15 @@ async function expectOneVictimBehindWriter(backend: LocksmithOptions): Promise<v
   }
 }
 
-const redis = useRedis()
-const postgres = usePostgres()
+// Confirming a deadlock takes seconds, so both kinds are tested concurrently.
+const expectVictims = (options: LocksmithOptions) => Promise.all([expectOneVictim(options), expectOneVictimBehindWriter(options)])
 
-// The stores are tested concurrently, because confirming a deadlock takes seconds on each.
-test('detects a deadlock on Redis, a Redis quorum, PostgreSQL and SQLite', async ({ skip }) => {
-  const { nodes } = await startQuorumServers(3, skip)
-  const backends = [{ url: redis.url }, { nodes }, { url: postgres.server.url() }, { url: `file:${createTempDir()}` }]
-  await Promise.all(backends.flatMap((backend) => [expectOneVictim(backend), expectOneVictimBehindWriter(backend)]))
-})
+describeEachStore(
+  (store) => {
+    test('detects a deadlock', () => expectVictims(store.getOptions()))
+
+    if (store.redis)
+      test('detects a deadlock on a quorum', async ({ skip }) => expectVictims({ nodes: (await startQuorumServers(3, skip)).nodes }))
+  },
+  ['machine', 'network'],
+)

@@ -4,26 +4,16 @@ import { createRequire } from 'node:module'
 import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, test } from 'vitest'
-import { createLocksmith, type HeldLock, type Locksmith } from '../../../src/index.js'
-import { TestStore } from '../../../src/testing/index.js'
-import { collectEvents, getRejection, useLocksmiths, waitForWaiters } from '../../support/locksmiths.js'
-import { ON_ALL_STORES, type ReleasedVersion, unpackRelease, WITH_PLAIN_RESULTS } from '../../support/released.js'
-import { useRedis } from '../../support/servers/redis.js'
+import { type HeldLock, type Locksmith } from '../../../src/index.js'
+import { collectEvents, getRejection, waitForWaiters } from '../../support/locksmiths.js'
+import { type ReleasedVersion, unpackRelease, WITH_PLAIN_RESULTS } from '../../support/released.js'
+import { describeEachStore } from '../../support/stores.js'
 import { until } from '../../support/util/until.js'
 
 /**
  * Callers that did not run the callback get the same result or error as the caller that did, or run the callback themselves if it was
  * aborted.
  */
-
-const redis = useRedis()
-const makeLocksmith = useLocksmiths(redis)
-const store = new TestStore()
-
-const STORES: [string, () => Locksmith][] = [
-  ['Redis', () => makeLocksmith()],
-  ['memory', () => createLocksmith({ store })],
-]
 
 class Money {
   constructor(readonly cents: number) {}
@@ -75,181 +65,188 @@ function createError(properties: object, error = new Error('there is no such pag
   return Object.assign(error, properties)
 }
 
-describe.each(STORES)('with the %s store', (_, openLocksmith) => {
-  test.each(RESULTS)('all callers get %s', async (_what, value, expected = value) => {
-    const name = uniqueName()
-    const [runner, follower] = [openLocksmith(), openLocksmith()]
-    expect(await runner.once(name, { keepMs: 60_000 }, () => value)).toBe(value)
-    for (const locksmith of [runner, follower]) {
-      const result = await locksmith.once(name, () => 'never')
-      expect(result).toStrictEqual(expected)
-      expect(Object.prototype.toString.call(result)).toBe(Object.prototype.toString.call(expected))
-    }
-  })
+describeEachStore((store) => {
+  const { create, redis } = store
 
-  test("other callers get an error's name, message, code and status, and no other properties", async () => {
-    const name = uniqueName()
-    const [runner, follower] = [openLocksmith(), openLocksmith()]
-    const properties = { name: 'NotFoundError', code: 'E_PAGE', status: 404 }
-    const error = createError({ ...properties, config: { headers: { authorization: 'secret' } }, response: {} })
-    let finish = () => {}
-    const first = getRejection(
-      runner.once(name, async () => {
-        await new Promise<void>((resolve) => {
-          finish = resolve
-        })
-        throw error
-      }),
-    )
-    await until(async () => (await runner.query({ name })).held.length === 1)
-    const other = getRejection(follower.once(name, () => 'never'))
-    await waitForWaiters(runner, name, 1)
-    finish()
-    expect(await first).toBe(error)
-    const { code, message, cause } = (await other) as Error & { code: string }
-    expect([code, message]).toEqual([
-      'LOCK_ONCE_FAILED',
-      `Another caller ran once("${name}"), and its callback failed: there is no such page`,
-    ])
-    expect(cause).toBeInstanceOf(Error)
-    expect(cause).toMatchObject({ ...properties, message: 'there is no such page' })
-    expect(Object.keys(cause as Error).sort()).toEqual(['code', 'status'])
-  })
-
-  test.each<[string, (controller: AbortController, lock: HeldLock) => Promise<unknown>, boolean]>([
-    ['is aborted by its own signal', (controller) => delay(60_000, undefined, { signal: controller.signal }), false],
-    [
-      'is aborted after its lock was serialized',
-      (controller, lock) => delay(60_000, lock.serialize(), { signal: controller.signal }),
-      false,
-    ],
-    [
-      'rejects with the abort reason of its caller',
-      (controller) =>
-        new Promise((_resolve, reject) => controller.signal.addEventListener('abort', () => reject(controller.signal.reason))),
-      true,
-    ],
-  ])('a run that %s is taken over by a waiter', async (_what, run, isOption) => {
-    const name = uniqueName()
-    const [runner, follower] = [openLocksmith(), openLocksmith()]
-    const controller = new AbortController()
-    const options = isOption ? { signal: controller.signal } : {}
-    const first = getRejection(runner.once(name, options, (lock) => run(controller, lock)))
-    await until(async () => (await runner.query({ name })).held.length === 1)
-    const others = [follower, follower, runner].map((locksmith, i) => locksmith.once(name, () => `run ${i}`))
-    await waitForWaiters(runner, name, 2)
-    controller.abort(isOption ? new Error('the browser was closed') : undefined)
-    await first
-    expect(new Set(await Promise.all(others)).size).toBe(1)
-  })
-
-  test('a run that aborts when its locksmith closes is taken over by a waiter', async () => {
-    const name = uniqueName()
-    const [runner, follower] = [openLocksmith(), openLocksmith()]
-    const first = getRejection(runner.once(name, { keepMs: 60_000 }, (lock) => delay(60_000, undefined, { signal: lock.signal })))
-    await until(async () => (await follower.query({ name })).held.length === 1)
-    const second = follower.once(name, () => 'done')
-    await waitForWaiters(follower, name, 1)
-    await runner.close()
-    expect(await first).toMatchObject({ code: 'ABORT_ERR' })
-    expect(await second).toBe('done')
-  })
-})
-
-const createReleasedLocksmith = (release: ReleasedVersion): Locksmith =>
-  createRequire(import.meta.url)(unpackRelease(release)).createLocksmith({ url: redis.url })
-
-describe('results that JSON.stringify() accepts are shared with all versions', () => {
-  class Job extends EventEmitter {
-    readonly at = new Date(1)
-  }
-  const job = structuredClone(new Job())
-  const rows = Array.from({ length: 20_000 }, (_, id) => ({ id, at: new Date(id * 1_234_567) }))
-  // Hashes do not compress, and the Set causes the whole value to be stored a second time.
-  const hashes = Array.from({ length: 22_000 }, (_, i) => createHash('sha256').update(`${i}`).digest('base64'))
-
-  test.each<[string, unknown, unknown?, string?]>([
-    ['20,000 rows with a date', rows],
-    ['1 MB of JSON next to a Set', { hashes, tags: new Set(['a']) }],
-    ['an EventEmitter next to a date', { job: new Job() }, { job }],
-    ['an EventEmitter next to a Set', { job: new Job(), tags: new Set([1]) }, { job, tags: new Set([1]) }],
-    ['a Response, with a warning', new Response('text'), {}, 'Response'],
-    ['a Map of EventEmitters, with a warning', { id: 1, jobs: new Map([[1, new Job()]]) }, { id: 1, jobs: {} }, 'Job'],
-  ])('%s', async (_what, value, expected = value, warningText = undefined) => {
-    const name = uniqueName()
-    const warnings = await collectEvents('halocksmith:warning', async () => {
-      await makeLocksmith().once(name, { keepMs: 60_000 }, () => value)
-    })
-    expect(warnings).toMatchObject(
-      warningText === undefined ? [] : [{ code: 'ONCE_RESULT', message: expect.stringContaining(warningText) }],
-    )
-    const expectResult = async (reader: Locksmith, result: unknown, version: string) => {
-      // A diff of such large values would take minutes.
-      expect(isDeepStrictEqual(await reader.once(name, () => 'never'), result), version).toBe(true)
-      await reader.close()
-    }
-    await expectResult(makeLocksmith(), expected, 'this version')
-    for (const release of ON_ALL_STORES) await expectResult(createReleasedLocksmith(release), expected, release.commit)
-    for (const release of WITH_PLAIN_RESULTS)
-      await expectResult(createReleasedLocksmith(release), JSON.parse(JSON.stringify(value)), release.commit)
-  })
-})
-
-describe.each(ON_ALL_STORES)('$commit and the current version', (release) => {
-  test.each(RESULTS)('exchange %s', async (_what, value, expected = value) => {
-    const [older, newer, name] = [createReleasedLocksmith(release), makeLocksmith(), uniqueName()]
-    await older.once(name, { keepMs: 60_000 }, () => value)
-    expect(await newer.once(name, () => 'never')).toStrictEqual(expected)
-    await newer.once(`${name} back`, { keepMs: 60_000 }, () => value)
-    expect(await older.once(`${name} back`, () => 'never')).toStrictEqual(expected)
-    await older.close()
-  })
-})
-
-describe.each(WITH_PLAIN_RESULTS)('processes of $commit', (release) => {
-  const released = () => createReleasedLocksmith(release)
-
-  test.each(RESULTS)('read %s as plain JSON, as before', async (_what, value) => {
-    const [older, name] = [released(), uniqueName()]
-    await makeLocksmith().once(name, { keepMs: 60_000 }, () => value)
-    const result = older.once(name, () => 'never')
-    let json: string | undefined
-    try {
-      json = JSON.stringify(value)
-    } catch {
-      expect(await getRejection(result)).toMatchObject({
-        code: 'LOCK_ONCE_FAILED',
-        message: expect.stringContaining("can't be written as JSON"),
-      })
-    }
-    if (json !== undefined) expect(await result).toStrictEqual(JSON.parse(json))
-    await older.close()
-  })
-
-  test('exchange errors and results with the current version', async () => {
-    const [older, newer] = [released(), makeLocksmith()]
-    for (const [runner, follower] of [
-      [older, newer],
-      [newer, older],
-    ] as const) {
+  describe('results', () => {
+    test.each(RESULTS)('all callers get %s', async (_what, value, expected = value) => {
       const name = uniqueName()
+      const [runner, follower] = [create(), create()]
+      expect(await runner.once(name, { keepMs: 60_000 }, () => value)).toBe(value)
+      for (const locksmith of [runner, follower]) {
+        const result = await locksmith.once(name, () => 'never')
+        expect(result).toStrictEqual(expected)
+        expect(Object.prototype.toString.call(result)).toBe(Object.prototype.toString.call(expected))
+      }
+    })
+
+    test("other callers get an error's name, message, code and status, and no other properties", async () => {
+      const name = uniqueName()
+      const [runner, follower] = [create(), create()]
+      const properties = { name: 'NotFoundError', code: 'E_PAGE', status: 404 }
+      const error = createError({ ...properties, config: { headers: { authorization: 'secret' } }, response: {} })
       let finish = () => {}
-      const gate = new Promise<void>((resolve) => {
-        finish = resolve
-      })
-      const first = getRejection(runner.once(name, () => gate.then(() => Promise.reject(createError({ status: 404 })))))
-      await until(async () => (await follower.query({ name })).held.length === 1)
+      const first = getRejection(
+        runner.once(name, async () => {
+          await new Promise<void>((resolve) => {
+            finish = resolve
+          })
+          throw error
+        }),
+      )
+      await until(async () => (await runner.query({ name })).held.length === 1)
       const other = getRejection(follower.once(name, () => 'never'))
-      await waitForWaiters(newer, name, 1)
+      await waitForWaiters(runner, name, 1)
       finish()
+      expect(await first).toBe(error)
+      const { code, message, cause } = (await other) as Error & { code: string }
+      expect([code, message]).toEqual([
+        'LOCK_ONCE_FAILED',
+        `Another caller ran once("${name}"), and its callback failed: there is no such page`,
+      ])
+      expect(cause).toBeInstanceOf(Error)
+      expect(cause).toMatchObject({ ...properties, message: 'there is no such page' })
+      expect(Object.keys(cause as Error).sort()).toEqual(['code', 'status'])
+    })
+
+    test.each<[string, (controller: AbortController, lock: HeldLock) => Promise<unknown>, boolean]>([
+      ['is aborted by its own signal', (controller) => delay(60_000, undefined, { signal: controller.signal }), false],
+      [
+        'is aborted after its lock was serialized',
+        (controller, lock) => delay(60_000, lock.serialize(), { signal: controller.signal }),
+        false,
+      ],
+      [
+        'rejects with the abort reason of its caller',
+        (controller) =>
+          new Promise((_resolve, reject) => controller.signal.addEventListener('abort', () => reject(controller.signal.reason))),
+        true,
+      ],
+    ])('a run that %s is taken over by a waiter', async (_what, run, isOption) => {
+      const name = uniqueName()
+      const [runner, follower] = [create(), create()]
+      const controller = new AbortController()
+      const options = isOption ? { signal: controller.signal } : {}
+      const first = getRejection(runner.once(name, options, (lock) => run(controller, lock)))
+      await until(async () => (await runner.query({ name })).held.length === 1)
+      const others = [follower, follower, runner].map((locksmith, i) => locksmith.once(name, () => `run ${i}`))
+      await waitForWaiters(runner, name, 2)
+      controller.abort(isOption ? new Error('the browser was closed') : undefined)
       await first
-      const { message } = (await other) as Error
-      const prefix =
-        follower === older ? `"${name}" was run by another caller, and` : `Another caller ran once("${name}"), and its callback`
-      expect(message.trimEnd()).toBe(`${prefix} failed: there is no such page`)
-      await runner.once(name, { keepMs: 60_000 }, () => ({ a: [1, 'x'] }))
-      expect(await follower.once(name, () => 'never')).toEqual({ a: [1, 'x'] })
-    }
-    await older.close()
+      expect(new Set(await Promise.all(others)).size).toBe(1)
+    })
+
+    test('a run that aborts when its locksmith closes is taken over by a waiter', async () => {
+      const name = uniqueName()
+      const [runner, follower] = [create(), create()]
+      const first = getRejection(runner.once(name, { keepMs: 60_000 }, (lock) => delay(60_000, undefined, { signal: lock.signal })))
+      await until(async () => (await follower.query({ name })).held.length === 1)
+      const second = follower.once(name, () => 'done')
+      await waitForWaiters(follower, name, 1)
+      await runner.close()
+      expect(await first).toMatchObject({ code: 'ABORT_ERR' })
+      expect(await second).toBe('done')
+    })
   })
+
+  const createReleasedLocksmith = (release: ReleasedVersion): Locksmith =>
+    createRequire(import.meta.url)(unpackRelease(release)).createLocksmith({ url: store.url })
+
+  if (redis)
+    describe('results that JSON.stringify() accepts are shared with all versions', () => {
+      class Job extends EventEmitter {
+        readonly at = new Date(1)
+      }
+      const job = structuredClone(new Job())
+      const rows = Array.from({ length: 20_000 }, (_, id) => ({ id, at: new Date(id * 1_234_567) }))
+      // Hashes do not compress, and the Set causes the whole value to be stored a second time.
+      const hashes = Array.from({ length: 22_000 }, (_, i) => createHash('sha256').update(`${i}`).digest('base64'))
+
+      test.each<[string, unknown, unknown?, string?]>([
+        ['20,000 rows with a date', rows],
+        ['1 MB of JSON next to a Set', { hashes, tags: new Set(['a']) }],
+        ['an EventEmitter next to a date', { job: new Job() }, { job }],
+        ['an EventEmitter next to a Set', { job: new Job(), tags: new Set([1]) }, { job, tags: new Set([1]) }],
+        ['a Response, with a warning', new Response('text'), {}, 'Response'],
+        ['a Map of EventEmitters, with a warning', { id: 1, jobs: new Map([[1, new Job()]]) }, { id: 1, jobs: {} }, 'Job'],
+      ])('%s', async (_what, value, expected = value, warningText = undefined) => {
+        const name = uniqueName()
+        const warnings = await collectEvents('halocksmith:warning', async () => {
+          await create().once(name, { keepMs: 60_000 }, () => value)
+        })
+        expect(warnings).toMatchObject(
+          warningText === undefined ? [] : [{ code: 'ONCE_RESULT', message: expect.stringContaining(warningText) }],
+        )
+        const expectResult = async (reader: Locksmith, result: unknown, version: string) => {
+          // A diff of such large values would take minutes.
+          expect(isDeepStrictEqual(await reader.once(name, () => 'never'), result), version).toBe(true)
+          await reader.close()
+        }
+        await expectResult(create(), expected, 'this version')
+        for (const release of ON_ALL_storeS) await expectResult(createReleasedLocksmith(release), expected, release.commit)
+        for (const release of WITH_PLAIN_RESULTS)
+          await expectResult(createReleasedLocksmith(release), JSON.parse(JSON.stringify(value)), release.commit)
+      })
+    })
+
+  if (redis)
+    describe.each(ON_ALL_storeS)('$commit and the current version', (release) => {
+      test.each(RESULTS)('exchange %s', async (_what, value, expected = value) => {
+        const [older, newer, name] = [createReleasedLocksmith(release), create(), uniqueName()]
+        await older.once(name, { keepMs: 60_000 }, () => value)
+        expect(await newer.once(name, () => 'never')).toStrictEqual(expected)
+        await newer.once(`${name} back`, { keepMs: 60_000 }, () => value)
+        expect(await older.once(`${name} back`, () => 'never')).toStrictEqual(expected)
+        await older.close()
+      })
+    })
+
+  if (redis)
+    describe.each(WITH_PLAIN_RESULTS)('processes of $commit', (release) => {
+      const released = () => createReleasedLocksmith(release)
+
+      test.each(RESULTS)('read %s as plain JSON, as before', async (_what, value) => {
+        const [older, name] = [released(), uniqueName()]
+        await create().once(name, { keepMs: 60_000 }, () => value)
+        const result = older.once(name, () => 'never')
+        let json: string | undefined
+        try {
+          json = JSON.stringify(value)
+        } catch {
+          expect(await getRejection(result)).toMatchObject({
+            code: 'LOCK_ONCE_FAILED',
+            message: expect.stringContaining("can't be written as JSON"),
+          })
+        }
+        if (json !== undefined) expect(await result).toStrictEqual(JSON.parse(json))
+        await older.close()
+      })
+
+      test('exchange errors and results with the current version', async () => {
+        const [older, newer] = [released(), create()]
+        for (const [runner, follower] of [
+          [older, newer],
+          [newer, older],
+        ] as const) {
+          const name = uniqueName()
+          let finish = () => {}
+          const gate = new Promise<void>((resolve) => {
+            finish = resolve
+          })
+          const first = getRejection(runner.once(name, () => gate.then(() => Promise.reject(createError({ status: 404 })))))
+          await until(async () => (await follower.query({ name })).held.length === 1)
+          const other = getRejection(follower.once(name, () => 'never'))
+          await waitForWaiters(newer, name, 1)
+          finish()
+          await first
+          const { message } = (await other) as Error
+          const prefix =
+            follower === older ? `"${name}" was run by another caller, and` : `Another caller ran once("${name}"), and its callback`
+          expect(message.trimEnd()).toBe(`${prefix} failed: there is no such page`)
+          await runner.once(name, { keepMs: 60_000 }, () => ({ a: [1, 'x'] }))
+          expect(await follower.once(name, () => 'never')).toEqual({ a: [1, 'x'] })
+        }
+        await older.close()
+      })
+    })
 })

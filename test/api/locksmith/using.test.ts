@@ -1,36 +1,11 @@
 import { afterEach, describe, expect, test } from 'vitest'
 import type { HeldLock, Locksmith } from '../../../src/index.js'
-import { collectEvents, getRejection, useLocksmiths, waitUntilFree } from '../../support/locksmiths.js'
-import { useRedis } from '../../support/servers/redis.js'
+import { collectEvents, getRejection, waitUntilFree } from '../../support/locksmiths.js'
+import { describeEachStore } from '../../support/stores.js'
 
 /** `using` settles with the callback's result or error, regardless of what happens to the lock meanwhile. */
 
-const redis = useRedis()
-const makeLocksmith = useLocksmiths(redis)
-
 const NAME = 'k'
-/** Events that can affect the lock during the callback, with the error code that the release then reports. */
-const INCIDENTS: Record<string, { happen: (lock: HeldLock, other: Locksmith) => unknown; code?: string; ttlMs?: number }> = {
-  nothing: { happen: () => {} },
-  'released inside': { happen: (lock) => lock.release() },
-  'force-released': { happen: (_lock, other) => other.forceRelease(NAME), code: 'LOCK_LOST' },
-  'key deleted': { happen: () => redis.flush(), code: 'LOCK_LOST' },
-  'lease expired': {
-    // The lease may expire before the listener is added.
-    happen: ({ signal }) => signal.aborted || new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true })),
-    code: 'LOCK_LOST',
-    ttlMs: 150,
-  },
-  'server killed': { happen: () => redis.server.kill(), code: 'LOCK_LOST', ttlMs: 300 },
-  // Revoke the ACL permissions that a release needs.
-  'release rejected': { happen: () => redis.command('ACL', 'SETUSER', 'default', '-evalsha', '-eval'), code: 'LOCK_UNAVAILABLE' },
-}
-
-afterEach(async () => {
-  if (!redis.server.alive) await redis.server.start()
-  await redis.command('ACL', 'SETUSER', 'default', '+@all')
-})
-
 const THROWN: [string, () => unknown][] = [
   ['an Error', () => new Error('mine')],
   ['an Error that resembles a lock error', () => Object.assign(new Error('mine'), { code: 'LOCK_LOST', releaseError: 'theirs' })],
@@ -40,107 +15,136 @@ const THROWN: [string, () => unknown][] = [
   ['null', () => null],
 ]
 
-describe.each(Object.keys(INCIDENTS))('%s', (incident) => {
-  const { happen, code, ttlMs = 30_000 } = INCIDENTS[incident]!
-  const options = { ttlMs, autoExtend: false }
+describeEachStore((store) => {
+  const { create, redis } = store
 
-  test.each(THROWN)('rethrows %s', async (_, createThrown) => {
-    const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
-    await other.using('warm-up', () => {})
-    const thrown = createThrown()
-    const before = thrown instanceof Error ? Object.keys(thrown) : []
-    const settled = await locksmith
-      .using(NAME, options, async (lock) => {
-        await happen(lock, other)
-        throw thrown
-      })
-      .then(
-        (value) => ({ value }),
-        (error) => ({ error }),
-      )
-    expect(settled).toHaveProperty('error')
-    expect((settled as { error: unknown }).error).toBe(thrown)
-    if (!(thrown instanceof Error)) return
-    expect(thrown.message).toBe('mine')
-    // The added `releaseError` property is not enumerable.
-    expect(Object.keys(thrown)).toEqual(before)
-    const { releaseError } = thrown as { releaseError?: unknown }
-    if (code === undefined) expect(releaseError).toBe((createThrown() as { releaseError?: unknown }).releaseError)
-    else expect(releaseError).toMatchObject({ code, key: NAME })
+  /** Events that can affect the lock during the callback, with the error code that the release then reports. */
+  const INCIDENTS: Record<string, { happen: (lock: HeldLock, other: Locksmith) => unknown; code?: string; ttlMs?: number }> = {
+    nothing: { happen: () => {} },
+    'released inside': { happen: (lock) => lock.release() },
+    'force-released': { happen: (_lock, other) => other.forceRelease(NAME), code: 'LOCK_LOST' },
+    'key deleted': { happen: () => store.loseLocks(), code: 'LOCK_LOST' },
+    'lease expired': {
+      // The lease may expire before the listener is added.
+      happen: ({ signal }) => signal.aborted || new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true })),
+      code: 'LOCK_LOST',
+      ttlMs: 150,
+    },
+    ...(redis && {
+      'server killed': { happen: () => redis.server.kill(), code: 'LOCK_LOST', ttlMs: 300 },
+      // Revoke the ACL permissions that a release needs.
+      'release rejected': { happen: () => redis.command('ACL', 'SETUSER', 'default', '-evalsha', '-eval'), code: 'LOCK_UNAVAILABLE' },
+    }),
+  }
+
+  afterEach(async () => {
+    if (redis === undefined) return
+    if (!redis.server.alive) await redis.server.start()
+    await redis.command('ACL', 'SETUSER', 'default', '+@all')
   })
 
-  test('resolves to the result, and publishes a release failure as a warning', async () => {
-    const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
-    await other.using('warm-up', () => {})
-    const result = { some: 'result' }
-    const warnings = await collectEvents('halocksmith:warning', async () => {
-      const settled = await locksmith.using(NAME, options, async (lock) => {
-        await happen(lock, other)
-        return result
-      })
-      expect(settled).toBe(result)
+  describe.each(Object.keys(INCIDENTS))('%s', (incident) => {
+    const { happen, code, ttlMs = 30_000 } = INCIDENTS[incident]!
+    const options = { ttlMs, autoExtend: false }
+
+    test.each(THROWN)('rethrows %s', async (_, createThrown) => {
+      const [locksmith, other] = [create(), create()]
+      await other.using('warm-up', () => {})
+      const thrown = createThrown()
+      const before = thrown instanceof Error ? Object.keys(thrown) : []
+      const settled = await locksmith
+        .using(NAME, options, async (lock) => {
+          await happen(lock, other)
+          throw thrown
+        })
+        .then(
+          (value) => ({ value }),
+          (error) => ({ error }),
+        )
+      expect(settled).toHaveProperty('error')
+      expect((settled as { error: unknown }).error).toBe(thrown)
+      if (!(thrown instanceof Error)) return
+      expect(thrown.message).toBe('mine')
+      // The added `releaseError` property is not enumerable.
+      expect(Object.keys(thrown)).toEqual(before)
+      const { releaseError } = thrown as { releaseError?: unknown }
+      if (code === undefined) expect(releaseError).toBe((createThrown() as { releaseError?: unknown }).releaseError)
+      else expect(releaseError).toMatchObject({ code, key: NAME })
     })
-    expect(warnings.map((warning) => [warning.name, warning.code])).toEqual(code === undefined ? [] : [[NAME, code]])
-  })
-})
 
-describe('using', () => {
-  test('rejects options after the callback instead of ignoring them', async () => {
-    const locksmith = makeLocksmith()
-    const callWithOptionsLast = (using: (...args: any[]) => Promise<unknown>) => getRejection(using(() => 'ran', { waitMs: 5 }))
-    const expectedError = { code: 'LOCK_OPTION', option: 'options', message: expect.stringContaining('must come before the callback') }
-    expect(await callWithOptionsLast((...args) => locksmith.using(NAME, ...(args as [any, any])))).toMatchObject(expectedError)
-    expect(await callWithOptionsLast(locksmith.mutex(NAME).using as any)).toMatchObject(expectedError)
-  })
-
-  test('holds the lock while the callback runs, whether it returns or throws', async () => {
-    const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
-    const attempt = async () => {
-      expect(await other.tryAcquire(NAME)).toBeNull()
-    }
-    await locksmith.using(NAME, attempt)
-    await locksmith.using(NAME, { ttlMs: 5_000 }, attempt)
-    await locksmith.mutex(NAME).using(attempt)
-    const failAsync = async () => {
-      await attempt()
-      throw new Error('mine')
-    }
-    const failSync = () => {
-      throw new Error('mine')
-    }
-    for (const failing of [failAsync, failSync])
-      expect(await getRejection(locksmith.using(NAME, failing))).toMatchObject({ message: 'mine' })
-    await waitUntilFree(other, NAME)
-    await redis.expectOnlyTokens()
+    test('resolves to the result, and publishes a release failure as a warning', async () => {
+      const [locksmith, other] = [create(), create()]
+      await other.using('warm-up', () => {})
+      const result = { some: 'result' }
+      const warnings = await collectEvents('halocksmith:warning', async () => {
+        const settled = await locksmith.using(NAME, options, async (lock) => {
+          await happen(lock, other)
+          return result
+        })
+        expect(settled).toBe(result)
+      })
+      expect(warnings.map((warning) => [warning.name, warning.code])).toEqual(code === undefined ? [] : [[NAME, code]])
+    })
   })
 
-  test('accepts a synchronous callback', async () => {
-    const locksmith = makeLocksmith()
-    expect(await locksmith.using(NAME, () => 5)).toBe(5)
-    expect(await locksmith.using(NAME, () => undefined)).toBeUndefined()
-  })
+  describe('using', () => {
+    test('rejects options after the callback instead of ignoring them', async () => {
+      const locksmith = create()
+      const callWithOptionsLast = (using: (...args: any[]) => Promise<unknown>) => getRejection(using(() => 'ran', { waitMs: 5 }))
+      const expectedError = { code: 'LOCK_OPTION', option: 'options', message: expect.stringContaining('must come before the callback') }
+      expect(await callWithOptionsLast((...args) => locksmith.using(NAME, ...(args as [any, any])))).toMatchObject(expectedError)
+      expect(await callWithOptionsLast(locksmith.mutex(NAME).using as any)).toMatchObject(expectedError)
+    })
 
-  test('does not call the callback if the lock is not acquired', async () => {
-    const [locksmith, other] = [makeLocksmith(), makeLocksmith()]
-    await other.acquire(NAME)
-    let calls = 0
-    const count = () => {
-      calls += 1
-    }
-    expect(await getRejection(locksmith.using(NAME, { waitMs: 0 }, count))).toMatchObject({ code: 'LOCK_TIMEOUT' })
-    expect(await getRejection(locksmith.using(NAME, { signal: AbortSignal.abort('reason') }, count))).toBe('reason')
-    expect(calls).toBe(0)
-  })
+    test('holds the lock while the callback runs, whether it returns or throws', async () => {
+      const [locksmith, other] = [create(), create()]
+      const attempt = async () => {
+        expect(await other.tryAcquire(NAME)).toBeNull()
+      }
+      await locksmith.using(NAME, attempt)
+      await locksmith.using(NAME, { ttlMs: 5_000 }, attempt)
+      await locksmith.mutex(NAME).using(attempt)
+      const failAsync = async () => {
+        await attempt()
+        throw new Error('mine')
+      }
+      const failSync = () => {
+        throw new Error('mine')
+      }
+      for (const failing of [failAsync, failSync])
+        expect(await getRejection(locksmith.using(NAME, failing))).toMatchObject({ message: 'mine' })
+      await waitUntilFree(other, NAME)
+      await store.expectNoLocks()
+    })
 
-  test('releases both locks when a nested callback for another name throws', async () => {
-    const locksmith = makeLocksmith()
-    const thrown = new Error('mine')
-    const nested = locksmith.using('outer', () =>
-      locksmith.using('inner', () => {
-        throw thrown
-      }),
-    )
-    expect(await getRejection(nested)).toBe(thrown)
-    await redis.expectOnlyTokens()
+    test('accepts a synchronous callback', async () => {
+      const locksmith = create()
+      expect(await locksmith.using(NAME, () => 5)).toBe(5)
+      expect(await locksmith.using(NAME, () => undefined)).toBeUndefined()
+    })
+
+    test('does not call the callback if the lock is not acquired', async () => {
+      const [locksmith, other] = [create(), create()]
+      await other.acquire(NAME)
+      let calls = 0
+      const count = () => {
+        calls += 1
+      }
+      expect(await getRejection(locksmith.using(NAME, { waitMs: 0 }, count))).toMatchObject({ code: 'LOCK_TIMEOUT' })
+      expect(await getRejection(locksmith.using(NAME, { signal: AbortSignal.abort('reason') }, count))).toBe('reason')
+      expect(calls).toBe(0)
+    })
+
+    test('releases both locks when a nested callback for another name throws', async () => {
+      const locksmith = create()
+      const thrown = new Error('mine')
+      const nested = locksmith.using('outer', () =>
+        locksmith.using('inner', () => {
+          throw thrown
+        }),
+      )
+      expect(await getRejection(nested)).toBe(thrown)
+      await store.expectNoLocks()
+    })
   })
 })

@@ -1,11 +1,10 @@
 import postgresJs from 'postgres'
 import { describe, expect, onTestFinished, type TestContext, test } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
-import { collectEvents, getRejection, waitForWaiters } from '../../support/locksmiths.js'
+import { collectEvents, getRejection, useLocksmiths, waitForWaiters } from '../../support/locksmiths.js'
 import { skipAhead } from '../../support/real-clocks.js'
 import { findPgBouncer, NO_PGBOUNCER, type PgBouncerOptions, startPgBouncer } from '../../support/servers/pgbouncer.js'
 import { usePostgres } from '../../support/servers/postgres.js'
-import { usePostgresLocksmiths } from '../../support/servers/postgres-locks.js'
 import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
@@ -13,7 +12,7 @@ import { until } from '../../support/util/until.js'
 /** What the first lock costs, and locking without a LISTEN connection. */
 
 const postgres = usePostgres()
-const createLocksmith = usePostgresLocksmiths()
+const createLocksmith = useLocksmiths()
 /** What a password adds to the login. */
 const SCRAM_ROUND_TRIPS = 2
 const getUrl = ({ port }: { port: number } = postgres.server) => postgres.server.url({ port })

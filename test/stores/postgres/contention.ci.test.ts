@@ -5,9 +5,9 @@ import { Contender } from '../../../src/store/documents/contention.js'
 import { SERVER_TIME_SQL } from '../../../src/store/postgres/server-clock.js'
 import { LockTable } from '../../../src/store/postgres/table/lock-table.js'
 import { ContentionFailure } from '../../../src/store/store.js'
+import { useLocksmiths } from '../../support/locksmiths.js'
 import { ON_ALL_STORES, unpackRelease } from '../../support/released.js'
 import { type TestDatabase, usePostgres } from '../../support/servers/postgres.js'
-import { usePostgresLocksmiths } from '../../support/servers/postgres-locks.js'
 import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { createRequest, expectGrant, openPostgres, TTL_MS } from '../../support/store/claims.js'
 import { until } from '../../support/util/until.js'
@@ -15,7 +15,7 @@ import { until } from '../../support/util/until.js'
 /** A process that keeps losing the race between its read and its write reserves the row. */
 
 const postgres = usePostgres()
-const createLocksmith = usePostgresLocksmiths()
+const createLocksmith = useLocksmiths()
 
 const TABLE = 'halocksmith.halocksmith'
 const { reserveSql } = new LockTable({ schema: 'halocksmith', name: 'halocksmith', createsSchema: true }, 'false')

@@ -2,9 +2,7 @@ import { test } from 'vitest'
 import { HISTORY_TEST_TIMEOUT_MS, runHistoryTest } from '../../histories/history-test.js'
 import { POSTGRES } from '../../histories/postgres.js'
 import { useWorkers } from '../../support/processes/processes.js'
-import { usePostgresLocksmiths } from '../../support/servers/postgres-locks.js'
 
-usePostgresLocksmiths()
 useWorkers('file')
 
 test(`four processes with four claims each survive server faults on ${POSTGRES.name}`, {

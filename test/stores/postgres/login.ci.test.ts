@@ -8,10 +8,10 @@ import postgresJs from 'postgres'
 import { afterAll, afterEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { HOST } from '../../../scripts/postgres-server.mjs'
 import { createDriverForClient } from '../../../src/store/postgres/drivers/drivers.js'
-import { getRejection } from '../../support/locksmiths.js'
+import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { findPgBouncer, NO_PGBOUNCER, startPgBouncer } from '../../support/servers/pgbouncer.js'
 import { usePostgres } from '../../support/servers/postgres.js'
-import { expectNoSecret, usePostgresLocksmiths } from '../../support/servers/postgres-locks.js'
+import { expectNoSecret } from '../../support/servers/postgres-locks.js'
 import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { PASSWORD } from '../../support/servers/postgres-server.js'
 import { tlsFile } from '../../support/servers/tls.js'
@@ -22,7 +22,7 @@ const sockets = mkdtempSync(join(tmpdir(), 'halocksmith-sockets-'))
 chmodSync(sockets, 0o777)
 afterAll(() => rmSync(sockets, { recursive: true, force: true }))
 const postgres = usePostgres({ tls: true, settings: { unix_socket_directories: sockets } })
-const makeLocksmith = usePostgresLocksmiths()
+const makeLocksmith = useLocksmiths()
 afterEach(() => void vi.unstubAllEnvs())
 
 const server = () => ({ host: HOST, port: postgres.port, user: 'postgres', database: 'postgres' })

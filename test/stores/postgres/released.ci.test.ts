@@ -4,12 +4,10 @@ import { testHandoff, testSharedFeatures, testStoredData, useMixedFleet } from '
 import { useObserver } from '../../support/observer.js'
 import { ON_ALL_STORES, THIRD_RELEASE } from '../../support/released.js'
 import { usePostgres } from '../../support/servers/postgres.js'
-import { usePostgresLocksmiths } from '../../support/servers/postgres-locks.js'
 
 /** Processes of a released version and of the current version share one lock table. */
 
 const postgres = usePostgres()
-usePostgresLocksmiths()
 const observer = useObserver(postgres)
 
 describe.each(ON_ALL_STORES)('$commit and the current version', (release) => {

@@ -3,8 +3,8 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
 import { ServerClock } from '../../../src/store/postgres/server-clock.js'
 import { systemClock } from '../../../src/util/time/clock.js'
+import { useLocksmiths } from '../../support/locksmiths.js'
 import { type TestDatabase, usePostgres } from '../../support/servers/postgres.js'
-import { usePostgresLocksmiths } from '../../support/servers/postgres-locks.js'
 import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { createRequest, expectGrant, openPostgres } from '../../support/store/claims.js'
 import { until } from '../../support/util/until.js'
@@ -12,7 +12,7 @@ import { until } from '../../support/util/until.js'
 /** How much work a lock causes on the server, and the checks that make it safe to grant a name without reading it. */
 
 const postgres = usePostgres({ settings: { autovacuum: 'off' } })
-const createLocksmith = usePostgresLocksmiths()
+const createLocksmith = useLocksmiths()
 
 const HOUR_MS = 3_600_000
 

@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest'
+import { useLocksmiths } from '../../support/locksmiths.js'
 import { usePostgres } from '../../support/servers/postgres.js'
-import { usePostgresLocksmiths } from '../../support/servers/postgres-locks.js'
 
 /** With this delay, a crash loses a write that its own commit did not flush. */
 const postgres = usePostgres({ settings: { wal_writer_delay: '10s' } })
-const makeLocksmith = usePostgresLocksmiths()
+const makeLocksmith = useLocksmiths()
 
 /** A deferred trigger runs at the commit, so it sees the setting that the commit uses. */
 const RECORD_COMMITS = `CREATE TABLE commits (setting text);

@@ -7,16 +7,17 @@ import { checkPostgres } from '../../../src/cli/commands/doctor/postgres/checks.
 import { onLockEvent } from '../../../src/events.js'
 import type { Locksmith, LocksmithOptions } from '../../../src/index.js'
 import { resolvePostgresOptions } from '../../../src/store/postgres/options.js'
+import { useLocksmiths } from '../../support/locksmiths.js'
 import { THIRD_RELEASE, unpackRelease } from '../../support/released.js'
 import { startPgBouncer } from '../../support/servers/pgbouncer.js'
 import { type TestDatabase, usePostgres } from '../../support/servers/postgres.js'
-import { expectPermanentError, usePostgresLocksmiths } from '../../support/servers/postgres-locks.js'
+import { expectPermanentError } from '../../support/servers/postgres-locks.js'
 import { until } from '../../support/util/until.js'
 
 /** Which lock table is used without the `table` option, and who can access it. */
 
 const postgres = usePostgres()
-const createLocksmith = usePostgresLocksmiths()
+const createLocksmith = useLocksmiths()
 
 const OWN = 'halocksmith.halocksmith'
 const PUBLIC = 'public.halocksmith'

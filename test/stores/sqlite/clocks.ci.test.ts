@@ -4,7 +4,6 @@ import { describe, expect, test } from 'vitest'
 import { processState } from '../../../scripts/processes.mjs'
 import { DATABASE_FILE } from '../../../src/store/file/directory/file-names.js'
 import { openReadOnly } from '../../../src/store/file/sqlite.js'
-import { useFileLocksmiths } from '../../support/file/locks.js'
 import { createTempDir } from '../../support/file/temp-dir.js'
 import { type LockWorker, spawnLockWorker } from '../../support/processes/lock-worker.js'
 import { type ClockOffsets, useMachineClocks } from '../../support/processes/machine-clocks.js'
@@ -13,7 +12,6 @@ import { ON_ALL_STORES, type ReleasedVersion, unpackRelease } from '../../suppor
 
 /** Processes with different clocks and boot ids share one time. `test/package` repeats the basics on Bun and Deno themselves. */
 
-useFileLocksmiths()
 useWorkers()
 const clocks = useMachineClocks()
 

@@ -3,7 +3,6 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { MARKER_FILE } from '../../../src/store/file/directory/file-names.js'
-import { useFileLocksmiths } from '../../support/file/locks.js'
 import { createTempDir } from '../../support/file/temp-dir.js'
 import { type LockWorker, spawnLockWorker } from '../../support/processes/lock-worker.js'
 import { useMachineClocks } from '../../support/processes/machine-clocks.js'
@@ -15,7 +14,6 @@ import { until } from '../../support/util/until.js'
 
 /** Processes that take the macOS branches, in a directory whose path is too long for a socket. */
 
-useFileLocksmiths()
 useWorkers()
 const clocks = useMachineClocks()
 

@@ -1,6 +1,5 @@
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { useFileLocksmiths } from '../../support/file/locks.js'
 import { RemoteDatabase } from '../../support/file/remote-database.js'
 import { createTempDir, useLockDir } from '../../support/file/temp-dir.js'
 import { getRejection } from '../../support/locksmiths.js'
@@ -10,7 +9,6 @@ import { ON_ALL_STORES } from '../../support/released.js'
 
 /** Processes of a released version and of the current version share a lock directory. */
 
-useFileLocksmiths()
 const storeOptions = { url: `file:${useLockDir()}` }
 const observer = useObserver(storeOptions)
 

@@ -2,7 +2,6 @@ import type { AcquireOptions } from '../../../src/index.js'
 import { type HistoryEvent, type HoldRecord, readEvents, sortByTime } from '../histories/history.js'
 import { HistoryFile } from '../histories/history-file.js'
 import { ExclusionRule, getProcessLabel } from '../histories/rules/exclusion.js'
-import type { TestRedis } from '../servers/redis.js'
 import { until } from '../util/until.js'
 import { spawnWorker, type Worker } from './processes.js'
 import { measureStall } from './stall.js'
@@ -27,15 +26,15 @@ export class LeaderCandidates {
   #started = 0
 
   constructor(
-    private readonly redis: TestRedis,
+    private readonly store: { readonly url: string },
     private readonly options: AcquireOptions,
   ) {}
 
   /** Starts another candidate, and resolves when it is connected. */
   async start(): Promise<void> {
     const label = `p${++this.#started}`
-    const { options, redis } = this
-    const args = { label, name: 'leader', options, historyFile: this.#history.path, locksmith: { url: redis.url } }
+    const { options, store } = this
+    const args = { label, name: 'leader', options, historyFile: this.#history.path, locksmith: { url: store.url } }
     const worker = spawnWorker('leader.mjs', args)
     this.#workers.set(label, worker)
     await worker.next('ready')

@@ -1,12 +1,11 @@
 /** Helpers for using the PostgreSQL store from the test process and from its workers. */
 
 import { inspect } from 'node:util'
-import { afterEach, expect, onTestFinished } from 'vitest'
-import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
+import { expect, onTestFinished } from 'vitest'
+import { type LocksmithOptions } from '../../../src/index.js'
 import { checkIntervals, type HistoryReport } from '../histories/history.js'
 import { HistoryTail } from '../histories/history-tail.js'
 import { getRejection } from '../locksmiths.js'
-import { MODE_OPTIONS } from '../mode.mjs'
 import { createTempFile, startCycles } from '../processes/contention.js'
 import { type CycleReport, type LockWorker, spawnLockWorker } from '../processes/lock-worker.js'
 import { measureStall } from '../processes/stall.js'
@@ -15,22 +14,6 @@ import { until } from '../util/until.js'
 import { PASSWORD } from './postgres-server.js'
 
 const NS_PER_MS = 1e6
-
-/** Returns a function that creates locksmiths, which are closed after each test. */
-export function usePostgresLocksmiths(): (options: LocksmithOptions) => Locksmith {
-  // The PostgreSQL store has no batch size and rejects `batchLimit`. Child processes inherit the variable.
-  const { batchLimit: _, ...mode } = MODE_OPTIONS
-  process.env.HALOCKSMITH_TEST_OPTIONS = JSON.stringify(mode)
-  const locksmiths: Locksmith[] = []
-  afterEach(async () => {
-    await Promise.all(locksmiths.splice(0).map((locksmith) => locksmith.close()))
-  })
-  return (options) => {
-    const locksmith = createLocksmith({ ...mode, ...options })
-    locksmiths.push(locksmith)
-    return locksmith
-  }
-}
 
 /** Starts lock workers that share one database. */
 export function spawnLockWorkers(url: string, count: number, options: LocksmithOptions = {}): Promise<LockWorker[]> {

@@ -2,10 +2,10 @@ import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { systemClock } from '../../../../src/util/time/clock.js'
-import { getRejection } from '../../../support/locksmiths.js'
+import { getRejection, useLocksmiths } from '../../../support/locksmiths.js'
 import { skipAhead } from '../../../support/real-clocks.js'
 import { TestDatabase, usePostgres } from '../../../support/servers/postgres.js'
-import { expectPermanentError, usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
+import { expectPermanentError } from '../../../support/servers/postgres-locks.js'
 import { PostgresProxy } from '../../../support/servers/postgres-proxy.js'
 import { settles } from '../../../support/util/settles.js'
 import { until } from '../../../support/util/until.js'
@@ -13,7 +13,7 @@ import { until } from '../../../support/util/until.js'
 /** Which errors are retried and which reject, and what an idle locksmith sends. */
 
 const postgres = usePostgres()
-const createLocksmith = usePostgresLocksmiths()
+const createLocksmith = useLocksmiths()
 
 const OPTIONS = { postgres: { table: 'public.locks' }, prefix: 'app:', ttlMs: 600_000 }
 

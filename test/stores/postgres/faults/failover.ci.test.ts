@@ -1,8 +1,8 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { getRejection } from '../../../support/locksmiths.js'
+import { getRejection, useLocksmiths } from '../../../support/locksmiths.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
-import { Contenders, expectPermanentError, usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
+import { Contenders, expectPermanentError } from '../../../support/servers/postgres-locks.js'
 import { PostgresProxy } from '../../../support/servers/postgres-proxy.js'
 import type { PostgresServer } from '../../../support/servers/postgres-server.js'
 import { settles } from '../../../support/util/settles.js'
@@ -11,7 +11,7 @@ import { settles } from '../../../support/util/settles.js'
 
 describe.each([true, false])('synchronous replication: %j', (synchronous) => {
   const postgres = usePostgres()
-  const createLocksmith = usePostgresLocksmiths()
+  const createLocksmith = useLocksmiths()
   useWorkers()
 
   async function startReplica(): Promise<PostgresServer> {

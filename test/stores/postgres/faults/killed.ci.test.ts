@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest'
 import { abortedBefore, getServerExpiryMs } from '../../../support/faults/event-log.js'
-import { waitForWaiters } from '../../../support/locksmiths.js'
+import { useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import type { LockWorker } from '../../../support/processes/lock-worker.js'
 import { stopPolling } from '../../../support/processes/polling.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
-import { Contenders, spawnLockWorkers, usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
+import { Contenders, spawnLockWorkers } from '../../../support/servers/postgres-locks.js'
 import { parseSeed, Random } from '../../../support/util/random.mjs'
 import { settles } from '../../../support/util/settles.js'
 
@@ -17,7 +17,7 @@ const KILLS = Number(process.env.HALOCKSMITH_KILLS ?? 4)
 const LONG_LEASE = { ttlMs: 600_000 }
 
 const postgres = usePostgres()
-const createLocksmith = usePostgresLocksmiths()
+const createLocksmith = useLocksmiths()
 useWorkers()
 
 test('preserves mutual exclusion across crashes, and resumes after each restart', { timeout: 60_000 + KILLS * 10_000 }, async () => {

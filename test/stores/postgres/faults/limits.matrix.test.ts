@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import { getRejection, waitForWaiters } from '../../../support/locksmiths.js'
+import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { stopPolling } from '../../../support/processes/polling.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { type TestDatabase, usePostgres } from '../../../support/servers/postgres.js'
-import { expectNoSecret, usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
+import { expectNoSecret } from '../../../support/servers/postgres-locks.js'
 import type { Login } from '../../../support/servers/postgres-server.js'
 import { settles } from '../../../support/util/settles.js'
 import { until } from '../../../support/util/until.js'
@@ -11,7 +11,7 @@ import { until } from '../../../support/util/until.js'
 /** Server settings that cancel statements, terminate sessions or limit connections. */
 
 const postgres = usePostgres({ settings: { max_connections: 20, superuser_reserved_connections: 5 } })
-const createTestLocksmith = usePostgresLocksmiths()
+const createTestLocksmith = useLocksmiths()
 useWorkers()
 
 const CREATE_PRIVILEGES = ['CREATE ON SCHEMA public']

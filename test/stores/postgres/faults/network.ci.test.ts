@@ -1,17 +1,17 @@
 import { createServer, type Socket } from 'node:net'
 import { expect, onTestFinished, test } from 'vitest'
-import { getRejection, waitForWaiters } from '../../../support/locksmiths.js'
+import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { stopPolling } from '../../../support/processes/polling.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
-import { Contenders, expectNoSecret, usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
+import { Contenders, expectNoSecret } from '../../../support/servers/postgres-locks.js'
 import { PostgresProxy } from '../../../support/servers/postgres-proxy.js'
 import { settles } from '../../../support/util/settles.js'
 
 /** The server is healthy, but the network to it fails. */
 
 const postgres = usePostgres()
-const createLocksmith = usePostgresLocksmiths()
+const createLocksmith = useLocksmiths()
 useWorkers()
 
 /** The lease outlasts the test, so progress never depends on a lease expiring. */

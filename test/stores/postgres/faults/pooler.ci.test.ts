@@ -3,19 +3,19 @@ import postgresJs from 'postgres'
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import type { PostgresDriver } from '../../../../src/store/postgres/drivers/driver-connection.js'
 import { createDriverForClient } from '../../../../src/store/postgres/drivers/drivers.js'
-import { getRejection, waitForWaiters } from '../../../support/locksmiths.js'
+import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { skipAhead } from '../../../support/real-clocks.js'
 import { findPgBouncer, NO_PGBOUNCER, type PgBouncer, startPgBouncer } from '../../../support/servers/pgbouncer.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
-import { Contenders, expectPermanentError, usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
+import { Contenders, expectPermanentError } from '../../../support/servers/postgres-locks.js'
 import { settles } from '../../../support/util/settles.js'
 import { until } from '../../../support/util/until.js'
 
 /** Applications that connect through PgBouncer in transaction mode without being configured for it. */
 
 const postgres = usePostgres()
-const createLocksmith = usePostgresLocksmiths()
+const createLocksmith = useLocksmiths()
 useWorkers()
 
 let bouncer: PgBouncer

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest'
-import { getRejection, waitForWaiters } from '../../../support/locksmiths.js'
+import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { spawnLockWorker } from '../../../support/processes/lock-worker.js'
 import { stopPolling } from '../../../support/processes/polling.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
-import { Contenders, usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
+import { Contenders } from '../../../support/servers/postgres-locks.js'
 import { settles } from '../../../support/util/settles.js'
 import { until } from '../../../support/util/until.js'
 
@@ -12,7 +12,7 @@ import { until } from '../../../support/util/until.js'
 
 /** With this delay, a crash loses every write that its own commit did not flush. */
 const postgres = usePostgres({ settings: { wal_writer_delay: '10s' } })
-const createTestLocksmith = usePostgresLocksmiths()
+const createTestLocksmith = useLocksmiths()
 useWorkers()
 
 test('synchronous_commit = off: a lock is still held after a crash', async () => {

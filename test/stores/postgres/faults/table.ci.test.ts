@@ -1,19 +1,19 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { LocksmithOptions } from '../../../../src/index.js'
-import { waitForWaiters } from '../../../support/locksmiths.js'
+import { useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { expectNoFailures } from '../../../support/processes/contention.js'
 import type { LockWorker } from '../../../support/processes/lock-worker.js'
 import { stopPolling } from '../../../support/processes/polling.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { startPgBouncer } from '../../../support/servers/pgbouncer.js'
 import { type TestDatabase, usePostgres } from '../../../support/servers/postgres.js'
-import { expectPermanentError, spawnLockWorkers, usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
+import { expectPermanentError, spawnLockWorkers } from '../../../support/servers/postgres-locks.js'
 import { settles } from '../../../support/util/settles.js'
 
 /** The lock table: the privileges to create and use it, and external changes to it. */
 
 const postgres = usePostgres()
-const createLocksmith = usePostgresLocksmiths()
+const createLocksmith = useLocksmiths()
 useWorkers()
 
 const PRIVILEGES = ['SELECT', 'INSERT', 'UPDATE', 'DELETE']

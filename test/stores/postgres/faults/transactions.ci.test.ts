@@ -2,17 +2,16 @@ import pg from 'pg'
 import postgresJs from 'postgres'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { Locksmith } from '../../../../src/index.js'
-import { getRejection, waitForWaiters } from '../../../support/locksmiths.js'
+import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { type TestDatabase, usePostgres } from '../../../support/servers/postgres.js'
-import { usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
 import { settles } from '../../../support/util/settles.js'
 import { until } from '../../../support/util/until.js'
 
 /** Transactions of the caller and of other sessions that run concurrently with locks. */
 
 const postgres = usePostgres()
-const createLocksmith = usePostgresLocksmiths()
+const createLocksmith = useLocksmiths()
 useWorkers()
 
 const TTL_MS = 2_000

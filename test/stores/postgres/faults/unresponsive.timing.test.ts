@@ -1,14 +1,13 @@
 import { expect, test } from 'vitest'
-import { getRejection } from '../../../support/locksmiths.js'
+import { getRejection, useLocksmiths } from '../../../support/locksmiths.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
-import { usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
 import { PostgresProxy } from '../../../support/servers/postgres-proxy.js'
 import { expectWithin } from '../../../support/util/expect-within.js'
 
 /** Timeouts of PostgreSQL requests, measured in real time. */
 
 const postgres = usePostgres()
-const makeLocksmith = usePostgresLocksmiths()
+const makeLocksmith = useLocksmiths()
 
 /** Timeouts that apply to an unresponsive server, and the tolerance for a slow machine. */
 const REQUEST_TIMEOUT_MS = 2_000

@@ -2,10 +2,10 @@ import { inspect } from 'node:util'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { HOST } from '../../../../scripts/postgres-server.mjs'
 import { freePort } from '../../../../scripts/redis-server.mjs'
-import { getRejection, waitForWaiters } from '../../../support/locksmiths.js'
+import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { stopPolling } from '../../../support/processes/polling.js'
 import { type TestDatabase, usePostgres } from '../../../support/servers/postgres.js'
-import { expectNoSecret, expectPermanentError, usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
+import { expectNoSecret, expectPermanentError } from '../../../support/servers/postgres-locks.js'
 import { PASSWORD } from '../../../support/servers/postgres-server.js'
 import { tlsFile } from '../../../support/servers/tls.js'
 import { settles } from '../../../support/util/settles.js'
@@ -13,7 +13,7 @@ import { settles } from '../../../support/util/settles.js'
 /** Valid and invalid PostgreSQL connection URLs. */
 
 const postgres = usePostgres({ tls: true })
-const createTestLocksmith = usePostgresLocksmiths()
+const createTestLocksmith = useLocksmiths()
 
 describe('over TLS', () => {
   const CA = `sslrootcert=${encodeURIComponent(tlsFile('authority.pem'))}`

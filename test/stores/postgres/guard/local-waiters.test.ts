@@ -4,15 +4,14 @@ import type pg from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { guard } from '../../../../src/fence/index.js'
 import type { HeldLock, Locksmith } from '../../../../src/index.js'
-import { waitForWaiters } from '../../../support/locksmiths.js'
+import { useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { ON_ALL_STORES, unpackRelease } from '../../../support/released.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
-import { usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
 
 /** A guarded transaction excludes waiters of the same process until it ends, even if the lock is released first. */
 
 const postgres = usePostgres()
-const makeLocksmith = usePostgresLocksmiths()
+const makeLocksmith = useLocksmiths()
 const WRITERS = 4
 
 async function connect(): Promise<pg.Client> {

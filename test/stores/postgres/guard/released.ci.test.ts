@@ -7,12 +7,10 @@ import { getRejection } from '../../../support/locksmiths.js'
 import { useMixedFleet } from '../../../support/mixed-fleet.js'
 import { ON_ALL_STORES, unpackRelease } from '../../../support/released.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
-import { usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
 
 /** A transaction that one version protects with `guard()` is safe from processes that lock with the other version. */
 
 const postgres = usePostgres()
-usePostgresLocksmiths()
 
 describe.each(ON_ALL_STORES)('$commit and the current version', (release) => {
   const sides = useMixedFleet(release, postgres)

@@ -5,15 +5,14 @@ import type pg from 'pg'
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { guard } from '../../../../src/fence/index.js'
 import type { Locksmith, LocksmithOptions } from '../../../../src/index.js'
-import { getRejection, waitForWaiters } from '../../../support/locksmiths.js'
+import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { useWaitsAfterReply } from '../../../support/real-clocks.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
-import { usePostgresLocksmiths } from '../../../support/servers/postgres-locks.js'
 
 /** `using()` with `guard()` as a replacement for `pg_advisory_xact_lock()`: a transaction that is open around the callback. */
 
 const postgres = usePostgres()
-const makeLocksmith = usePostgresLocksmiths()
+const makeLocksmith = useLocksmiths()
 useWaitsAfterReply()
 const SNAPSHOT_LEVELS = ['REPEATABLE READ', 'SERIALIZABLE']
 const table = 'public.locks'

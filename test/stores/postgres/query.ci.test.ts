@@ -1,12 +1,10 @@
 import { expect, test } from 'vitest'
 import { LIST_PAGE_SIZE } from '../../../src/store/postgres/table/lock-table.js'
-import { testBetweenProcesses } from '../../support/processes/between-processes.js'
+import { useLocksmiths } from '../../support/locksmiths.js'
 import { usePostgres } from '../../support/servers/postgres.js'
-import { usePostgresLocksmiths } from '../../support/servers/postgres-locks.js'
 
 const postgres = usePostgres()
-const makeLocksmith = usePostgresLocksmiths()
-testBetweenProcesses(postgres, () => makeLocksmith({ url: postgres.url }), false)
+const makeLocksmith = useLocksmiths()
 
 test.each([LIST_PAGE_SIZE, 2 * LIST_PAGE_SIZE + 1])('query() lists each of %i locks once, and none with another prefix', async (count) => {
   const locksmith = makeLocksmith({ url: postgres.url })
