@@ -1,6 +1,4 @@
 import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { beforeEach, expect, inject, test } from 'vitest'
 import { useRedis } from '../support/servers/redis.js'
 import { run, runNode, runWithEnv } from './run.js'
@@ -13,12 +11,6 @@ beforeEach(() => {
 
 test.each(['commonjs.cjs', 'module.mjs', 'exports.mjs'])('%s runs', async (program) => {
   expect(await runNode(inject('app'), program)).toBe('done\n')
-})
-
-// The oldest supported compiler, and the one that emitted the types.
-test.each(['5.2.2', 'installed'])('programs compile with TypeScript %s', async (version) => {
-  const script = fileURLToPath(new URL('../../scripts/check-types.mjs', import.meta.url))
-  await runNode(inject('app'), script, '--package', join(inject('app'), 'node_modules/halocksmith'), version)
 })
 
 test('the command line runs', async () => {

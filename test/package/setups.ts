@@ -41,7 +41,8 @@ const withClient = (pinned: string, imports: string, create: string, close: stri
 
 const sqlite = (runtime: Runtime, rest: Partial<Program> = {}) => withOptions("{ url: 'file:' + directory }", { runtime, ...rest })
 const PREBUILT_SQLITE = sqlite('Node.js 20', { packages: ['@photostructure/sqlite'] })
-const BETTER_SQLITE = sqlite('Node.js 20', { packages: ['better-sqlite3'] })
+/** Compiling this driver takes minutes. */
+const BETTER_SQLITE: Setup = { ...sqlite('Node.js 20', { packages: ['better-sqlite3'] }), matrix: true }
 /** The project and `directory` are both inside the parent directory. */
 const PERMISSIONS = ['--permission', '--allow-fs-read=..', '--allow-fs-write=..']
 

@@ -43,7 +43,7 @@ export async function installPinned(source: string, buildEnv?: NodeJS.ProcessEnv
 }
 
 /** `link` appears only when `fill` has succeeded. It is a symbolic link because a conda environment cannot be renamed. */
-async function cached(link: string, fill: (target: string) => Promise<unknown>): Promise<string> {
+export async function cached(link: string, fill: (target: string) => Promise<unknown>): Promise<string> {
   await mkdir(join(link, '..'), { recursive: true })
   const marker = `${link}.installing`
   // Test files run in parallel, and would each compile the same addon.
