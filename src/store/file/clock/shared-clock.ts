@@ -162,8 +162,10 @@ export class SharedClock {
   /** Derives this process's offset from the recorded ones, and writes a checkpoint. Returns the store's time. */
   private synchronize(row: ClockRow): number {
     const { boot, isShared } = this.context
-    const hasLegacy = this.context.isAnyAlive(isLegacyProcess)
     const clocks = readClocks({ monotonicMs: hrtimeMs, wallMs, uptimeMs })
+    // The search reads the whole directory. A legacy process without a session matters only if the time departs from its own.
+    const isUnaffected = row.has_older === 0 && this.deriveOffsetMs(row, clocks, false) === getExactLegacyOffsetMs(row, boot)
+    const hasLegacy = !isUnaffected && this.context.isAnyAlive(isLegacyProcess)
     this.offsetMs = Math.max(this.offsetMs, this.deriveOffsetMs(row, clocks, hasLegacy))
     const nowMs = this.catchUp(hasLegacy ? { ...row, has_older: 1 } : row)
     // Round down, and keep the recorded offset while it is accurate. The rounding errors of many processes would otherwise accumulate.

@@ -5,7 +5,7 @@
 
 import { existsSync } from 'node:fs'
 import { hrtimeMs, wallMs } from '../../../util/time/native-timers.js'
-import { readBootIdentity } from '../clock/boot-identity.js'
+import { type BootIdentity, readBootIdentity } from '../clock/boot-identity.js'
 import type { MachineRow } from '../clock/legacy-compat.js'
 import { SharedClock, type SharedClockContext } from '../clock/shared-clock.js'
 import type { DirectoryKind } from '../directory/directory.js'
@@ -65,15 +65,15 @@ export class LockDatabase {
     let hasEntered = false
     try {
       LockDatabase.closeStale(guard.path)
+      const boot = readBootIdentity()
       hasEntered = guard.tryEnter(hrtimeMs() + SPIN_MS)
       if (!hasEntered) throw createBusyError()
       const isNew = !existsSync(guard.path)
       db = openConnection(guard.path)
       if (isNew) copyDirectoryPermissions(dir, guard.path)
-      const clock = initialize(db, dir, kind)
+      const clock = initialize(db, dir, kind, boot)
       const sql = prepareStatements(db)
       const tables = new Tables(db)
-      begin(sql, hrtimeMs() + SPIN_MS)
       register(tables)
       sql.commit.run()
       const database = new LockDatabase(guard, db, sql, tables, clock)
@@ -143,8 +143,8 @@ export class LockDatabase {
   }
 }
 
-/** Checks the format, and creates the tables if they are missing. May leave a transaction open if it throws. */
-function initialize(db: SqliteConnection, dir: string, kind: DirectoryKind): SharedClock {
+/** Checks the format, and creates the tables if they are missing. Leaves a write transaction open. */
+function initialize(db: SqliteConnection, dir: string, kind: DirectoryKind, boot: BootIdentity): SharedClock {
   // Check before any write, because another application's database must not be modified.
   db.exec('BEGIN')
   const isEmpty = checkFormat(db, dir)
@@ -156,14 +156,12 @@ function initialize(db: SqliteConnection, dir: string, kind: DirectoryKind): Sha
   if (isEmpty && checkFormat(db, dir)) db.exec(getSchemaSql(db.schema))
   const livenessFiles = new LivenessFiles(dir, '')
   const context: SharedClockContext = {
-    boot: readBootIdentity(),
+    boot,
     isShared: kind === 'shared',
     isAnyAlive: (filter) => livenessFiles.isAnyAlive(filter),
   }
   if (context.isShared) rejectOtherSystem(db, dir, context)
-  const clock = new SharedClock(db, context)
-  db.exec('COMMIT')
-  return clock
+  return new SharedClock(db, context)
 }
 
 function prepareStatements(db: SqliteConnection): TransactionStatements {

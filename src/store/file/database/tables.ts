@@ -33,14 +33,17 @@ export interface DocumentRow {
 
 /** Caches what an uncontended lock reads again and again. The cache is valid until another connection writes, or a rollback. */
 export class Tables {
-  private readonly sql: Readonly<Record<keyof typeof STATEMENTS, SqliteStatement>>
+  private readonly prepared: Partial<Record<keyof typeof STATEMENTS, SqliteStatement>> = {}
   /** The documents that this connection wrote last, by key. */
   private readonly written = new BoundedMap<string, string>(MAX_CACHED_DOCUMENTS)
   /** The process id of each session that has been looked up and exists. */
   private readonly processes = new Map<string, string>()
 
-  constructor(db: SqliteConnection) {
-    this.sql = Object.fromEntries(Object.entries(STATEMENTS).map(([name, text]) => [name, db.prepare(text)])) as Tables['sql']
+  constructor(private readonly db: SqliteConnection) {}
+
+  /** Prepares a statement at its first use, because other processes wait meanwhile. */
+  private sql(name: keyof typeof STATEMENTS): SqliteStatement {
+    return (this.prepared[name] ??= this.db.prepare(STATEMENTS[name]))
   }
 
   clearCache(): void {
@@ -49,62 +52,62 @@ export class Tables {
   }
 
   getDocument(key: string): string | undefined {
-    return this.written.get(key) ?? (this.sql.get.get(key) as { state: string } | undefined)?.state
+    return this.written.get(key) ?? (this.sql('get').get(key) as { state: string } | undefined)?.state
   }
 
   /** @param expiresAtMs when the document may be pruned, or null for never */
   putDocument(key: string, document: string, expiresAtMs: number | null): void {
-    this.sql.put.run(key, document, expiresAtMs)
+    this.sql('put').run(key, document, expiresAtMs)
     this.written.set(key, document)
   }
 
   deleteDocument(key: string): void {
-    this.sql.remove.run(key)
+    this.sql('remove').run(key)
     this.written.delete(key)
   }
 
   /** Deletes a few expired documents, and returns whether there were any. */
   prune(nowMs: number): boolean {
-    const hasPruned = this.sql.prune.run(nowMs).changes > 0
+    const hasPruned = this.sql('prune').run(nowMs).changes > 0
     if (hasPruned) this.written.clear()
     return hasPruned
   }
 
   /** Returns the matching documents (see `DocumentBackend.list`) of the page that begins at a key, and the first key of the next page. */
   listPage(start: string, marker: string): { rows: DocumentRow[]; next: string | undefined } {
-    const next = (this.sql.nextPageStart.get(start) as { name: string } | undefined)?.name
-    return { rows: this.sql.listPage.all(start, next ?? null, marker) as DocumentRow[], next }
+    const next = (this.sql('nextPageStart').get(start) as { name: string } | undefined)?.name
+    return { rows: this.sql('listPage').all(start, next ?? null, marker) as DocumentRow[], next }
   }
 
   /** Returns the id of a session's process, or undefined if the session has ended. */
   getProcess(session: string): string | undefined {
     const cached = this.processes.get(session)
     if (cached !== undefined) return cached
-    const process = (this.sql.getProcess.get(session) as { process: string } | undefined)?.process
+    const process = (this.sql('getProcess').get(session) as { process: string } | undefined)?.process
     if (process !== undefined) this.processes.set(session, process)
     return process
   }
 
   listProcesses(): string[] {
-    return (this.sql.listProcesses.all() as { process: string }[]).map(({ process }) => process)
+    return (this.sql('listProcesses').all() as { process: string }[]).map(({ process }) => process)
   }
 
   listSessions(process: string): string[] {
-    return (this.sql.listProcessSessions.all(process) as { session: string }[]).map(({ session }) => session)
+    return (this.sql('listProcessSessions').all(process) as { session: string }[]).map(({ session }) => session)
   }
 
   insertSession(session: string, process: string): void {
-    this.sql.insertSession.run(session, process)
+    this.sql('insertSession').run(session, process)
     this.processes.delete(session)
   }
 
   deleteSession(session: string): void {
-    this.sql.deleteSession.run(session)
+    this.sql('deleteSession').run(session)
     this.processes.delete(session)
   }
 
   deleteProcessSessions(process: string): void {
-    this.sql.deleteProcessSessions.run(process)
+    this.sql('deleteProcessSessions').run(process)
     this.processes.clear()
   }
 }

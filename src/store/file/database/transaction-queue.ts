@@ -23,6 +23,8 @@ const REPORT_AFTER_MS = 200
 /** The random part of the retry delay grows with the wait, within these limits. Many processes would otherwise do nothing but retry. */
 const MIN_JITTER_MS = 2
 const MAX_JITTER_MS = 100
+/** A thread that has not committed yet holds no lock, and its attempts cost the most, so its delays are this much longer. */
+const NEWCOMER_FACTOR = 5
 /**
  * A thread whose event loop was busy for this long between two retries gets far fewer of them than the processes that it competes with. It
  * makes up for that by busy-waiting for a fraction of that time.
@@ -61,6 +63,7 @@ export class TransactionQueue<Context> {
   private soloCount = 0
   /** The last argument of {@link retry}. */
   private previousActiveMs = 0
+  private isNewcomer = true
   private committedAtMs: number | undefined
   /** Whether work has had to wait for another process since the queue was last empty. */
   isContended = false
@@ -169,6 +172,7 @@ export class TransactionQueue<Context> {
     try {
       if (tryTransaction(runEntries, spin) === BUSY) return this.observeWrites()
       this.committedAtMs = clock.now()
+      this.isNewcomer = false
       for (const result of results) this.dequeue()?.resolve(result)
     } catch (error) {
       if (count > 1) this.soloCount = count
@@ -187,7 +191,7 @@ export class TransactionQueue<Context> {
   }
 
   private waitToRetry(): Promise<void> {
-    const jitterMs = Math.min(MIN_JITTER_MS + this.blockedMs / 2, MAX_JITTER_MS)
+    const jitterMs = Math.min(MIN_JITTER_MS + this.blockedMs / 2, MAX_JITTER_MS) * (this.isNewcomer ? NEWCOMER_FACTOR : 1)
     // The caller awaits its work, and nothing else may be keeping the process alive.
     return withProcessAlive(() => sleep(this.clock, 1 + jitterMs * Math.random()))
   }
