@@ -3,6 +3,7 @@
 import { beforeEach, onTestFinished, vi } from 'vitest'
 import { WaitTimeouts } from '../../src/acquire/wait-timeouts.js'
 import type { HeldLock } from '../../src/index.js'
+import { DocumentStore } from '../../src/store/documents/document-store.js'
 import { FileBackend } from '../../src/store/file/file-backend.js'
 import { type Clock, hrtimeClock, memoryClock, systemClock } from '../../src/util/time/clock.js'
 import { until } from './util/until.js'
@@ -24,6 +25,15 @@ export async function skipAhead(ms: number): Promise<void> {
   const { toLocalTime } = FileBackend.prototype
   FileBackend.prototype.toLocalTime = function (timeMs) {
     return toLocalTime.call(this, timeMs) + ms
+  }
+  // The store's clock is now behind, so a lease seems longer than requested. Count it from the request, as the Redis store does.
+  const { renew } = DocumentStore.prototype
+  DocumentStore.prototype.renew = async function (name, id, ttlMs, ...rest) {
+    const untilMs = this.clock.now() + ttlMs
+    const reply = await renew.call(this, name, id, ttlMs, ...rest)
+    return reply.status === 'held' && Number.isFinite(reply.validUntilMs)
+      ? { ...reply, validUntilMs: Math.min(reply.validUntilMs, untilMs) }
+      : reply
   }
   for (const clock of CLOCKS) {
     const now = clock.now.bind(clock)

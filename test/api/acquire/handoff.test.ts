@@ -77,8 +77,8 @@ describeEachStore((store) => {
       const tokens = [...holders, ...entries].map(({ fencingToken }) => fencingToken)
       expect(new Set(tokens).size).toBe(203)
       expect(entries).toHaveLength(200)
-      // After 15 handoffs, a permit goes back to the server.
-      expect(requestCount).toBeLessThan(120)
+      // After 15 handoffs, a permit goes back to the store. Without handoffs, there would be 400 requests. Redis batches some.
+      expect(requestCount).toBeLessThan(redis ? 120 : 200)
       await store.expectNoLocks()
     })
 
@@ -230,22 +230,23 @@ describeEachStore((store) => {
       expect(second.state).toBe('held')
     })
 
-    test('is renewed beyond its lease', async () => {
-      const { second } = await handOff({ ttlMs: LEASE_MS })
-      const first = await observer.getLeaseExpiry('n', process.pid)
-      await outlastLease(second)
-      await until(
-        async () => {
-          await skipToRenewal(second)
-          return (await observer.getLeaseExpiry('n', process.pid)).notBeforeNs > first.notAfterNs
-        },
-        { description: 'the lease is extended on the server' },
-      )
-      expect([second.state, second.signal.aborted]).toEqual(['held', false])
-      expect(await makeLocksmith().tryAcquire('n')).toBeNull()
-      expect(await second.release()).toEqual({ released: true })
-      await store.expectNoLocks()
-    })
+    if (store.scope !== 'machine')
+      test('is renewed beyond its lease', async () => {
+        const { second } = await handOff({ ttlMs: LEASE_MS })
+        const first = await observer.getLeaseExpiry('n', process.pid)
+        await outlastLease(second)
+        await until(
+          async () => {
+            await skipToRenewal(second)
+            return (await observer.getLeaseExpiry('n', process.pid)).notBeforeNs > first.notAfterNs
+          },
+          { description: 'the lease is extended on the server' },
+        )
+        expect([second.state, second.signal.aborted]).toEqual(['held', false])
+        expect(await makeLocksmith().tryAcquire('n')).toBeNull()
+        expect(await second.release()).toEqual({ released: true })
+        await store.expectNoLocks()
+      })
 
     test('expires after maxHoldMs, counted from the handoff', async () => {
       const locksmith = makeLocksmith()

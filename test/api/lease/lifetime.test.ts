@@ -146,7 +146,7 @@ describeEachStore((store) => {
       await store.loseLocks()
       await expect(lock.release()).resolves.toEqual({ released: false, reason: 'lost' })
       expect(lock.signal.reason).toMatchObject({ code: 'LOCK_LOST', key: 'k' })
-      if (redis) if (redis) expect(await redis.keys()).toEqual([])
+      if (redis) expect(await redis.keys()).toEqual([])
     })
 
     test('reports "already released" after close()', async () => {
@@ -191,7 +191,7 @@ describeEachStore((store) => {
     test('returns 0 for a free lock', async () => {
       const locksmith = create()
       await expect(locksmith.forceRelease('nobody')).resolves.toBe(0)
-      expect(await redis.keys()).toEqual([])
+      if (redis) expect(await redis.keys()).toEqual([])
     })
   })
 

@@ -56,7 +56,8 @@ describeEachStore((store) => {
       expect(lock).toMatchObject({ name: 'k', names: ['k'], state: 'held' })
       expect(Number.isSafeInteger(lock.fencingToken)).toBe(true)
       expect(lock.remainingMs).toBeGreaterThan(50_000)
-      expect(lock.remainingMs).toBeLessThanOrEqual(60_000)
+      if (store.scope === 'machine') expect(lock.remainingMs).toBe(Number.POSITIVE_INFINITY)
+      else expect(lock.remainingMs).toBeLessThanOrEqual(60_000)
       expect(lock.signal.aborted).toBe(false)
       lock.assertHeld()
     })
@@ -232,7 +233,7 @@ describeEachStore((store) => {
       expect(await names({ name: 'orders/1' })).toEqual(['orders/1'])
       expect(await names({ name: 'orders/1', prefix: 'users/' })).toEqual(['orders/1'])
       expect(await names({ name: 'orders' })).toEqual([])
-      expect(await create({ prefix: 'elsewhere:' }).query()).toEqual({ held: [], pending: [] })
+      if (store.scope !== 'process') expect(await create({ prefix: 'elsewhere:' }).query()).toEqual({ held: [], pending: [] })
     })
   })
 

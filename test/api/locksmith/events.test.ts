@@ -80,17 +80,18 @@ describeEachStore((store) => {
     expect(contexts.sort()).toEqual(['one', 'two'])
   })
 
-  test('publishes halocksmith:renewed with the duration, except for locks with autoExtend: false', async () => {
-    const locksmith = create()
-    const renewed = await collectEvents('halocksmith:renewed', async () => {
-      const fixed = await locksmith.acquire('fixed', { ttlMs: LEASE_MS, autoExtend: false })
-      const lock = await locksmith.acquire('a', { ttlMs: LEASE_MS })
-      await outlastLease(lock)
-      expect(fixed.state).toBe('lost')
-      await lock.release()
+  if (store.scope !== 'machine')
+    test('publishes halocksmith:renewed with the duration, except for locks with autoExtend: false', async () => {
+      const locksmith = create()
+      const renewed = await collectEvents('halocksmith:renewed', async () => {
+        const fixed = await locksmith.acquire('fixed', { ttlMs: LEASE_MS, autoExtend: false })
+        const lock = await locksmith.acquire('a', { ttlMs: LEASE_MS })
+        await outlastLease(lock)
+        expect(fixed.state).toBe('lost')
+        await lock.release()
+      })
+      expect(renewed.length).toBeGreaterThan(0)
+      expect(new Set(renewed.map(({ name }) => name))).toEqual(new Set(['a']))
+      for (const { tookMs } of renewed) expect(tookMs).toBeGreaterThan(0)
     })
-    expect(renewed.length).toBeGreaterThan(0)
-    expect(new Set(renewed.map(({ name }) => name))).toEqual(new Set(['a']))
-    for (const { tookMs } of renewed) expect(tookMs).toBeGreaterThan(0)
-  })
 })

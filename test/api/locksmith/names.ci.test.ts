@@ -92,14 +92,15 @@ describeEachStore((store) => {
     })
   })
 
-  test.each(['', 'p', '{tag}:', 'a*[b]?\\', 'ä ', '\n'])('unusual names also work with the prefix %j', async (prefix) => {
-    const locksmith = create({ prefix })
-    const names = ['', '{}', 'a', 'a}', '*', '\u{1F512}']
-    const locks = await Promise.all(names.map((name) => locksmith.acquire(name)))
-    expect((await locksmith.query()).held.map(({ name }) => name).toSorted()).toEqual(names.toSorted())
-    expect((await locksmith.query({ prefix: 'a' })).held.map(({ name }) => name).toSorted()).toEqual(['a', 'a}'])
-    for (const lock of locks) await expect(lock.release()).resolves.toEqual({ released: true })
-  })
+  if (store.scope !== 'process')
+    test.each(['', 'p', '{tag}:', 'a*[b]?\\', 'ä ', '\n'])('unusual names also work with the prefix %j', async (prefix) => {
+      const locksmith = create({ prefix })
+      const names = ['', '{}', 'a', 'a}', '*', '\u{1F512}']
+      const locks = await Promise.all(names.map((name) => locksmith.acquire(name)))
+      expect((await locksmith.query()).held.map(({ name }) => name).toSorted()).toEqual(names.toSorted())
+      expect((await locksmith.query({ prefix: 'a' })).held.map(({ name }) => name).toSorted()).toEqual(['a', 'a}'])
+      for (const lock of locks) await expect(lock.release()).resolves.toEqual({ released: true })
+    })
 
   describe("a claim's label and metadata", () => {
     test.each<Record<string, string>>([

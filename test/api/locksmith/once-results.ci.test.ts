@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, test } from 'vitest'
 import { type HeldLock, type Locksmith } from '../../../src/index.js'
 import { collectEvents, getRejection, waitForWaiters } from '../../support/locksmiths.js'
-import { type ReleasedVersion, unpackRelease, WITH_PLAIN_RESULTS } from '../../support/released.js'
+import { ON_ALL_STORES, type ReleasedVersion, unpackRelease, WITH_PLAIN_RESULTS } from '../../support/released.js'
 import { describeEachStore } from '../../support/stores.js'
 import { until } from '../../support/util/until.js'
 
@@ -183,14 +183,14 @@ describeEachStore((store) => {
           await reader.close()
         }
         await expectResult(create(), expected, 'this version')
-        for (const release of ON_ALL_storeS) await expectResult(createReleasedLocksmith(release), expected, release.commit)
+        for (const release of ON_ALL_STORES) await expectResult(createReleasedLocksmith(release), expected, release.commit)
         for (const release of WITH_PLAIN_RESULTS)
           await expectResult(createReleasedLocksmith(release), JSON.parse(JSON.stringify(value)), release.commit)
       })
     })
 
   if (redis)
-    describe.each(ON_ALL_storeS)('$commit and the current version', (release) => {
+    describe.each(ON_ALL_STORES)('$commit and the current version', (release) => {
       test.each(RESULTS)('exchange %s', async (_what, value, expected = value) => {
         const [older, newer, name] = [createReleasedLocksmith(release), create(), uniqueName()]
         await older.once(name, { keepMs: 60_000 }, () => value)

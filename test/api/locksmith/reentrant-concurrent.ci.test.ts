@@ -224,7 +224,7 @@ describeEachStore((store) => {
 })
 
 test('a nested call keeps its hold until its unawaited nested calls have finished', async () => {
-  const locksmith = createLocksmith({ store })
+  const locksmith = createLocksmith({ store: new TestStore() })
   const [begin, end, order] = [createGate(), createGate(), [] as string[]]
   const late = async () => {
     begin.open()

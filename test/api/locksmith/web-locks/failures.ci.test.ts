@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { createLocksmith } from '../../../../src/index.js'
 import { FakeClock, TestStore } from '../../../../src/testing/index.js'
 import { getRejection } from '../../../support/locksmiths.js'

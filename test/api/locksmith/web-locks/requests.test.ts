@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import type { WebLock } from '../../../../src/index.js'
 import { describeEachStore } from '../../../support/stores.js'
 import { getModes, startRequest } from '../../../support/web-locks.js'

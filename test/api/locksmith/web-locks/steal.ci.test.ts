@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import type { WebLock } from '../../../../src/index.js'
 import { getRejection } from '../../../support/locksmiths.js'
 import { describeEachStore } from '../../../support/stores.js'
