@@ -40,6 +40,7 @@ const WORKLOADS = [
   'growth',
   'startup',
   'first-lock',
+  'lockfile',
   'round-trips',
   'dashboard',
   'summary',

@@ -15,8 +15,8 @@ const PROGRAMS = [
   'cli/process/windows/watchdog-process',
   'lease/halocksmith-thread',
 ]
-/** Bundled separately: a command waits for this thread, and one small file loads faster than the shared chunks. */
-const COMMAND_THREAD = 'cli/process/command-thread'
+/** Bundled separately, because one small file loads faster than the shared chunks. */
+const STANDALONE = ['cli/process/command-thread', 'lockfile/index']
 
 /**
  * The root modules of each chunk. A chunk also contains their static imports, unless an earlier chunk does. By default rolldown emits many
@@ -86,8 +86,8 @@ export async function bundle(root, dist) {
       generatedCode: { symbols: false },
     },
   })
-  await build(createOptions([...entryPoints, ...PROGRAMS], { groups }))
-  await build(createOptions([COMMAND_THREAD], false))
+  await build(createOptions([...entryPoints.filter((module) => !STANDALONE.includes(module)), ...PROGRAMS], { groups }))
+  for (const module of STANDALONE) await build(createOptions([module], false))
 }
 
 /**

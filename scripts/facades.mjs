@@ -3,7 +3,7 @@
 //
 // Each entry point, such as fence/index, already has index.js and index.d.ts, both CommonJS. This script adds:
 // - index.mjs, index.d.mts: the same exports as an ES module
-// - main.cjs, main.d.cts, for the package itself: require('halocksmith') is the default export, with all others as its properties
+// - main.cjs, main.d.cts, for an entry point with a default export: require() returns that function, with all others as its properties
 //
 // Entry points are read from package.json and exports from the compiled modules, so there is no list to maintain here.
 
@@ -28,9 +28,8 @@ export function writeFacades(root, dist) {
     const declared = readDeclaredExports(join(dist, `${module}.d.ts`))
     const undeclared = values.filter((name) => !declared.has(name))
     if (undeclared.length > 0) throw new Error(`${module}: exports missing from the type declarations: ${undeclared.join(', ')}`)
-    declared.delete('default')
-    const files = entry === '.' ? mainFacade(values, [...declared]) : esmFacade(module, values)
-    for (const [file, text] of Object.entries(files)) writeFileSync(join(dist, file), BANNER + text)
+    const files = declared.delete('default') ? callableFacade(entry, values, [...declared]) : esmFacade(basename(module), values)
+    for (const [file, text] of Object.entries(files)) writeFileSync(join(dist, dirname(module), file), BANNER + text)
   }
 }
 
@@ -40,7 +39,7 @@ export function writeFacades(root, dist) {
  * @returns {Record<string, string>} file name -> text
  */
 function esmFacade(module, values) {
-  const commonJs = `./${basename(module)}.js`
+  const commonJs = `./${module}.js`
   return {
     [`${module}.mjs`]: `export { ${values.join(', ')} } from '${commonJs}'\n`,
     [`${module}.d.mts`]: `export * from '${commonJs}'\n`,
@@ -48,11 +47,13 @@ function esmFacade(module, values) {
 }
 
 /**
+ * @param {string} entry
  * @param {string[]} values the runtime exports of index.js, except the default export
  * @param {string[]} declared the runtime exports and the exported types
  * @returns {Record<string, string>} file name -> text
  */
-function mainFacade(values, declared) {
+function callableFacade(entry, values, declared) {
+  const summary = entry === '.' ? 'Creates a lock function with the callback API of halocksmith 2' : 'The default export'
   const named = esmFacade('index', values)
   const withDefault = `export { default } from './main.cjs'\n`
   return {
@@ -61,7 +62,7 @@ const { default: halocksmith, ...named } = require('./index.js')
 module.exports = Object.assign(halocksmith, named)
 `,
     'main.d.cts': `import { default as factory, ${declared.join(', ')} } from './index.js'
-/** Creates a lock function with the callback API of halocksmith 2. Every other export of the package is a property of this function. */
+/** ${summary}. Every other export is a property of this function. */
 declare function halocksmith(...args: Parameters<typeof factory>): ReturnType<typeof factory>
 declare namespace halocksmith {
   export { ${declared.join(', ')} }

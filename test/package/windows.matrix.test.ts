@@ -1,7 +1,9 @@
+import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'
-import { expect, test } from 'vitest'
+import { expect, inject, test } from 'vitest'
 import { fileSuite } from '../support/file/file-suite.js'
+import { createProject } from './project.js'
 import { useWine } from './wine.js'
 
 const createDirectory = useWine()
@@ -21,4 +23,12 @@ test('the SQLite store passes the conformance suite on Node.js for Windows, unde
   const { code, output } = await dir.start('node', 'conformance.cjs').exited
   expect(output.trimEnd().split('\n')).toEqual(fileSuite('local').map(({ name }) => JSON.stringify([name, 'passed'])))
   expect(code).toBe(0)
+})
+
+test('lock files exclude processes and recover from crashes under Wine', async () => {
+  const input = join(await createProject(inject('app'), ['proper-lockfile']), 'lockfile.mjs')
+  const bundle = await build({ input, platform: 'node', output: { format: 'cjs', codeSplitting: false }, write: false })
+  const dir = createDirectory()
+  dir.write('lockfile.cjs', bundle.output[0].code)
+  expect(await dir.start('node', 'lockfile.cjs').exited).toEqual({ code: 0, output: 'done\n' })
 })

@@ -39,7 +39,8 @@ const LAYERS: readonly (readonly string[])[] = [
   ['warnings.ts'],
   ['events.ts'],
   ['errors.ts'],
-  ['util/', 'version.ts'],
+  // `lockfile/` stands alone, and imports nothing.
+  ['util/', 'version.ts', 'lockfile/'],
 ]
 
 /** The outer ring: integrations that use only the public API, like any application. */

@@ -17,8 +17,8 @@ for (const entry of entries) {
   const specifier = entry.replace('.', name)
   const required = require(specifier)
   const { default: factory, ...named } = await import(specifier)
-  if (entry === '.') assert.equal(typeof required, 'function')
-  if (entry === '.') assert.equal(factory, required)
+  if (['.', './lockfile'].includes(entry)) assert.equal(typeof required, 'function')
+  if (['.', './lockfile'].includes(entry)) assert.equal(factory, required)
   assert.deepEqual(Object.keys(named).sort(), Object.keys(required).sort())
   for (const [key, value] of Object.entries(named)) assert.equal(value, required[key], `${specifier}: ${key}`)
 }

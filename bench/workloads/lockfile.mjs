@@ -1,0 +1,99 @@
+// @ts-check
+/** Compares `halocksmith/lockfile` with proper-lockfile: the first lock of a process, uncontended cycles, and the takeover of a stale lock. */
+import { mkdirSync, utimesSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { entryPoint } from '../harness/packages.mjs'
+import { compare, interleave } from '../harness/rounds.mjs'
+import { median } from '../harness/stats.mjs'
+import { callAll, stopAll } from '../harness/workers.mjs'
+
+export const stores = ['file']
+
+const PARAMS = {
+  full: { starts: 21, rounds: 31, cycles: 100, takeovers: 600, processes: 6 },
+  tiny: { starts: 1, rounds: 1, cycles: 2, takeovers: 2, processes: 2 },
+}
+const OPTIONS = { realpath: false, onCompromised() {} }
+const require = createRequire(import.meta.url)
+
+/** @typedef {{ title: string, path: string, file: string }} Library */
+
+/** @param {import('../main.mjs').Bench} bench */
+export async function run(bench) {
+  const { starts, rounds, cycles, takeovers, processes } = PARAMS[bench.scale]
+  const libraries = bench.contenders.map(({ id, url }) => {
+    const dir = url.slice('file:'.length)
+    mkdirSync(dir)
+    const path = id === 'halocksmith' ? fileURLToPath(entryPoint('./lockfile', 'require')) : require.resolve(id)
+    return { title: id, path, file: join(dir, 'data') }
+  })
+  const firstMs = await interleave(starts, libraries, async (library) => {
+    const started = await bench.startWorkers([library])
+    return (await callAll(started, 'lockFirst').finally(() => stopAll(started)))[0]
+  })
+  const tables = [compare('Loading the library and taking one lock.', libraries, firstMs, { ms: (ms) => ms })]
+  const workers = await bench.startWorkers(libraries)
+  for (const method of ['lockSync', 'lock']) {
+    await callAll(workers, 'cycle', { method, cycles: 10 * cycles })
+    const cycleUs = await interleave(rounds, workers, (worker) => worker.call('cycle', { method, cycles }))
+    tables.push(compare(`An uncontended cycle of \`${method}()\`.`, libraries, cycleUs, { 'p50 µs': (us) => us }))
+  }
+  const rows = []
+  for (const library of libraries) rows.push([library.title, await countFailedTakeovers(bench, library)])
+  if (rows[0]?.[1] !== 0) throw new Error('halocksmith violated mutual exclusion')
+  return [
+    ...tables,
+    { title: `${processes} processes find a stale lock.`, columns: ['', `rounds of ${takeovers} with several holders`], rows },
+  ]
+}
+
+/**
+ * @param {import('../main.mjs').Bench} bench
+ * @param {Library} library
+ */
+async function countFailedTakeovers(bench, library) {
+  const { takeovers, processes } = PARAMS[bench.scale]
+  const workers = await bench.startWorkers(new Array(processes).fill(library))
+  let count = 0
+  for (let round = 0; round < takeovers; round++) {
+    mkdirSync(`${library.file}.lock`, { recursive: true })
+    utimesSync(`${library.file}.lock`, 1e9, 1e9)
+    if ((await callAll(workers, 'tryLock')).filter(Boolean).length > 1) count += 1
+    await callAll(workers, 'release')
+  }
+  return count
+}
+
+/** @param {Library} library */
+export function createWorker({ path, file }) {
+  /** @type {(() => Promise<void>) | undefined} */
+  let release
+  return {
+    async lockFirst() {
+      const startedMs = performance.now()
+      await (await require(path).lock(file, OPTIONS))()
+      return performance.now() - startedMs
+    },
+    /** @param {{ method: string, cycles: number }} task */
+    async cycle({ method, cycles }) {
+      const lock = require(path)[method]
+      const samplesUs = []
+      for (let i = 0; i < cycles; i++) {
+        const startedMs = performance.now()
+        await (await lock(file, OPTIONS))()
+        samplesUs.push((performance.now() - startedMs) * 1_000)
+      }
+      return median(samplesUs)
+    },
+    async tryLock() {
+      release = await require(path)
+        .lock(file, OPTIONS)
+        .catch(() => undefined)
+      return release !== undefined
+    },
+    release: async () => release?.(),
+    async close() {},
+  }
+}

@@ -1,0 +1,156 @@
+/** A lock of this thread, from its acquisition until it is released or lost. */
+
+import { addCleanUp, removeCleanUp } from './at-exit.js'
+import type { Claim } from './claim.js'
+import type { LockDirectory } from './lock-directory.js'
+import { copyMetadata, createError, MIN_UPDATE_MS, type Settings } from './options.js'
+import { hasCode, orNull, runAsync, runSync, type Steps, startTimer } from './steps.js'
+
+const NOT_RENEWED = 'Unable to update lock within the stale threshold'
+
+/** In the order of acquisition. One file can have several locks, with different `lockfilePath` options. */
+const heldLocks = new Set<HeldLock>()
+
+/** @throws `ENOTACQUIRED` */
+export function findHeldLock(file: string, { lockfilePath }: Settings): HeldLock {
+  const locks = [...heldLocks].filter((lock) => lock.file === file)
+  const lock = locks.find(({ settings }) => settings.lockfilePath === lockfilePath) ?? locks.at(-1)
+  if (lock === undefined) throw createError('ENOTACQUIRED', 'Lock is not acquired/owned by you')
+  return lock
+}
+
+export class HeldLock {
+  private timer: NodeJS.Timeout | undefined
+  private renewedAtMs = Date.now()
+  /** The last asynchronous operation in flight. A release must follow it, or a late renewal could mark the directory of a successor. */
+  private pending: Promise<unknown> | undefined
+  private hasFiles = true
+  private controller: AbortController | undefined
+
+  /** @param isSync whether the lock came from `lockSync()` */
+  constructor(
+    readonly file: string,
+    readonly settings: Settings,
+    private readonly claim: Claim,
+    private readonly directory: LockDirectory,
+    private readonly isSync: boolean,
+  ) {
+    heldLocks.add(this)
+    addCleanUp(this.onExit)
+    this.scheduleRenewal(settings.updateMs)
+  }
+
+  get isHeld(): boolean {
+    return heldLocks.has(this)
+  }
+
+  get signal(): AbortSignal {
+    return this.getController().signal
+  }
+
+  async release(): Promise<void> {
+    this.end()
+    await this.run(this.removeFiles())
+  }
+
+  releaseSync(): void {
+    this.end()
+    if (this.pending === undefined) runSync(this.removeFiles(), this.settings.fs)
+    else this.run(this.removeFiles()).catch((error) => process.emitWarning(error))
+  }
+
+  async setMetadata(metadata: unknown): Promise<void> {
+    this.assertHeld()
+    await this.run(this.claim.setMetadata(copyMetadata(metadata)))
+  }
+
+  setMetadataSync(metadata: unknown): void {
+    this.assertHeld()
+    runSync(this.claim.setMetadata(copyMetadata(metadata)), this.settings.fs)
+  }
+
+  private assertHeld(): void {
+    if (!this.isHeld) throw createError('ERELEASED', 'Lock is already released')
+  }
+
+  private end(): void {
+    this.assertHeld()
+    heldLocks.delete(this)
+    removeCleanUp(this.onExit)
+    clearTimeout(this.timer)
+  }
+
+  /** The lock still counts as held, because libraries such as signal-exit run their callbacks even later, and these may release it. */
+  private readonly onExit = (): void => {
+    if (this.pending === undefined) runSync(orNull(this.removeFiles()), this.settings.fs)
+  }
+
+  private run(steps: Steps<void>): Promise<void> {
+    // The caller may exit without awaiting a release.
+    const start = () => runAsync(steps, { fs: this.settings.fs, startsSync: true })
+    const running: Promise<void> = (this.pending?.then(start, start) ?? start()).finally(() => {
+      if (this.pending === running) this.pending = undefined
+    })
+    this.pending = running
+    return running
+  }
+
+  private *removeFiles(): Steps<void> {
+    if (!this.hasFiles) return
+    this.hasFiles = false
+    try {
+      if (yield* this.directory.isOurs()) yield* this.directory.remove()
+      else this.abort(new Error(NOT_RENEWED))
+    } finally {
+      yield* this.claim.withdraw()
+    }
+  }
+
+  private scheduleRenewal(delayMs: number): void {
+    const { fs } = this.settings
+    // Synchronous where possible, so that `unlockSync()` finds no renewal in flight.
+    const renew = () => (this.isSync || fs === undefined ? runSync(this.renew(), fs) : void this.run(this.renew()))
+    if (this.isHeld) this.timer = startTimer(renew, delayMs, true)
+  }
+
+  private *renew(): Steps<void> {
+    const { claim, directory, settings } = this
+    const startedAtMs = Date.now()
+    try {
+      if (!(yield* directory.isOurs())) return yield* this.lose(new Error(NOT_RENEWED))
+      yield* claim.touch(directory.timeSeconds)
+      yield* directory.mark()
+      this.renewedAtMs = startedAtMs
+      this.scheduleRenewal(settings.updateMs)
+    } catch (error) {
+      if (hasCode(error, 'ENOENT') || Date.now() - this.renewedAtMs > settings.staleMs) yield* this.lose(error as Error)
+      else this.scheduleRenewal(MIN_UPDATE_MS)
+    }
+  }
+
+  /** Withdraws the claim first, so that the callback can acquire the lock again. */
+  private *lose(cause: Error): Steps<void> {
+    if (!this.isHeld) return
+    this.end()
+    yield* orNull(this.claim.withdraw())
+    const error = this.abort(cause)
+    const { onCompromised } = this.settings
+    // Outside the steps, so that an error is an uncaught exception in both call styles.
+    queueMicrotask(() => {
+      if (onCompromised === undefined) throw error
+      onCompromised(error)
+    })
+  }
+
+  private abort(cause: Error): Error {
+    const error = Object.assign(cause, { code: 'ECOMPROMISED', file: this.file })
+    this.getController().abort(error)
+    return error
+  }
+
+  /** Created on demand, because loading the class takes as long as acquiring a lock. */
+  private getController(): AbortController {
+    this.controller ??= new AbortController()
+    return this.controller
+  }
+}

@@ -1,0 +1,115 @@
+/** Validates the arguments. What works with proper-lockfile stays valid: durations are clamped, and unknown options are ignored. */
+
+import { resolve } from 'node:path'
+import { attempt } from './liveness.js'
+import { monotonicMs } from './steps.js'
+import type { LockOptions, RetryOptions } from './types.js'
+
+const MIN_STALE_MS = 2_000
+export const MIN_UPDATE_MS = 1_000
+const MAX_POLL_MS = 100
+
+/** Returns the delay after a failed attempt, or undefined to give up. The first attempt has the index 0. */
+type Backoff = (index: number, isLocked: boolean) => number | undefined
+
+export interface Settings {
+  readonly realpath: boolean
+  readonly lockfilePath: string | undefined
+  readonly fs: object | undefined
+  readonly staleMs: number
+  readonly updateMs: number
+  readonly getDelayMs: Backoff
+  readonly unref: boolean
+  readonly onCompromised: ((error: Error) => unknown) | undefined
+  readonly signal: AbortSignal | undefined
+  readonly metadata: unknown
+}
+
+export function createError(code: string, message: string, properties?: object): Error {
+  return Object.assign(new Error(message), { code }, properties)
+}
+
+function ensure(isValid: boolean, name: string, requirement: string): void {
+  if (!isValid) throw Object.assign(new TypeError(`${name} must be ${requirement}`), { code: 'ERR_INVALID_ARG_VALUE' })
+}
+
+/** @param isLockSync `retries` is not available */
+export function resolveOptions(file: unknown, input: LockOptions | undefined, isLockSync = false): Settings {
+  const options = input ?? {}
+  ensure(typeof options === 'object', 'options', 'an object')
+  // proper-lockfile treats `realpath: undefined` as false, and both libraries must find the same lock.
+  const { realpath, lockfilePath, fs, stale, update, retries, waitMs, onCompromised, signal, metadata } = { realpath: true, ...options }
+  // `fs.realpath()` also accepts a URL or a Buffer, and rejects other objects.
+  ensure(Boolean(file) && (typeof file === 'string' || (Boolean(realpath) && typeof file === 'object')), 'file', 'a non-empty path')
+  ensure(!realpath || realpath === true, 'realpath', 'true or false')
+  ensure(!lockfilePath || typeof lockfilePath === 'string', 'lockfilePath', 'a string')
+  ensure(!fs || typeof fs === 'object', 'fs', 'an object with functions of node:fs')
+  ensure(!onCompromised || typeof onCompromised === 'function', 'onCompromised', 'a function')
+  ensure(!signal || typeof signal.addEventListener === 'function', 'signal', 'an AbortSignal')
+  // JSON has no Infinity.
+  const staleMs = Math.min(Math.max(toNumber('stale', stale ?? 10_000), MIN_STALE_MS), Number.MAX_SAFE_INTEGER)
+  return {
+    realpath: Boolean(realpath),
+    // The working directory may change while the lock is held.
+    lockfilePath: lockfilePath ? resolve(lockfilePath) : undefined,
+    fs: fs || undefined,
+    staleMs,
+    updateMs: Math.max(Math.min(toNumber('update', update ?? staleMs), staleMs / 2), MIN_UPDATE_MS),
+    getDelayMs: waitMs === undefined ? toBackoff(retries ?? 0, isLockSync) : toPolling(toNumber('waitMs', waitMs)),
+    unref: waitMs === undefined && Boolean((retries as RetryOptions | undefined)?.unref),
+    onCompromised: onCompromised || undefined,
+    signal: signal || undefined,
+    metadata: copyMetadata(metadata),
+  }
+}
+
+/** Returns a copy, because the caller may change the value before it is written. */
+export function copyMetadata(metadata: unknown): unknown {
+  if (metadata === undefined) return undefined
+  const { result, error } = attempt(() => JSON.parse(JSON.stringify(metadata)))
+  ensure(error === undefined, 'metadata', 'a JSON value, without circular references or BigInt values')
+  return result
+}
+
+/** Accepts the text of an environment variable, and `false` for 0. */
+function toNumber(name: string, value: unknown): number {
+  const number = value === false || (typeof value === 'string' && value.trim() !== '') ? Number(value) : value
+  ensure(
+    typeof number === 'number' && !Number.isNaN(number),
+    name,
+    name.endsWith('retries') || name.endsWith('factor') ? 'a number' : 'a number of milliseconds',
+  )
+  return number as number
+}
+
+function toPolling(waitMs: number): Backoff {
+  const deadlineMs = monotonicMs() + waitMs
+  return (index, isLocked) => {
+    const remainingMs = deadlineMs - monotonicMs()
+    // With jitter, so that no process always loses.
+    const delayMs = Math.min(2 ** (index + 1), MAX_POLL_MS) * (1 - Math.random() / 2)
+    return isLocked && remainingMs > 0 ? Math.ceil(Math.min(delayMs, remainingMs)) : undefined
+  }
+}
+
+function toBackoff(retries: NonNullable<LockOptions['retries']>, isLockSync: boolean): Backoff {
+  const options = typeof retries === 'object' ? (retries as RetryOptions) : { retries: toNumber('retries', retries) }
+  const read = (name: keyof RetryOptions, fallback: number) => toNumber(`retries.${name}`, options[name] ?? fallback)
+  if (isLockSync) {
+    if (read('retries', 0) > 0) throw createError('ESYNC', 'Cannot use retries with the sync api')
+    return () => undefined
+  }
+  if (Array.isArray(retries)) {
+    const delaysMs = retries.map((delayMs, index) => toNumber(`retries[${index}]`, delayMs))
+    return (index) => delaysMs[index]
+  }
+  const [count, factor] = [read('retries', 'retries' in options ? 0 : 10), read('factor', 2)]
+  const [minMs, maxMs] = [read('minTimeout', 1_000), read('maxTimeout', Number.POSITIVE_INFINITY)]
+  ensure(minMs <= maxMs, 'retries.maxTimeout', `at least minTimeout, which is ${minMs}`)
+  const deadlineMs = monotonicMs() + (read('maxRetryTime', 0) || Number.POSITIVE_INFINITY)
+  return (index) => {
+    if ((index >= count && !options.forever) || monotonicMs() >= deadlineMs) return undefined
+    const jitter = options.randomize ? 1 + Math.random() : 1
+    return Math.min(Math.round(jitter * minMs * factor ** (index % Math.max(1, count))) || 0, maxMs)
+  }
+}

@@ -1,0 +1,285 @@
+import fs from 'node:fs'
+import { hostname } from 'node:os'
+import { dirname, join } from 'node:path'
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import * as lockfile from '../../src/lockfile/index.js'
+import { resolveOptions } from '../../src/lockfile/options.js'
+import { createTempDir } from '../support/file/temp-dir.js'
+import { until } from '../support/util/until.js'
+
+// One process. `test/package/app/lockfile.mjs` covers crashes, races and proper-lockfile.
+
+let file: string
+beforeEach(() => {
+  file = join(fs.realpathSync(createTempDir()), 'data')
+  fs.writeFileSync(file, '')
+})
+afterEach(() => void vi.useRealTimers())
+
+const list = () => fs.readdirSync(dirname(file)).sort()
+const getClaimPath = () => join(`${file}.lock.owner`, fs.readdirSync(`${file}.lock.owner`)[0] as string)
+const setAge = (path: string, seconds: number) => fs.utimesSync(path, 0, Math.floor(Date.now() / 1_000) - seconds)
+const useFakeTime = () => vi.useFakeTimers({ toFake: ['Date', 'setTimeout', 'clearTimeout'] })
+const fail = (code: string) => () => {
+  throw Object.assign(new Error(code), { code })
+}
+
+/** An `fs` option that replaces both forms of a function. */
+const replace = (name: string, sync: (...args: any[]) => unknown) => ({
+  [`${name}Sync`]: sync,
+  [name]: (...args: any[]) => void (async () => sync(...args.slice(0, -1)))().then((result) => args.at(-1)(null, result), args.at(-1)),
+})
+
+/** Leaves the claim of this thread, with changes, and no lock directory. */
+function plantClaim(changes: object | string, ageSeconds: number): void {
+  const release = lockfile.lockSync(file)
+  const path = getClaimPath()
+  const record = JSON.parse(fs.readFileSync(path, 'utf8'))
+  release()
+  fs.mkdirSync(dirname(path))
+  fs.writeFileSync(path, typeof changes === 'string' ? changes : `${JSON.stringify({ ...record, ...changes })}\n`)
+  setAge(path, ageSeconds)
+}
+
+describe.each(['', 'Sync'] as const)('lock%s', (style) => {
+  const lock = async (options?: object, path = file) => lockfile[`lock${style}`](path, options)
+  const unlock = async (options?: object) => lockfile[`unlock${style}`](file, options)
+  const getHolder = async (options?: object) => lockfile[`getHolder${style}`](file, options)
+  const dispose = (release: any) => release[style === 'Sync' ? Symbol.dispose : Symbol.asyncDispose]()
+
+  test('excludes a second caller, describes the holder, and leaves no file or listener', async () => {
+    const countListeners = () => process.eventNames().map((name) => [name, process.listenerCount(name)])
+    const listeners = countListeners()
+    const release = await lock({ metadata: { text: 'a\nb' } })
+    const holder = { pid: process.pid, hostname: hostname(), acquiredAt: expect.any(Number), metadata: { text: 'a\nb' } }
+    await expect(lock()).rejects.toMatchObject({ code: 'ELOCKED', file, holder })
+    expect([await getHolder(), await lockfile[`check${style}`](file)]).toEqual([holder, true])
+    expect(list()).toEqual(['data', 'data.lock', 'data.lock.owner'])
+    await release()
+    expect([await getHolder(), list(), release.signal.aborted, countListeners()]).toEqual([null, ['data'], false, listeners])
+  })
+
+  test('releases once, and an old release function cannot end a later hold', async () => {
+    await expect(unlock()).rejects.toMatchObject({ code: 'ENOTACQUIRED' })
+    const first = await lock()
+    await unlock()
+    const second = await lock()
+    await expect(async () => first()).rejects.toMatchObject({ code: 'ERELEASED' })
+    await expect(async () => first.setMetadata(1)).rejects.toMatchObject({ code: 'ERELEASED' })
+    await dispose(first)
+    expect(await getHolder()).not.toBeNull()
+    await dispose(second)
+    expect(list()).toEqual(['data'])
+  })
+
+  test('resolves links unless realpath is off, and keeps the locks of each lockfilePath apart', async () => {
+    fs.symlinkSync(file, `${file}-link`)
+    await lock({ lockfilePath: `${file}-other/` })
+    await lock()
+    await expect(lock({}, `${file}-link`)).rejects.toMatchObject({ code: 'ELOCKED', file })
+    await expect(lock({}, `${file}-missing`)).rejects.toMatchObject({ code: 'ENOENT' })
+    for (const realpath of [false, undefined]) await (await lock({ realpath }, `${file}-link`))()
+    await unlock({ lockfilePath: `${file}-other` })
+    expect(list()).toEqual(['data', 'data-link', 'data.lock', 'data.lock.owner'])
+    await unlock()
+  })
+
+  test('shows the last complete metadata, and never recreates a claim', async () => {
+    const release = await lock({ fs })
+    await Promise.all([1, 2, 3].map(release.setMetadata))
+    fs.appendFileSync(getClaimPath(), '{"v":1,"metad')
+    expect(await getHolder()).toMatchObject({ metadata: 3 })
+    await release.setMetadata(null)
+    expect(await getHolder()).toMatchObject({ metadata: null })
+    fs.rmSync(getClaimPath())
+    await expect(async () => release.setMetadata(4)).rejects.toMatchObject({ code: 'ENOENT' })
+    await release()
+  })
+
+  test('waits for waitMs, but only for a held lock', async () => {
+    using _ = lockfile.lockSync(file)
+    const startedMs = performance.now()
+    await expect(lock({ waitMs: 50, retries: 1_000 })).rejects.toMatchObject({ code: 'ELOCKED' })
+    expect(performance.now() - startedMs).toBeGreaterThanOrEqual(50)
+    await expect(lock({ waitMs: Number.POSITIVE_INFINITY, lockfilePath: `${file}-missing/a` })).rejects.toMatchObject({ code: 'ENOENT' })
+  })
+
+  test('holds nothing if the signal aborts before or during the acquisition', async () => {
+    await expect(lock({ signal: AbortSignal.abort('early') })).rejects.toBe('early')
+    const controller = new AbortController()
+    await expect(lock({ signal: controller.signal, fs: replace('utimes', () => controller.abort('late')) })).rejects.toBe('late')
+    expect(list()).toEqual(['data'])
+  })
+
+  test.each<[string, unknown]>([
+    ['stale', '10s'],
+    ['update', Number.NaN],
+    ['waitMs', null],
+    ['retries', true],
+    ['realpath', 'false'],
+    ['lockfilePath', 5],
+    ['onCompromised', 'ignore'],
+    ['signal', new AbortController()],
+    ['metadata', { id: 1n }],
+    ['fs', 'fs'],
+  ])('rejects an invalid %s before it creates anything', async (name, value) => {
+    await expect(lock({ [name]: value })).rejects.toMatchObject({
+      code: 'ERR_INVALID_ARG_VALUE',
+      message: expect.stringMatching(`^${name} must`),
+    })
+    expect(list()).toEqual(['data'])
+  })
+
+  test.each(['mkdir', 'writeFile', 'rename', 'utimes'])('reports a permanent EPERM of %s as itself, and cleans up', async (name) => {
+    await expect(lock({ fs: replace(name, fail('EPERM')) })).rejects.toMatchObject({ code: 'EPERM' })
+    expect(list()).toEqual(['data'])
+  })
+
+  test('acquires the lock after a transient EPERM, and a rename that succeeded but reported an error', async () => {
+    const rename = vi.fn((from, to) => [fs.renameSync(from, to), fail('ENOENT')()]).mockImplementationOnce(fail('EPERM'))
+    await (await lock({ fs: replace('rename', rename) }))()
+    expect([rename.mock.calls.length, list()]).toEqual([2, ['data']])
+  })
+
+  test('does not trust a cached mark on a directory that proper-lockfile has since created', async () => {
+    const release = await lock()
+    const cached = fs.statSync(`${file}.lock`)
+    await release()
+    fs.mkdirSync(`${file}.lock`)
+    await expect(lock({ fs: replace('stat', () => cached) })).rejects.toMatchObject({ code: 'ELOCKED' })
+    expect([await getHolder(), list()]).toEqual([{}, ['data', 'data.lock']])
+  })
+
+  test.each([
+    ['.lock', 'ENOTDIR'],
+    ['.lock/notes', 'ENOTEMPTY'],
+    ['.lock.owner', 'ENOTDIR'],
+    ['.lock.owner/notes', 'EEXIST'],
+  ])('does not delete the foreign file data%s', async (suffix, code) => {
+    fs.mkdirSync(dirname(file + suffix), { recursive: true })
+    fs.writeFileSync(file + suffix, 'mine')
+    for (const path of [file + suffix, dirname(file + suffix)]) setAge(path, 60)
+    await expect(lock()).rejects.toMatchObject({ code })
+    expect([fs.readFileSync(file + suffix, 'utf8'), list().length]).toEqual(['mine', 2])
+  })
+
+  test('does not delete files behind a link', async () => {
+    fs.symlinkSync(createTempDir(), `${file}.lock.owner`)
+    fs.writeFileSync(`${file}.lock.owner/insurance.claim`, 'mine')
+    setAge(getClaimPath(), 60)
+    await expect(lock()).rejects.toThrow('is not part of a lock')
+    expect(fs.readFileSync(getClaimPath(), 'utf8')).toBe('mine')
+  })
+
+  test.each<[string, () => void]>([
+    ['its directory was deleted', () => fs.rmdirSync(`${file}.lock`)],
+    ['proper-lockfile has taken over', () => setAge(`${file}.lock`, 1)],
+    ['its claim was deleted', () => fs.rmSync(getClaimPath())],
+  ])('withdraws the claim and reports the loss if %s', async (_, interfere) => {
+    useFakeTime()
+    const onCompromised = vi.fn(() => fs.existsSync(`${file}.lock.owner`))
+    const release = await lock({ onCompromised })
+    await vi.advanceTimersByTimeAsync(60_000)
+    for (const path of [`${file}.lock`, getClaimPath()]) expect(Date.now() - fs.statSync(path).mtimeMs).toBeLessThan(100)
+    interfere()
+    await vi.advanceTimersByTimeAsync(5_000)
+    expect(release.signal.reason).toMatchObject({ code: 'ECOMPROMISED' })
+    expect(onCompromised).toHaveBeenCalledExactlyOnceWith(release.signal.reason)
+    expect([onCompromised.mock.results[0]?.value, vi.getTimerCount()]).toEqual([false, 0])
+    await expect(async () => release()).rejects.toMatchObject({ code: 'ERELEASED' })
+  })
+
+  test("does not remove a successor's directory at the release", async () => {
+    const release = await lock()
+    setAge(`${file}.lock`, 1)
+    await release()
+    expect([release.signal.reason?.code, list()]).toEqual(['ECOMPROMISED', ['data', 'data.lock']])
+  })
+})
+
+test.runIf(process.platform === 'linux').each<[string, object | string, number, boolean]>([
+  ['a live thread, however old', { future: 1 }, 3_600, true],
+  ['a reused PID', { start: '1' }, 0, false],
+  ['a thread that has ended', { tid: 2 ** 22 + 1 }, 0, false],
+  ['another scope, while it is fresh', { scope: 'other', start: '1' }, 0, true],
+  ['another scope, when it is stale', { scope: 'other' }, 60, false],
+  ['another scope, within its own stale', { scope: 'other', stale: 600_000 }, 60, true],
+  ['an invalid PID, when it is stale', { pid: 0 }, 60, false],
+  ['another format, while it is fresh', { v: 2, start: '1' }, 0, true],
+  ['invalid text, when it is stale', 'null\n{', 60, false],
+])('judges a claim of %s', (_, changes, ageSeconds, isValid) => {
+  plantClaim(changes, ageSeconds)
+  expect([lockfile.checkSync(file), list()]).toEqual([isValid, ['data', 'data.lock.owner']])
+})
+
+test('loses the lock only when renewals have failed for stale', async () => {
+  useFakeTime()
+  const utimes = vi.fn(fs.utimesSync)
+  const { signal } = lockfile.lockSync(file, { fs: replace('utimes', utimes), onCompromised() {} })
+  utimes.mockImplementation(fail('EIO'))
+  await vi.advanceTimersByTimeAsync(10_000)
+  expect(signal.aborted).toBe(false)
+  await vi.advanceTimersByTimeAsync(1_000)
+  expect(signal.reason).toMatchObject({ code: 'ECOMPROMISED', message: 'EIO' })
+})
+
+test('does not become stale early where mtimes are truncated to seconds', () => {
+  const startedAtMs = Date.now()
+  using _ = lockfile.lockSync(file, { fs: replace('utimes', (path, seconds) => fs.utimesSync(path, 0, Math.floor(seconds))) })
+  expect(fs.statSync(`${file}.lock`).mtimeMs).toBeGreaterThanOrEqual(startedAtMs)
+})
+
+test.each(['unlock', 'unlockSync'] as const)('%s() admits no successor while a renewal is in flight', async (method) => {
+  useFakeTime()
+  const utimes = vi.fn((...args: Parameters<typeof fs.utimes>) => fs.utimes(...args))
+  await lockfile.lock(file, { fs: { utimes } })
+  const stalled = new Promise<Parameters<typeof fs.utimes>>((resolve) => utimes.mockImplementationOnce((...args) => resolve(args)))
+  vi.advanceTimersByTime(5_000).useRealTimers()
+  const args = await stalled
+  const unlocking = lockfile[method](file)
+  await expect(lockfile.lock(file, { waitMs: 50 })).rejects.toMatchObject({ code: 'ELOCKED' })
+  fs.utimes(...args)
+  await unlocking
+  await until(() => list().length === 1)
+})
+
+test.each([{ waitMs: Number.POSITIVE_INFINITY }, { retries: { forever: true, minTimeout: 1, maxTimeout: 5 } }])(
+  'serves concurrent callers one at a time with %o',
+  async (options) => {
+    const increment = async () => {
+      await using _ = await lockfile.lock(file, { ...options, fs })
+      await fs.promises.writeFile(file, `${await fs.promises.readFile(file, 'utf8')}x`)
+    }
+    await Promise.all(Array.from({ length: 12 }, increment))
+    expect([fs.statSync(file).size, list()]).toEqual([12, ['data']])
+  },
+)
+
+test('a signal ends a long delay, and lockSync rejects retries', async () => {
+  using _ = lockfile.lockSync(file)
+  await expect(lockfile.lock(file, { retries: [3e9], signal: AbortSignal.timeout(20) })).rejects.toMatchObject({ name: 'TimeoutError' })
+  expect(() => lockfile.lockSync(file, { retries: { retries: 1 } })).toThrow(expect.objectContaining({ code: 'ESYNC' }))
+})
+
+test.each<[unknown, (number | undefined)[]]>([
+  [2, [1_000, 2_000, undefined]],
+  ['1', [1_000, undefined]],
+  [{ factor: 3, minTimeout: 10, maxTimeout: 50 }, [10, 30, 50]],
+  [{ retries: 2, forever: true }, [1_000, 2_000, 1_000]],
+  [{ maxRetryTime: -1 }, [undefined]],
+  [
+    [5, 7],
+    [5, 7, undefined],
+  ],
+])('retries: %j has the delays of the retry package', (retries, delaysMs) => {
+  const { getDelayMs } = resolveOptions(file, { retries } as object)
+  expect(delaysMs.map((_, index) => getDelayMs(index, false))).toEqual(delaysMs)
+})
+
+test.each([
+  [{ stale: 0, unknown: 1 }, 2_000, 1_000],
+  [{ stale: '8000', update: 9_000 }, 8_000, 4_000],
+  [{ update: false }, 10_000, 1_000],
+])('clamps %j as proper-lockfile does', (options, staleMs, updateMs) => {
+  expect(resolveOptions(file, options as object)).toMatchObject({ staleMs, updateMs })
+})

@@ -1,0 +1,70 @@
+import { spawnSync } from 'node:child_process'
+import { once } from 'node:events'
+import { chmodSync, chownSync, readdirSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { Worker } from 'node:worker_threads'
+import { beforeEach, expect, test } from 'vitest'
+import { checkSync } from '../../src/lockfile/index.js'
+import { createTempDir } from '../support/file/temp-dir.js'
+import { until } from '../support/util/until.js'
+
+const MODULE = JSON.stringify(fileURLToPath(new URL('../../dist/lockfile/index.js', import.meta.url)))
+const OPTIONS = { realpath: false, stale: 600_000 }
+const IS_LINUX_ROOT = process.platform === 'linux' && process.getuid?.() === 0
+
+let dir: string
+beforeEach(() => void (dir = createTempDir()))
+
+const toProgram = (code: string) => `const fs = require('node:fs')
+  const load = () => (delete require.cache[${MODULE}], require(${MODULE}))
+  const { lockSync } = load(), file = ${JSON.stringify(join(dir, 'a'))}, options = ${JSON.stringify(OPTIONS)}
+  ${code}`
+const run = (code: string) => spawnSync(process.execPath, ['-e', toProgram(code)], { encoding: 'utf8', timeout: 30_000 })
+const isLocked = () => checkSync(join(dir, 'a'), OPTIONS)
+
+const LISTENER = "process.on('exit', () => console.log(fs.existsSync(file + '.lock')))"
+
+test('cleans up after later exit listeners, also with several copies of the module', () => {
+  const { stdout, stderr } = run(`lockSync(file, options); load().lockSync(file + '2', options); ${LISTENER}`)
+  expect([stdout, stderr, readdirSync(dir)]).toEqual(['true\n', '', []])
+})
+
+test('leaves the lock to the next process if an exit listener comes later', () => {
+  const { stdout } = run(`lockSync(file, options); ${LISTENER}; process.exit()`)
+  expect([stdout, isLocked()]).toEqual(['true\n', false])
+})
+
+test('an exit listener can release the lock', () => {
+  const { status } = run("process.on('exit', lockSync(file, options)); process.exit()")
+  expect([status, readdirSync(dir)]).toEqual([0, []])
+})
+
+test('adds no signal listener', () => {
+  expect(run('lockSync(file, options); console.log(process.eventNames().filter((name) => /^SIG/.test(String(name))))').stdout).toBe('[]\n')
+})
+
+test('a lost lock is an uncaught exception by default', () => {
+  const result = run("lockSync(file, { ...options, update: 1000 }); fs.rmdirSync(file + '.lock'); setInterval(() => {}, 1000)")
+  expect(result).toMatchObject({ status: 1, stderr: expect.stringContaining('ECOMPROMISED') })
+})
+
+test.runIf(process.platform === 'linux')('frees the lock of a terminated worker thread', async () => {
+  const code = "lockSync(file, options); require('node:worker_threads').parentPort.postMessage(1); setInterval(() => {}, 1000)"
+  const worker = new Worker(toProgram(code), { eval: true })
+  await once(worker, 'message')
+  expect(isLocked()).toBe(true)
+  await worker.terminate()
+  await until(() => !isLocked())
+})
+
+test.runIf(IS_LINUX_ROOT).each([
+  ['a member of the group', 0o770, 40_001],
+  ['root', 0o700, 0],
+])("the directory's owner takes over from %s, who was killed with a strict umask", (_, mode, uid) => {
+  chownSync(dir, 40_002, 40_000)
+  chmodSync(dir, mode)
+  const lockAs = (id: number) => `process.setgroups([40000]); process.setgid(${id}); process.setuid(${id}); lockSync(file, options)`
+  expect(run(`process.umask(0o077); ${lockAs(uid)}; process.kill(process.pid, 'SIGKILL')`).signal).toBe('SIGKILL')
+  expect([run(lockAs(40_002)).stderr, readdirSync(dir)]).toEqual(['', []])
+})
