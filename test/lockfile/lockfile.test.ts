@@ -86,7 +86,7 @@ describe.each(['', 'Sync'] as const)('lock%s', (style) => {
 
   test('shows the last complete metadata, and never recreates a claim', async () => {
     const release = await lock({ fs })
-    await Promise.all([1, 2, 3].map(release.setMetadata))
+    await Promise.all([1, 2, 3].map(async (value) => release.setMetadata(value)))
     fs.appendFileSync(getClaimPath(), '{"v":1,"metad')
     expect(await getHolder()).toMatchObject({ metadata: 3 })
     await release.setMetadata(null)
