@@ -77,7 +77,7 @@ export async function bundle(root, dist) {
       // Code finds the package's other files from `__dirname`, which must be one level below dist/.
       chunkFileNames: 'chunks/[name].js',
       codeSplitting,
-      keepNames: true,
+      keepNames: codeSplitting !== false,
       minifyInternalExports: false,
       // Nothing is minified. V8 parses ASCII-only files faster.
       minify: { compress: false, mangle: false, codegen: { removeWhitespace: false, asciiOnly: true } },

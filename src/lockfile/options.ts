@@ -77,7 +77,7 @@ function toNumber(name: string, value: unknown): number {
   ensure(
     typeof number === 'number' && !Number.isNaN(number),
     name,
-    name.endsWith('retries') || name.endsWith('factor') ? 'a number' : 'a number of milliseconds',
+    /(retries|factor)$/.test(name) ? 'a number' : 'a number of milliseconds',
   )
   return number as number
 }

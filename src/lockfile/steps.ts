@@ -1,7 +1,5 @@
 /** The protocol is written once, as generators that yield file system calls and delays. This module runs them in either call style. */
 
-import * as nodeFs from 'node:fs'
-
 type Call = readonly [method: string, ...args: unknown[]]
 
 /** A number is a delay in milliseconds. */
@@ -110,7 +108,7 @@ function callAsync(fs: object | undefined, [method, ...args]: Call): Promise<unk
 }
 
 function invoke(fs: object | undefined, method: string, args: readonly unknown[]): unknown {
-  const target = fs !== undefined && Reflect.get(fs, method) !== undefined ? fs : nodeFs
+  const target = fs !== undefined && Reflect.get(fs, method) !== undefined ? fs : process.getBuiltinModule('node:fs')
   return Reflect.apply(Reflect.get(target, method), target, args)
 }
 

@@ -1,10 +1,12 @@
 /** For tests on real servers, which cannot use a `FakeClock`: the test decides when a lease or a wait in this process expires. */
 
+import { setTimeout as delay } from 'node:timers/promises'
 import { beforeEach, onTestFinished, vi } from 'vitest'
 import { WaitTimeouts } from '../../src/acquire/wait-timeouts.js'
 import type { HeldLock } from '../../src/index.js'
 import { DocumentStore } from '../../src/store/documents/document-store.js'
 import { FileBackend } from '../../src/store/file/file-backend.js'
+import { ReconnectingConnection } from '../../src/store/postgres/connection/reconnecting-connection.js'
 import { type Clock, hrtimeClock, memoryClock, systemClock } from '../../src/util/time/clock.js'
 import { until } from './util/until.js'
 
@@ -16,11 +18,25 @@ export const RENEWAL_DUE_MS = 0.35 * LEASE_MS
 
 const CLOCKS = [systemClock, memoryClock, hrtimeClock] as (Clock & { rearm(): void })[]
 
+/** Statements in flight, which a skip would time out. */
+let inFlight = 0
+
+function countInFlight(prototype: any, method: string): void {
+  const original = prototype[method]
+  prototype[method] = function (...args: unknown[]) {
+    inFlight += 1
+    return original.apply(this, args).finally(() => inFlight--)
+  }
+}
+countInFlight(ReconnectingConnection.prototype, 'run')
+
 /**
  * Advances the clocks of all locksmiths and memory stores in this process, for the rest of the test file. Resolves when the timers that
  * became due have fired. Server clocks are not affected.
  */
 export async function skipAhead(ms: number): Promise<void> {
+  // Some tests skip ahead while the server does not respond.
+  for (let polls = 0; inFlight > 0 && polls < 1_000; polls++) await delay(1)
   // The SQLite store converts its times to the real monotonic clock.
   const { toLocalTime } = FileBackend.prototype
   FileBackend.prototype.toLocalTime = function (timeMs) {

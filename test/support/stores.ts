@@ -130,7 +130,7 @@ function useStore({ use, ...entry }: StoreEntry): StoreFixture {
   const { redis, getOptions } = backend
   beforeEach(async () => void (await backend.loseLocks()))
   const create = useLocksmiths(getOptions)
-  let nameCount = 0
+  let nameCount = 100
   return {
     ...entry,
     ...backend,

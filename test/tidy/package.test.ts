@@ -50,7 +50,7 @@ test("require('halocksmith') is the factory, with every export as a property", (
 
 test.each(names.slice(1))('%s is the same module for require and import', (name) => {
   const { required, imported, different } = loaded[name]!
-  expect(imported).toEqual(required)
+  expect(imported).toEqual(name === 'halocksmith/lockfile' ? [...required, 'default'].sort() : required)
   expect(imported).not.toEqual([])
   expect(different).toEqual([])
 })

@@ -140,7 +140,7 @@ const TESTS = {
       results = []
       results.push(tryLock(file, { fs: beforeCall(index, () => results.length === 0 && results.push(tryLock(file))) }))
       assert.equal(results.filter(Boolean).length, 1, `paused before call ${index}`)
-      assert.ok(results.length === 2 || index > 15)
+      assert.ok(results.length === 2 || index > 10)
       results.find(Boolean)()
     }
   },

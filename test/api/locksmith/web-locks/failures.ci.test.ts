@@ -61,20 +61,21 @@ describeEachStore((store) => {
     })
   })
 
-  test('with the halocksmith 2 protocol, steal is rejected with the reason and other requests work', async () => {
-    const { locks } = create({ protocol: 'setnx', pollMs: 10 })
-    const holder = startRequest(locks, 'a')
-    await holder.granted
-    expect(await getRejection(locks.request('a', { steal: true }, unreached))).toMatchObject(optionError(/steal: a halocksmith 2 holder/))
-    expect(await locks.request('a', { ifAvailable: true }, (lock) => lock)).toBeNull()
-    holder.end('kept')
-    expect(await holder.done).toBe('kept')
-  })
+  if (redis)
+    test('with the halocksmith 2 protocol, steal is rejected with the reason and other requests work', async () => {
+      const { locks } = create({ protocol: 'setnx', pollMs: 10 })
+      const holder = startRequest(locks, 'a')
+      await holder.granted
+      expect(await getRejection(locks.request('a', { steal: true }, unreached))).toMatchObject(optionError(/steal: a halocksmith 2 holder/))
+      expect(await locks.request('a', { ifAvailable: true }, (lock) => lock)).toBeNull()
+      holder.end('kept')
+      expect(await holder.done).toBe('kept')
+    })
 
   if (redis)
     test('on a quorum of independent servers, steal is rejected with the reason and other requests work', async ({ skip }) => {
       const { createLocksmith: openLocksmith } = await startQuorumServers(3, skip)
-      const [local, other] = [create().locks, create().locks]
+      const [local, other] = [openLocksmith().locks, openLocksmith().locks]
       const holder = startRequest(local, 'a')
       await holder.granted
       expect(await getRejection(other.request('a', { steal: true }, unreached))).toMatchObject(

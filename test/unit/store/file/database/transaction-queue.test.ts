@@ -87,8 +87,8 @@ test('waits longer while other processes commit, and does not call that a stall'
   const wal = join(dir, 'locks.db-wal')
   writeFileSync(wal, '')
   const { state, queue, write } = setUp(dir, (count) => {
-    expect(queue.lastError).toBeUndefined()
     utimesSync(wal, count, count)
+    expect(queue.lastError).toBeUndefined()
   })
   state.busyUntilMs = 5_000
   expect(await write('a')).toBe('a')
