@@ -31,7 +31,9 @@ export async function run(bench) {
   })
   const firstMs = await interleave(starts, libraries, async (library) => {
     const started = await bench.startWorkers([library])
-    return (await callAll(started, 'lockFirst').finally(() => stopAll(started)))[0]
+    const [ms] = await callAll(started, 'lockFirst')
+    await stopAll(started)
+    return ms
   })
   const tables = [compare('Loading the library and taking one lock.', libraries, firstMs, { ms: (ms) => ms })]
   const workers = await bench.startWorkers(libraries)

@@ -9,6 +9,7 @@ import { constants, type Stats } from 'node:fs'
 import { dirname, join, sep } from 'node:path'
 import { attempt, getIdentity, type Identity, isAlive, OPEN_SUFFIX, openLivenessFile } from './liveness.js'
 import { readStats } from './lock-directory.js'
+import { createError } from './options.js'
 import { call, hasCode, orNull, type Steps } from './steps.js'
 import type { Holder } from './types.js'
 
@@ -118,7 +119,7 @@ export class Claim {
     const foreign = isLink ? '' : names.find((name) => !name.endsWith(SUFFIX) && !name.endsWith(SUFFIX + OPEN_SUFFIX))
     if (foreign !== undefined) {
       const path = join(this.dir, foreign)
-      throw Object.assign(new Error(`${path} is not part of a lock. Move it, or set lockfilePath`), { code: 'EEXIST', path })
+      throw createError('EEXIST', `${path} is not part of a lock. Move it, or set lockfilePath`, { path })
     }
     for (const name of names) yield* orNull(call('unlink', join(this.dir, name)), 'ENOENT')
     // Windows cannot rename onto an empty directory.

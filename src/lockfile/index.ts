@@ -16,7 +16,10 @@ export type { CheckOptions, Holder, LockOptions, Release, ReleaseSync, RetryOpti
  * Locks a file or directory, and resolves to a function that releases the lock. By default, it does not wait.
  *
  * @throws `ELOCKED`, with the properties `file` and `holder`, if the lock is held
- * @example await using release = await lock('config.json', { waitMs: 5_000 })
+ * @example
+ * import lockfile from 'halocksmith/lockfile'
+ *
+ * await using release = await lockfile.lock('config.json', { waitMs: 5_000 })
  */
 export async function lock(file: string, options?: LockOptions): Promise<Release> {
   const settings = resolveOptions(file, options)

@@ -41,9 +41,9 @@ export function resolveOptions(file: unknown, input: LockOptions | undefined, is
   const { realpath, lockfilePath, fs, stale, update, retries, waitMs, onCompromised, signal, metadata } = { realpath: true, ...options }
   // `fs.realpath()` also accepts a URL or a Buffer, and rejects other objects.
   ensure(Boolean(file) && (typeof file === 'string' || (Boolean(realpath) && typeof file === 'object')), 'file', 'a non-empty path')
-  ensure(!realpath || realpath === true, 'realpath', 'true or false')
+  ensure(!realpath || realpath === true, 'realpath', 'a boolean')
   ensure(!lockfilePath || typeof lockfilePath === 'string', 'lockfilePath', 'a string')
-  ensure(!fs || typeof fs === 'object', 'fs', 'an object with functions of node:fs')
+  ensure(!fs || typeof fs === 'object', 'fs', 'an object like node:fs')
   ensure(!onCompromised || typeof onCompromised === 'function', 'onCompromised', 'a function')
   ensure(!signal || typeof signal.addEventListener === 'function', 'signal', 'an AbortSignal')
   // JSON has no Infinity.
@@ -67,7 +67,7 @@ export function resolveOptions(file: unknown, input: LockOptions | undefined, is
 export function copyMetadata(metadata: unknown): unknown {
   if (metadata === undefined) return undefined
   const { result, error } = attempt(() => JSON.parse(JSON.stringify(metadata)))
-  ensure(error === undefined, 'metadata', 'a JSON value, without circular references or BigInt values')
+  ensure(error === undefined, 'metadata', 'serializable as JSON')
   return result
 }
 
@@ -105,7 +105,7 @@ function toBackoff(retries: NonNullable<LockOptions['retries']>, isLockSync: boo
   }
   const [count, factor] = [read('retries', 'retries' in options ? 0 : 10), read('factor', 2)]
   const [minMs, maxMs] = [read('minTimeout', 1_000), read('maxTimeout', Number.POSITIVE_INFINITY)]
-  ensure(minMs <= maxMs, 'retries.maxTimeout', `at least minTimeout, which is ${minMs}`)
+  ensure(minMs <= maxMs, 'retries.maxTimeout', `at least minTimeout (${minMs})`)
   const deadlineMs = monotonicMs() + (read('maxRetryTime', 0) || Number.POSITIVE_INFINITY)
   return (index) => {
     if ((index >= count && !options.forever) || monotonicMs() >= deadlineMs) return undefined

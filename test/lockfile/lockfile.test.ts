@@ -2,13 +2,14 @@ import fs from 'node:fs'
 import { hostname } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import * as lockfile from '../../src/lockfile/index.js'
+import * as entry from '../../src/lockfile/index.js'
 import { resolveOptions } from '../../src/lockfile/options.js'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { until } from '../support/util/until.js'
 
 // One process. `test/package/app/lockfile.mjs` covers crashes, races and proper-lockfile.
 
+const lockfile = { ...entry }
 let file: string
 beforeEach(() => {
   file = join(fs.realpathSync(createTempDir()), 'data')
