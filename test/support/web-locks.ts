@@ -1,4 +1,4 @@
-import { type WebLock, type WebLockManager, type WebLockOptions } from '../../src/index.js'
+import type { WebLock, WebLockManager, WebLockOptions } from '../../src/index.js'
 
 /** A request whose callback runs until `end()` is called. */
 export interface PendingWebLock {

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { describe, expect, test } from 'vitest'
-import { type HeldLock } from '../../../src/index.js'
+import type { HeldLock } from '../../../src/index.js'
 import { getRejection, waitForWaiters } from '../../support/locksmiths.js'
 import { LeaderCandidates } from '../../support/processes/leaders.js'
 import { useWorkers } from '../../support/processes/processes.js'

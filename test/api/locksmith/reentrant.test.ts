@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { type HeldLock } from '../../../src/index.js'
+import type { HeldLock } from '../../../src/index.js'
 import { getRejection, waitForWaiters, waitUntilFree } from '../../support/locksmiths.js'
 import { useWaitsAfterReply } from '../../support/real-clocks.js'
 import { describeEachStore } from '../../support/stores.js'

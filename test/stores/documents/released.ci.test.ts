@@ -5,7 +5,7 @@ import { DocumentStore } from '../../../src/store/documents/document-store.js'
 import type { LockStore } from '../../../src/store/store.js'
 import { ON_ALL_STORES, THIRD_RELEASE, unpackRelease } from '../../support/released.js'
 import { documentSuite } from '../../support/store/document-suite.js'
-import { openReleasedStore, type ReleasedDocumentStoreClass } from '../../support/store/released-document-store.js'
+import { addReleasedMembers, openReleasedStore, type ReleasedDocumentStoreClass } from '../../support/store/released-document-store.js'
 import { testCases } from '../../support/store/store-cases.js'
 
 /**
@@ -47,7 +47,7 @@ describe.each(ON_ALL_STORES)('$commit alternating with the current version', (re
     alternate(
       release === THIRD_RELEASE
         ? openReleasedStore(Older, open, clock, times)
-        : new (Older as unknown as typeof DocumentStore)((onExit) => Object.assign(open(onExit), { maxClockLagMs: 0 }), clock, times),
+        : new (Older as unknown as typeof DocumentStore)((onExit) => addReleasedMembers(open(onExit)), clock, times),
       new DocumentStore(open, clock, times),
     ),
   )

@@ -282,6 +282,6 @@ test('a store without replicas rejects minReplicas', async () => {
   const locksmith = createLocksmith({ store: new MemoryStore(), minReplicas: 1 })
   const error = await getRejection(locksmith.acquire('a'))
   expect(error).toMatchObject({ code: 'LOCK_OPTION', option: 'minReplicas' })
-  expect(error.message).toBe('minReplicas must be 0: MemoryStore has no replicas; got 1')
+  expect(error.message).toBe('minReplicas must be 0: only a Redis primary can wait for its replicas; got 1')
   await locksmith.close()
 })

@@ -69,8 +69,8 @@ describe('the store URL', () => {
   })
 
   test.each([
-    ['--nodes', 'file:a,file:b', '--nodes expects Redis servers, but file:a is a SQLite directory. Use --url file:a'],
-    ['--sentinels', 'file:a', '--sentinels expects Redis servers, but file:a is a SQLite directory. Use --url file:a'],
+    ['--nodes', 'file:a,file:b', '--nodes expects Redis servers. Use --url for SQLite'],
+    ['--sentinels', 'file:a', '--sentinels expects Redis servers. Use --url for SQLite'],
     ['--sentinel-name', 'main', '--sentinel-name applies only to Redis, not to the SQLite store'],
   ])('rejects %s %s', async (option, value, message) => {
     expect(await call('ls', option, value)).toMatchObject({ code: 64, err: expect.stringContaining(message) })

@@ -1,4 +1,4 @@
-import { type Locksmith, type LocksmithOptions } from '../../../src/index.js'
+import type { Locksmith, LocksmithOptions } from '../../../src/index.js'
 import { useLocksmiths } from '../locksmiths.js'
 import { type LockWorker, spawnLockWorker } from '../processes/lock-worker.js'
 

@@ -2,7 +2,7 @@
 
 import { inspect } from 'node:util'
 import { expect, onTestFinished } from 'vitest'
-import { type LocksmithOptions } from '../../../src/index.js'
+import type { LocksmithOptions } from '../../../src/index.js'
 import { checkIntervals, type HistoryReport } from '../histories/history.js'
 import { HistoryTail } from '../histories/history-tail.js'
 import { getRejection } from '../locksmiths.js'

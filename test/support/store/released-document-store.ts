@@ -42,6 +42,16 @@ export function openReleasedStore(
   return store
 }
 
+/** Adds the members that the fourth release expects of a backend. */
+export function addReleasedMembers(backend: DocumentBackend): DocumentBackend {
+  return Object.assign(backend, {
+    maxClockLagMs: 0,
+    detectsProcessExit: backend.exits !== undefined,
+    watchSessions: (sessions: readonly string[]) => backend.exits?.watch(sessions),
+    checkForExits: async (sessions: readonly string[]) => backend.exits?.check(sessions) ?? false,
+  })
+}
+
 function fromReleasedReply<Reply extends object>(reply: Reply): Reply {
   const { canHandOn, patience, ...rest } = reply as { canHandOn?: boolean; patience?: number }
   return {

@@ -29,8 +29,10 @@ function createStalledLocksmith(): Locksmith {
   const store = openPostgresStore(resolvePostgresOptions({ client: library.pools[0] }, {}, prefix))
   resources.push(store)
   // A lock on several names is acquired only after a renewal has confirmed its token.
-  const renew: LockStore['renew'] = (name, id, ttlMs, holder) =>
-    holder === undefined ? new Promise(() => {}) : store.renew(name, id, ttlMs, holder)
+  const renew: LockStore['renew'] = async (name, id, ttlMs, holder) => {
+    const reply = holder && (await store.renew(name, id, ttlMs, holder))
+    return reply?.status === 'held' ? reply : new Promise(() => {})
+  }
   const overrides = { listen: async () => async () => {}, renew }
   const get = (_: LockStore, member: string): unknown => {
     const value = Reflect.get(member in overrides ? overrides : store, member)

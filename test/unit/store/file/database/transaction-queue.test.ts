@@ -113,15 +113,15 @@ test('does not mistake its own blocked event loop for a stalled writer', async (
 
 test.each([
   { loop: 'busy', blockMs: 300, sleeps: 2 },
-  { loop: 'idle', blockMs: 0, sleeps: 49 },
-])('makes 50 attempts with $sleeps sleeps if its event loop is $loop', async ({ blockMs, sleeps }) => {
+  { loop: 'idle', blockMs: 0, sleeps: 19 },
+])('makes 20 attempts with $sleeps sleeps if its event loop is $loop', async ({ blockMs, sleeps }) => {
   const dir = createTempDir()
   const wal = join(dir, 'locks.db-wal')
   writeFileSync(wal, '')
   const { state, write } = setUp(dir, (count) => {
     utimesSync(wal, count, count)
     state.nowMs += 0.3
-    state.busyUntilMs = count < 50 ? Number.POSITIVE_INFINITY : 0
+    state.busyUntilMs = count < 20 ? Number.POSITIVE_INFINITY : 0
   })
   state.blockMs = blockMs
   await write('a')
