@@ -252,6 +252,18 @@ export interface GuardRow {
   readonly key: string
   /** Whether a transaction has locked the row. Absent if the store cannot tell. */
   readonly isLocked?: () => Promise<boolean>
+  /** Present on MySQL and MongoDB, whose row has no `part` or `number`. */
+  readonly record?: GuardRecord
+}
+
+/** A record that a transaction locks before it marks the lock. A marked lock changes hands only after the store has written that record. */
+export interface GuardRecord {
+  /** The kind of transaction that can lock the record. */
+  readonly dialect: 'mysql' | 'mongodb'
+  /** Creates the record. Resolves to whether the transaction has to write it, because other servers would not see a lock on it. */
+  prepare(): Promise<boolean>
+  /** Marks the lock, and resolves to false if `id` no longer holds it. */
+  mark(id: string): Promise<boolean>
 }
 
 /** Stores locks. Every method settles in bounded time, even if the network fails, and rejects only with a {@link StoreFailure}. */

@@ -7,6 +7,7 @@ import type { HeldLock } from '../../src/index.js'
 import { DocumentStore } from '../../src/store/documents/document-store.js'
 import { FileBackend } from '../../src/store/file/file-backend.js'
 import { ReconnectingConnection } from '../../src/store/postgres/connection/reconnecting-connection.js'
+import { BackendCaller } from '../../src/store/records/backend-caller.js'
 import { type Clock, hrtimeClock, memoryClock, systemClock } from '../../src/util/time/clock.js'
 import { until } from './util/until.js'
 
@@ -29,6 +30,7 @@ function countInFlight(prototype: any, method: string): void {
   }
 }
 countInFlight(ReconnectingConnection.prototype, 'run')
+countInFlight(BackendCaller.prototype, 'call')
 
 /**
  * Advances the clocks of all locksmiths and memory stores in this process, for the rest of the test file. Resolves when the timers that

@@ -1,7 +1,7 @@
-/** The storage interface of `DocumentStore`, implemented for SQLite and PostgreSQL. A backend handles documents and sessions, not locks. */
+/** The storage interface of `DocumentStore`, for SQLite, PostgreSQL and record stores. A backend handles documents and sessions, not locks. */
 
 import type { Connections } from '../rules/lock-state.js'
-import type { LockStore, StoreFailure, StoreFilter } from '../store.js'
+import type { GuardRow, LockStore, StoreFailure, StoreFilter } from '../store.js'
 
 export interface SessionMessage {
   /** The recipient. */
@@ -20,6 +20,8 @@ export interface DocumentUpdate<Result> {
   readonly writeDeadlineMs: number
   /** The first token of the new holders if the lock has changed hands. Undefined if a previous holder remains or the lock is free. */
   readonly newToken: number | undefined
+  /** The lock changes hands after `guard()` was called. It may be written only if no transaction locks the guard record. */
+  readonly guardMark?: number | undefined
   /** How many operations the update combines. */
   readonly operationCount: number
   /** Sent after the update has been written. */
@@ -101,8 +103,9 @@ export interface DocumentBackend {
   readonly exits?: ExitDetector | undefined
   /** Makes the completed updates survive a power loss. Absent if they always do. */
   persist?(): Promise<void>
-  /** See {@link LockStore.guardRow}. */
-  readonly guardRow?: LockStore['guardRow']
+  /** See {@link LockStore.guardRow}. @param mark implements `GuardRecord.mark()` */
+  readonly guardRow?: ((name: string, mark: (id: string) => Promise<boolean>) => GuardRow) | undefined
+  readonly load?: LockStore['load']
   close(): Promise<void>
 }
 

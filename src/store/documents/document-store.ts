@@ -1,5 +1,5 @@
 /**
- * The store for SQLite and PostgreSQL, or any backend that updates one string per lock atomically. Each operation decodes the state of a
+ * The store for any backend that updates one string per lock atomically. Each operation decodes the state of a
  * lock, applies the state machine in `../rules/`, and writes the state back.
  */
 
@@ -57,6 +57,7 @@ export class DocumentStore implements LockStore {
   readonly claimWindowMs: number
   readonly detectsProcessExit: boolean
   readonly guardRow: LockStore['guardRow']
+  readonly load: LockStore['load']
   hasAnswered = false
   private readonly backend: DocumentBackend
   private readonly batcher: OperationBatcher<Operation<unknown>>
@@ -74,7 +75,9 @@ export class DocumentStore implements LockStore {
     this.backend = openBackend((sessions, isFirst) => this.onSessionsExited(sessions, isFirst))
     this.batcher = new OperationBatcher(this.backend, (name, operations, snapshot) => this.applyOperations(name, operations, snapshot))
     this.detectsProcessExit = this.backend.exits !== undefined
-    this.guardRow = this.backend.guardRow
+    const { guardRow, load } = this.backend
+    this.guardRow = guardRow && ((name) => guardRow(name, (id) => this.update(name, (lock, nowMs) => lock.markGuarded(id, nowMs))))
+    this.load = load
     this.claimWindowMs = timings.claimWindowMs
   }
 
@@ -268,13 +271,15 @@ export class DocumentStore implements LockStore {
       newToken = getNewToken(previous.holders, state.holders) ?? newToken
       return outcome
     })
+    const guardMark = newToken === undefined ? undefined : state.guardMark
+    if (guardMark !== undefined) state.guardMark = undefined
     if (isGuarded && state.queue.length > 0) this.clock.after(GUARD_POLL_MS, () => this.advanceQueue(name))
     // Tokens are derived from the time in microseconds. With a monotonic clock, the last token is not needed once the time has passed it.
     // The extra 2 µs allow for rounding.
     const expiresAtMs = Math.max(lock.getStateExpiryMs(nowMs), (getMaxToken(state) + 2) / 1_000)
     const encoded = this.backend.hasMonotonicClock && expiresAtMs <= nowMs ? null : encodeState(state, nowMs, document, codecs)
     const newDocument = encoded === (document ?? null) ? undefined : encoded
-    return { result, messages, expiresAtMs, writeDeadlineMs, newToken, operationCount: operations.length, document: newDocument }
+    return { result, messages, expiresAtMs, writeDeadlineMs, newToken, guardMark, operationCount: operations.length, document: newDocument }
   }
 
   /** Advances a queue that a transaction blocked by guarding the lock. */

@@ -34,6 +34,7 @@ type WaiterFields = [ticket: number, sinceMs: number, lastSeenMs: number, ...Cla
 interface StoredState {
   readonly withdrawn?: readonly [id: string, untilMs: number][] | undefined
   readonly outcome?: StoredResult | undefined
+  readonly guard?: number | undefined
   readonly last: readonly [token: number, ticket: number, usedMs: number]
 }
 
@@ -46,6 +47,9 @@ interface StoredResult {
 
 /** Occurs near the start of a document if the lock is held, and nowhere else: JSON escapes the quotes in user-supplied strings. */
 export const HELD_MARKER = '{"held"'
+
+/** Occurs in a document only if it has a guard mark. */
+export const GUARD_MARKER = '"guard":'
 
 const HELD_PREFIX = `${HELD_MARKER}:`
 
@@ -86,6 +90,7 @@ function encodeBody(state: LockState, codecs: ListCodecs): string {
   const stored: StoredState = {
     withdrawn: tombstones.length > 0 ? tombstones.map(({ id, expiresAtMs }) => [id, expiresAtMs]) : undefined,
     outcome: cachedResult && toStoredResult(cachedResult),
+    guard: state.guardMark,
     last: [state.lastToken, state.lastTicket, state.lastHeldMs],
   }
   const fields = JSON.stringify(stored)
@@ -101,7 +106,7 @@ export function decodeState(document: string | undefined, nowMs: number, codecs 
   const isHeld = line.startsWith(HELD_PREFIX)
   const holders = isHeld ? codecs.holders.decode(line.slice(HELD_PREFIX.length)) : []
   const fields = isHeld ? `{${line.slice(HELD_PREFIX.length + codecs.holders.textLength + 1)}` : line
-  const { withdrawn = [], outcome, last } = JSON.parse(fields) as StoredState
+  const { withdrawn = [], outcome, guard, last } = JSON.parse(fields) as StoredState
   const state: LockState = {
     holders,
     queue: lineEnd === -1 ? [] : codecs.queue.decode(document.slice(lineEnd + 1)),
@@ -111,6 +116,7 @@ export function decodeState(document: string | undefined, nowMs: number, codecs 
     lastTicket: last[1],
     lastHeldMs: last[2],
   }
+  if (guard !== undefined) state.guardMark = guard
   adjustForClockRollback(state, Number(document.slice(0, timeLength)), nowMs)
   return state
 }

@@ -3,6 +3,7 @@
  * are used, because messages are localized and contain the names of databases, roles and hosts.
  */
 
+import { matchesCode, NETWORK_CODES, TLS_CODES, TRANSIENT_TLS_CODES } from '../network-codes.js'
 import { StoreFailure, type StoreFailureKind } from '../store.js'
 import type { LockTable } from './table/lock-table.js'
 
@@ -26,31 +27,12 @@ export interface ErrorClass {
 
 const READ_ONLY = '25006'
 
-/** A password function that fails with one of these may succeed on the next attempt. */
-const NETWORK_CODES = [
-  ...['ECONNREFUSED', 'ECONNRESET', 'ECONNABORTED', 'EPIPE', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH', 'ENOTFOUND', 'EAI_AGAIN'],
-  ...['UND_ERR_CONNECT_TIMEOUT', 'UND_ERR_SOCKET'],
-]
-
 /** The first match applies. */
 export const ERROR_CLASSES: readonly ErrorClass[] = [
   { codes: NETWORK_CODES, kind: 'unreachable' },
-  // A TLS connection that was cut or corrupted, or a TLS proxy that is restarting.
+  { codes: TRANSIENT_TLS_CODES, kind: 'unreachable' },
   {
-    codes: [
-      'ERR_SSL_UNEXPECTED_EOF*',
-      'ERR_SSL_DECRYPTION_FAILED*',
-      'ERR_SSL_SSLV3_ALERT_BAD_RECORD_MAC',
-      'ERR_SSL_TLSV1_ALERT_INTERNAL_ERROR',
-    ],
-    kind: 'unreachable',
-  },
-  {
-    codes: [
-      ...['ERR_TLS_*', 'ERR_SSL_*', 'ERR_OSSL_*', 'EPROTO', 'CERT_*', 'CRL_*', 'ERROR_IN_CERT_*', 'ERROR_IN_CRL_*', 'UNABLE_TO_*'],
-      ...['DEPTH_ZERO_SELF_SIGNED_CERT', 'SELF_SIGNED_CERT_IN_CHAIN', 'INVALID_CA', 'INVALID_PURPOSE', 'PATH_LENGTH_EXCEEDED'],
-      'HOSTNAME_MISMATCH',
-    ],
+    codes: TLS_CODES,
     kind: 'refused',
     text: 'the TLS handshake failed. Check sslmode and the certificates in the connection settings',
   },
@@ -111,8 +93,7 @@ const OTHER_CLIENT_ERROR: ErrorClass = { codes: [], kind: 'unreachable' }
 const SQLSTATE = /^(?!E)[0-9A-Z]{5}$/
 
 function classify(code: string): ErrorClass {
-  const matches = (pattern: string) => (pattern.endsWith('*') ? code.startsWith(pattern.slice(0, -1)) : code === pattern)
-  return ERROR_CLASSES.find(({ codes }) => codes.some(matches)) ?? (SQLSTATE.test(code) ? OTHER_SERVER_ERROR : OTHER_CLIENT_ERROR)
+  return ERROR_CLASSES.find(({ codes }) => matchesCode(codes, code)) ?? (SQLSTATE.test(code) ? OTHER_SERVER_ERROR : OTHER_CLIENT_ERROR)
 }
 
 function getScope(error: unknown): ErrorClass['scope'] {

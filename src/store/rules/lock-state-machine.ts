@@ -1,5 +1,5 @@
 /**
- * The lock semantics of the memory, SQLite and PostgreSQL stores. The Lua scripts implement the same rules in Redis.
+ * The lock semantics of all stores but Redis. The Lua scripts implement the same rules in Redis.
  *
  * Every claim requests permits. A *holder* has them until its lease expires. *Waiters* are in one queue, ordered by priority and then by
  * ticket. There are no timers: each operation receives the current time, removes expired entries ({@link LockStateMachine.expire}), does its
@@ -193,6 +193,15 @@ export class LockStateMachine {
     state.queue = state.queue.filter(({ claim }) => !sessions.has(this.context.getSession(claim.id)))
     this.expire(nowMs)
     this.grantWaiters(nowMs)
+  }
+
+  /** Records that a transaction depends on this holder. Returns false if it is no longer one. */
+  markGuarded(id: string, nowMs: number): boolean {
+    this.expire(nowMs)
+    if (!this.findHolder(id)) return false
+    // The state changes with every call, which fails the write of a process that found no transaction just before.
+    this.state.guardMark = ++this.state.lastToken
+    return true
   }
 
   downgrade(id: string, fencingToken: number, nowMs: number): DowngradeReply {

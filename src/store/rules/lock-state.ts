@@ -18,6 +18,8 @@ export interface LockState {
   /** Canceled ids, whose requests are rejected if they still arrive. */
   tombstones: Tombstone[]
   cachedResult?: CachedResultEntry | undefined
+  /** In a record store: a holder has called `guard()`. The value increases with each call. */
+  guardMark?: number | undefined
   lastToken: number
   lastTicket: number
   /** When the lock was last held. */

@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import { decodeState } from '../../../src/store/documents/state-codec.js'
-import { ServerClock } from '../../../src/store/postgres/server-clock.js'
+import { ServerClock } from '../../../src/store/optimistic/server-clock.js'
 import { CLOCK_LAG_TOLERANCE_MS } from '../../../src/store/rules/lock-state-machine.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { PostgresProxy } from '../../support/servers/postgres-proxy.js'

@@ -6,10 +6,10 @@ import { withProcessAlive } from '../../../util/process/keep-alive.js'
 import { systemClock, type Timer } from '../../../util/time/clock.js'
 import type { BackendListener } from '../../documents/backend.js'
 import { isReadOnlyError } from '../failures.js'
+import { CHANNEL_PREFIX, getChannelName } from '../table/row-writes.js'
 import { ListenConnection } from './listen-connection.js'
 import type { ReconnectingConnection } from './reconnecting-connection.js'
 
-const CHANNEL_PREFIX = 'halocksmith_'
 /** How long a claim waits for the subscription while statements work. */
 const SUBSCRIBE_TIMEOUT_MS = 1_000
 const reconnectDelayMs = backoff({ baseMs: 50, maxMs: 1_000, jitter: [0.75, 1.25] })
@@ -188,9 +188,4 @@ export class NotificationListener {
     this.warned.add(listener)
     listener.onWarning('NO_WAKE_UP', message)
   }
-}
-
-/** The channel name may contain the secret session, because PostgreSQL does not reveal other clients' channels. */
-export function getChannelName(session: string): string {
-  return CHANNEL_PREFIX + session
 }

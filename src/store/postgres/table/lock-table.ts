@@ -2,11 +2,10 @@
 
 import { MARKER_SEARCH_LENGTH } from '../../documents/backend.js'
 import type { PostgresRow } from '../drivers/driver-connection.js'
-import { SERVER_TIME_SQL as NOW } from '../server-clock.js'
 import { CHECK_KEYS_SQL } from './connection-keys.js'
 import { quoteLiteral } from './quote.js'
 import { buildReserveSql } from './row-reservations.js'
-import { buildWriteStatements, type WriteStatements } from './row-writes.js'
+import { buildWriteStatements, SERVER_TIME_SQL as NOW, type WriteStatements } from './row-writes.js'
 import { buildCreateAndGrantSql, qualify, type TableLocation } from './table-definition.js'
 
 /** How long the rows of a lock name are retained after its last use. While they exist, `guard()` rejects writes from former holders. */

@@ -3,8 +3,19 @@
  * The server initializes every node of a plan for each execution, so a small statement takes a fraction of the time.
  */
 
+import type { RowWrite } from '../../optimistic/row-storage.js'
 import type { PostgresRow, SqlParameters } from '../drivers/driver-connection.js'
-import { SERVER_TIME_SQL as NOW } from '../server-clock.js'
+
+/** The server's time, in milliseconds since the Unix epoch. Unlike `extract()`, `date_part()` avoids the slow type `numeric`. */
+export const SERVER_TIME_SQL = "(date_part('epoch', clock_timestamp()) * 1000)"
+const NOW = SERVER_TIME_SQL
+
+export const CHANNEL_PREFIX = 'halocksmith_'
+
+/** The channel name may contain the secret session, because PostgreSQL does not reveal other clients' channels. */
+export function getChannelName(session: string): string {
+  return CHANNEL_PREFIX + session
+}
 
 /** A sentinel for the `queue` column that leaves the stored value unchanged. */
 const QUEUE_UNCHANGED = ''
@@ -22,29 +33,6 @@ const NO_KEYS: ReadonlySet<string> = new Set()
 const IS_GRANT_IN_TIME = `${NOW} < $6::text::float8 AND $7::text::float8 <= ${NOW}`
 const HAS_EXPIRED = 't.ends_ms < $7::text::float8'
 const GRANT_ASSIGNMENTS = 'number = t.number + $2::text::bigint, state = $3::text, queue = $4::text, ends_ms = $5::text::float8'
-
-/** A conditional write of the state of one lock name. */
-export interface RowWrite {
-  readonly key: string
-  /** The row version that the write is based on, or the initial version of a new row. */
-  readonly expectedVersion: number
-  readonly state: string | null
-  /** Whether to insert the row. Otherwise, the write has no effect if the row has been deleted since it was read. */
-  readonly isNew: boolean
-  /**
-   * Set for a grant that assumes that the name is free, without having read it. It also replaces a row of any version that expired before
-   * this time. The time is an estimate, so it counts only if the server's clock has reached it: after that clock was set back, a running
-   * lease would seem to have expired.
-   */
-  readonly freeAtMs: number | undefined
-  /** The serialized waiters, or undefined to leave them unchanged. */
-  readonly queue: string | null | undefined
-  readonly expiresAtMs: number
-  readonly writeDeadlineMs: number
-  readonly newToken: number | undefined
-  /** The notifications to send if the write succeeds. */
-  readonly messages: readonly (readonly [channel: string, text: string])[]
-}
 
 export interface WriteResult {
   /** The server's time, if the statement returned it. */
@@ -110,7 +98,7 @@ function toRecord(write: RowWrite): object {
     is_new: write.isNew || undefined,
     free_ms: write.freeAtMs,
     token: write.newToken,
-    messages: messages.length > 0 ? messages : undefined,
+    messages: messages.length > 0 ? messages.map(({ session, payload }) => [getChannelName(session), payload]) : undefined,
   }
 }
 

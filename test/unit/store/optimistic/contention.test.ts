@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { Contender, type ReservationRequest, type UpdatePurpose } from '../../../../src/store/documents/contention.js'
+import { Contender, type ReservationRequest, type UpdatePurpose } from '../../../../src/store/optimistic/contention.js'
 import { ContentionFailure } from '../../../../src/store/store.js'
 
 const NOW_MS = 100_000

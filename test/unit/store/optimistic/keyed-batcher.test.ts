@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { KeyedBatcher } from '../../../../src/store/postgres/keyed-batcher.js'
+import { KeyedBatcher } from '../../../../src/store/optimistic/keyed-batcher.js'
 import { flushPromises } from '../../../support/store/fake-store.js'
 
 function setUp() {

@@ -2,7 +2,7 @@
 
 import { systemClock } from '../../util/time/clock.js'
 import type { DocumentSnapshot, DocumentUpdate } from '../documents/backend.js'
-import { Contender } from '../documents/contention.js'
+import { Contender } from './contention.js'
 
 /** One call of `DocumentBackend.update()`. */
 export interface UpdateJob {
@@ -37,11 +37,11 @@ export interface BatchEntry {
   needsCheckedKeys?: boolean
 }
 
-export function createEntry(key: string, jobs: readonly UpdateJob[]): BatchEntry {
+export function createEntry(key: string, jobs: readonly UpdateJob[], needsQueue: boolean): BatchEntry {
   return {
     key,
     jobs,
-    firstLineOnly: jobs.every((job) => job.firstLineOnly),
+    firstLineOnly: !needsQueue && jobs.every((job) => job.firstLineOnly),
     isGuarded: false,
     contender: new Contender(systemClock.now()),
     leaseEndMs: Number.POSITIVE_INFINITY,
@@ -54,7 +54,9 @@ export function splitBatch(entries: readonly BatchEntry[]): BatchEntry[][] | und
   const halve = <T>(items: readonly T[]) => [items.slice(0, items.length >> 1), items.slice(items.length >> 1)]
   if (entries.length > 1) return halve(entries)
   const [entry] = entries
-  return entry !== undefined && entry.jobs.length > 1 ? halve(entry.jobs).map((jobs) => [createEntry(entry.key, jobs)]) : undefined
+  return entry !== undefined && entry.jobs.length > 1
+    ? halve(entry.jobs).map((jobs) => [createEntry(entry.key, jobs, !entry.firstLineOnly)])
+    : undefined
 }
 
 export function resolveJobs(entry: BatchEntry, results: readonly unknown[]): void {

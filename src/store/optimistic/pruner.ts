@@ -1,14 +1,7 @@
-/**
- * Deletes the rows of lock names that are no longer in use, from a random range of table pages at a time. Only writes start a run, so an idle
- * process sends no statements.
- */
+/** Decides when to delete the rows of lock names that are no longer in use. Only writes start a run, so an idle process sends nothing. */
 
-import { systemClock } from '../../../util/time/clock.js'
-import type { PostgresRow } from '../drivers/driver-connection.js'
-import { getColumn } from './lock-table.js'
-import type { TableSetup } from './table-setup.js'
+import { systemClock } from '../../util/time/clock.js'
 
-const PAGES_PER_RUN = 200
 const INTERVAL_MS = 10_000
 /** The shorter interval after a run that deleted more than {@link BACKLOG_THRESHOLD} names. */
 const BACKLOG_INTERVAL_MS = 500
@@ -22,10 +15,8 @@ export class Pruner {
   private newNameCount = Math.random() * NEW_NAMES_PER_RUN
   private isRunning = false
 
-  constructor(
-    private readonly table: TableSetup,
-    private readonly query: (sql: string) => Promise<readonly PostgresRow[]>,
-  ) {}
+  /** @param prune resolves to the number of deleted names */
+  constructor(private readonly prune: () => Promise<number>) {}
 
   /** Starts a run if one is due. @param newNameCount how many names the write added to the table */
   onWrite(newNameCount: number): void {
@@ -42,13 +33,5 @@ export class Pruner {
         this.isRunning = false
         this.dueMs = systemClock.now() + (count > BACKLOG_THRESHOLD ? BACKLOG_INTERVAL_MS : INTERVAL_MS)
       })
-  }
-
-  /** Resolves to the number of deleted names. */
-  private async prune(): Promise<number> {
-    const [size] = await this.query(this.table.current.pageCountSql)
-    const fromPage = Math.floor(Math.random() * Math.max(1, Number(getColumn(size, 'pages')) - PAGES_PER_RUN / 2))
-    const [deleted] = await this.query(this.table.current.buildPruneSql(fromPage, PAGES_PER_RUN))
-    return Number(getColumn(deleted, 'count'))
   }
 }

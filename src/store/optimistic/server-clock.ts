@@ -1,15 +1,10 @@
-/** Estimates the PostgreSQL server's clock. Each reply carries a server time from some point during the round trip. */
+/** Estimates a server's clock. Each reply carries a server time from some point during the round trip. */
 
 import { systemClock } from '../../util/time/clock.js'
 import { CLOCK_LAG_TOLERANCE_MS } from '../rules/lock-state-machine.js'
 
-/** The server's time, in milliseconds since the Unix epoch. Unlike `extract()`, `date_part()` avoids the slow type `numeric`. */
-export const SERVER_TIME_SQL = "(date_part('epoch', clock_timestamp()) * 1000)"
-
 /** The assumed maximum drift between the two clocks: 1%. */
 const DRIFT = 0.01
-/** How long a sample remains usable. */
-const MAX_SAMPLE_AGE_MS = 10_000
 
 export class ServerClock {
   /** The lower and upper bound of the server's time minus the local time. */
@@ -24,8 +19,11 @@ export class ServerClock {
   private sampledAtMs = Number.NEGATIVE_INFINITY
   private isValid = false
 
+  /** @param maxSampleAgeMs how long a sample remains usable */
+  constructor(private readonly maxSampleAgeMs: number) {}
+
   get isSynchronized(): boolean {
-    return this.isValid && systemClock.now() - this.sampledAtMs < MAX_SAMPLE_AGE_MS
+    return this.isValid && systemClock.now() - this.sampledAtMs < this.maxSampleAgeMs
   }
 
   /** Whether {@link estimate} lags by less than {@link CLOCK_LAG_TOLERANCE_MS}. */

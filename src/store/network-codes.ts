@@ -1,0 +1,24 @@
+/** The codes of Node.js for failed connections. A trailing `*` matches any suffix. */
+
+export const NETWORK_CODES = [
+  ...['ECONNREFUSED', 'ECONNRESET', 'ECONNABORTED', 'EPIPE', 'ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH', 'ENOTFOUND', 'EAI_AGAIN'],
+  ...['UND_ERR_CONNECT_TIMEOUT', 'UND_ERR_SOCKET'],
+]
+
+/** A TLS connection that was cut or corrupted, or a TLS proxy that is restarting. These take precedence over {@link TLS_CODES}. */
+export const TRANSIENT_TLS_CODES = [
+  'ERR_SSL_UNEXPECTED_EOF*',
+  'ERR_SSL_DECRYPTION_FAILED*',
+  'ERR_SSL_SSLV3_ALERT_BAD_RECORD_MAC',
+  'ERR_SSL_TLSV1_ALERT_INTERNAL_ERROR',
+]
+
+export const TLS_CODES = [
+  ...['ERR_TLS_*', 'ERR_SSL_*', 'ERR_OSSL_*', 'EPROTO', 'CERT_*', 'CRL_*', 'ERROR_IN_CERT_*', 'ERROR_IN_CRL_*', 'UNABLE_TO_*'],
+  ...['DEPTH_ZERO_SELF_SIGNED_CERT', 'SELF_SIGNED_CERT_IN_CHAIN', 'INVALID_CA', 'INVALID_PURPOSE', 'PATH_LENGTH_EXCEEDED'],
+  'HOSTNAME_MISMATCH',
+]
+
+export function matchesCode(patterns: readonly string[], code: string): boolean {
+  return patterns.some((pattern) => (pattern.endsWith('*') ? code.startsWith(pattern.slice(0, -1)) : code === pattern))
+}

@@ -1,0 +1,95 @@
+/** What `RowUpdater` needs from a database: versioned rows with one lock document each, and writes that depend on the version. */
+
+import type { SessionMessage } from '../documents/backend.js'
+import type { Connections } from '../rules/lock-state.js'
+import type { StoreFailure } from '../store.js'
+import type { ReservationRequest } from './contention.js'
+
+export interface Row {
+  /** 0 if the row does not exist. */
+  readonly version: number
+  /** The first line of the document. */
+  readonly state: string | undefined
+  /** The second line of the document, or undefined if it was not read. */
+  readonly queue: string | null | undefined
+  /** The versions of the latest writes, newest first, if the storage records them. */
+  readonly history?: readonly number[] | undefined
+}
+
+export interface RowRequest {
+  readonly key: string
+  readonly firstLineOnly: boolean
+  /** Either all requests of a read have one, or none. */
+  readonly reservation: ReservationRequest | undefined
+}
+
+export interface ReadRow extends Row {
+  readonly isReserved: boolean
+  /** For {@link RowStorage.getConnections}. */
+  readonly checkedKeys?: string | null | undefined
+  /** Why the row cannot be used. */
+  readonly failure?: StoreFailure
+}
+
+/** A conditional write of the state of one lock name. */
+export interface RowWrite {
+  readonly key: string
+  /** The row that the write is based on. */
+  readonly base: Row
+  /** The row version that the write is based on, or the initial version of a new row. */
+  readonly expectedVersion: number
+  readonly state: string | null
+  /** Whether to insert the row. Otherwise, the write has no effect if the row has been deleted since it was read. */
+  readonly isNew: boolean
+  /**
+   * Set for a grant that assumes that the name is free, without having read it. It also replaces a row of any version that expired before
+   * this time. The time is an estimate, so it counts only if the server's clock has reached it: after that clock was set back, a running
+   * lease would seem to have expired.
+   */
+  readonly freeAtMs: number | undefined
+  /** The serialized waiters, or undefined to leave them unchanged. */
+  readonly queue: string | null | undefined
+  readonly expiresAtMs: number
+  readonly writeDeadlineMs: number
+  readonly newToken: number | undefined
+  /** See `DocumentUpdate.guardMark`. */
+  readonly guardMark: number | undefined
+  /** The notifications to send if the write succeeds. */
+  readonly messages: readonly SessionMessage[]
+}
+
+/** The outcomes of writes, by key. A write that is in none of these lost to another process. */
+export interface WriteOutcomes {
+  readonly versions: ReadonlyMap<string, number>
+  readonly histories?: ReadonlyMap<string, readonly number[]>
+  /** Skipped because a transaction guards the lock. */
+  readonly guarded: ReadonlySet<string>
+  readonly failures?: ReadonlyMap<string, unknown>
+  readonly doubts?: ReadonlyMap<string, Doubt> | undefined
+}
+
+/** A write that may have been executed. */
+export interface Doubt {
+  /** Returns undefined if the current row does not tell. */
+  wasWritten(row: Row): boolean | undefined
+  getFailure(): StoreFailure
+}
+
+export interface RowStorage {
+  /**
+   * Whether a write depends only on the version and replaces the whole row. Otherwise, the server also checks `writeDeadlineMs`, `freeAtMs`
+   * and the guard, and stores the two lines separately.
+   */
+  readonly isPlain: boolean
+  /** Also samples the server's clock. Omits the rows whose reservation is refused, and resolves to undefined after a conflict. */
+  read(requests: readonly RowRequest[]): Promise<ReadonlyMap<string, ReadRow> | undefined>
+  write(writes: readonly RowWrite[]): Promise<WriteOutcomes>
+  /** Whether one of the values in a batch caused the error, so that the others would succeed. */
+  isValueError?(error: unknown): boolean
+  /** @param onUnchecked called if the answer needs a read */
+  getConnections?(checkedKeys: ReadRow['checkedKeys'], onUnchecked: () => void): Connections | undefined
+}
+
+export function joinDocument(firstLine: string, queue: string | null | undefined): string {
+  return queue ? `${firstLine}\n${queue}` : firstLine
+}

@@ -1,0 +1,378 @@
+/**
+ * Updates lock documents with optimistic concurrency control, for every database server: reads a row, applies the operations, and writes
+ * the row unless another process has changed it first.
+ *
+ * The process that last updated a row caches its document, and can skip the read before its next update. A name that is probably free is
+ * granted without a read, and the server checks that it is.
+ */
+
+import { randomInt } from 'node:crypto'
+import { BoundedMap } from '../../util/collections/bounded-map.js'
+import { withProcessAlive } from '../../util/process/keep-alive.js'
+import { systemClock } from '../../util/time/clock.js'
+import type { DocumentSnapshot, DocumentUpdate, SessionMessage } from '../documents/backend.js'
+import { CLOCK_LAG_TOLERANCE_MS } from '../rules/lock-state-machine.js'
+import { closedFailure } from '../store.js'
+import {
+  type BatchEntry,
+  createEntry,
+  hasRenewal,
+  recordRound,
+  rejectJobs,
+  resolveJobs,
+  splitBatch,
+  type UpdateJob,
+} from './batch-entry.js'
+import { KeyedBatcher } from './keyed-batcher.js'
+import { type Doubt, joinDocument, type Row, type RowStorage, type RowWrite } from './row-storage.js'
+import type { ServerClock } from './server-clock.js'
+
+/** For one round trip after a write, and at least this long, the cached copy of a contended row is about as recent as a read would be. */
+const RECENT_WRITE_MS = 2
+const CACHE_SIZE = 10_000
+
+/** A row as this process last read or wrote it. */
+interface CachedRow extends Row {
+  /** Other processes also update the row, so this copy is soon outdated. */
+  readonly isContended: boolean
+  /** When the whole document expires. Known only if this process wrote both lines. */
+  readonly expiresAtMs: number | undefined
+  /** The row had an active reservation when it was read. */
+  readonly isReserved?: boolean
+  /** Until this local time, the row need not be read even if it is contended. */
+  readonly recentUntilMs?: number | undefined
+}
+
+const MISSING_ROW: CachedRow = { version: 0, state: undefined, queue: null, isContended: false, expiresAtMs: undefined }
+
+interface PlannedWrite extends RowWrite {
+  readonly entry: BatchEntry
+  /** The row that the jobs were applied to. */
+  readonly base: CachedRow
+  readonly results: readonly unknown[]
+  readonly operationCount: number
+}
+
+/** The outcome of an entry's jobs. `state` is undefined if they changed nothing. */
+type Plan = Omit<PlannedWrite, 'state'> & { readonly state: string | null | undefined }
+
+export class RowUpdater {
+  private cache = new BoundedMap<string, CachedRow>(CACHE_SIZE)
+  private readonly batcher = new KeyedBatcher<UpdateJob>((batch, keepOnly) => {
+    const entries = batch.map(([key, jobs]) => createEntry(key, jobs, this.storage.isPlain))
+    return this.runBatch(entries, keepOnly)
+  })
+  /** For each key whose update waits for its next round, a function that ends the wait. */
+  private readonly pauses = new Map<string, () => void>()
+  private closed = false
+
+  constructor(
+    private readonly storage: RowStorage,
+    private readonly serverClock: ServerClock,
+  ) {}
+
+  /** See `DocumentBackend.update()`. */
+  update<Result>(key: string, apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>, firstLineOnly = false): Promise<Result> {
+    if (this.closed) return Promise.reject(closedFailure())
+    return new Promise<Result>((resolve, reject) => {
+      if (firstLineOnly) this.pauses.get(key)?.()
+      this.batcher.add(key, { apply, firstLineOnly, resolve: resolve as (result: unknown) => void, reject })
+    })
+  }
+
+  close(): void {
+    this.closed = true
+    for (const resume of this.pauses.values()) resume()
+  }
+
+  private async runBatch(entries: readonly BatchEntry[], keepOnly?: (keys: readonly string[]) => void): Promise<void> {
+    let remaining = entries
+    try {
+      for (let isFirst = true; remaining.length > 0; isFirst = false) {
+        if (!isFirst) await this.prepareRetry(remaining, keepOnly)
+        const startedMs = systemClock.now()
+        await this.attempt(remaining, isFirst)
+        for (const entry of remaining) if (!entry.isSettled) recordRound(entry, startedMs)
+        remaining = remaining.filter(({ isSettled }) => !isSettled)
+      }
+    } catch (error) {
+      const unsettled = remaining.filter(({ isSettled }) => !isSettled)
+      const parts = this.storage.isValueError?.(error) ? splitBatch(unsettled) : undefined
+      if (parts === undefined) for (const entry of unsettled) rejectJobs(entry, error)
+      else for (const part of parts) await this.runBatch(part)
+    }
+  }
+
+  /** @param keepOnly absent for a part of a split batch, which takes no further jobs because they would overtake the other parts */
+  private async prepareRetry(entries: readonly BatchEntry[], keepOnly?: (keys: readonly string[]) => void): Promise<void> {
+    if (keepOnly !== undefined) this.addWaitingJobs(entries)
+    const maxDelayMs = Math.min(...entries.map(({ contender }) => contender.getMaxDelayMs(systemClock.now())))
+    if (maxDelayMs === 0) return
+    const keys = entries.map(({ key }) => key)
+    keepOnly?.(keys)
+    // The caller awaits the update, and nothing else may be keeping the process alive.
+    await withProcessAlive(() => this.pause(keys, Math.random() * maxDelayMs))
+    if (keepOnly !== undefined) this.addWaitingJobs(entries)
+  }
+
+  /** Resolves after the delay, or when a renewal for one of the keys arrives. */
+  private pause(keys: readonly string[], delayMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const resume = () => {
+        timer.cancel()
+        for (const key of keys) this.pauses.delete(key)
+        resolve()
+      }
+      const timer = systemClock.after(delayMs, resume)
+      for (const key of keys) this.pauses.set(key, resume)
+    })
+  }
+
+  /** Lets later jobs share an entry's turn. Otherwise, a renewal would wait for that turn, and then for its own. */
+  private addWaitingJobs(entries: readonly BatchEntry[]): void {
+    for (const entry of entries) {
+      // The transaction may have ended before the later jobs were submitted.
+      const jobs = entry.isGuarded ? [] : this.batcher.takeWaiting(entry.key)
+      entry.jobs = [...entry.jobs, ...jobs]
+      entry.firstLineOnly &&= jobs.every((job) => job.firstLineOnly)
+      if (hasRenewal(jobs)) entry.contender.setPurpose('renewal', systemClock.now(), entry.leaseEndMs - this.serverClock.now())
+    }
+  }
+
+  /** Reads, applies and writes one round of updates. */
+  private async attempt(entries: readonly BatchEntry[], isFirst: boolean): Promise<void> {
+    const planned: PlannedWrite[] = []
+    const unread: BatchEntry[] = []
+    const mayUseCache = isFirst && this.serverClock.isSynchronized
+    for (const entry of entries) {
+      const write = mayUseCache ? this.planWithoutRead(entry) : undefined
+      if (write !== undefined) planned.push(write)
+      else if (!entry.isSettled) unread.push(entry)
+    }
+    if (unread.length > 0) planned.push(...(await this.planWithRead(unread)))
+    if (planned.length > 0) await this.write(planned)
+  }
+
+  /** Settles the entries that change nothing, and omits those that have to wait for the reservation of another process. */
+  private async planWithRead(entries: readonly BatchEntry[]): Promise<PlannedWrite[]> {
+    const planned: PlannedWrite[] = []
+    const contenders = entries.map(({ contender }) => contender)
+    const reserves = contenders.some((one) => one.shouldReserve) && !contenders.some((one) => one.ignoresReservations)
+    for (const [entry, row] of await this.read(entries, reserves)) {
+      const plan = this.plan(entry, row)
+      if (plan === undefined) continue
+      if (isWrite(plan)) {
+        if (reserves || !row.isReserved || entry.contender.ignoresReservations) planned.push(plan)
+        else this.recordPurpose(plan)
+      } else if (reserves && row.state !== undefined) {
+        // Only a write ends the reservation.
+        planned.push({ ...plan, state: row.state, queue: this.storage.isPlain ? row.queue : undefined, messages: [] })
+      } else resolveJobs(entry, plan.results)
+    }
+    return planned
+  }
+
+  /** Taking a free lock is not a handoff: all processes may have planned that, and they see no newer state while they are refused. */
+  private recordPurpose({ entry, newToken, messages, writeDeadlineMs }: PlannedWrite): void {
+    const isHandoff = newToken !== undefined && messages.length > 0
+    const purpose = hasRenewal(entry.jobs) ? 'renewal' : isHandoff ? 'handoff' : 'other'
+    entry.leaseEndMs = writeDeadlineMs
+    entry.contender.setPurpose(purpose, systemClock.now(), writeDeadlineMs - this.serverClock.now())
+  }
+
+  /**
+   * Plans a write from the cached row, or a grant on the assumption that the name is free. Returns undefined if the row must be read, which
+   * includes jobs that change nothing: only a write checks that the row is as assumed.
+   */
+  private planWithoutRead(entry: BatchEntry): PlannedWrite | undefined {
+    const cached = this.cache.get(entry.key)
+    // The token comes from this time. If the name's rows have been deleted, nothing else makes it greater than their last token.
+    const nowMs = this.serverClock.estimate()
+    const seemsFree = cached === undefined || (!this.storage.isPlain && cached.expiresAtMs !== undefined && cached.expiresAtMs < nowMs)
+    if (seemsFree && !entry.firstLineOnly) {
+      if (!this.serverClock.isPrecise) return undefined
+      const plan = this.plan(entry, MISSING_ROW, nowMs)
+      // A single operation that grants a free lock is an acquisition. Unlike others, it may be applied again if its write is in doubt.
+      if (!isWrite(plan) || plan.newToken === undefined || plan.operationCount > 1) return undefined
+      // A row does not expire before the time of its last token, so the new token is greater than any that it replaces.
+      const freeAtMs = Math.min(nowMs, plan.newToken / 1_000)
+      // After the server's clock was set forward, the lease may have expired already.
+      return { ...plan, isNew: cached === undefined, freeAtMs, writeDeadlineMs: plan.expiresAtMs }
+    }
+    return cached !== undefined && seemsCurrent(cached) ? this.planFromCache(entry, cached) : undefined
+  }
+
+  private planFromCache(entry: BatchEntry, cached: CachedRow): PlannedWrite | undefined {
+    if (!entry.firstLineOnly && cached.queue === undefined) return undefined
+    const plan = this.plan(entry, cached)
+    if (!isWrite(plan) || entry.needsCheckedKeys) return undefined
+    if (!this.storage.isPlain) return plan
+    // The server checks no deadline, and a guard is revoked before the version is checked.
+    const isNearDeadline = this.serverClock.getMaxLagMs(plan.writeDeadlineMs) > -CLOCK_LAG_TOLERANCE_MS
+    return isNearDeadline || plan.guardMark !== undefined ? undefined : plan
+  }
+
+  /** Omits the entries whose reservation is refused, and rejects those whose row is unusable. */
+  private async read(entries: readonly BatchEntry[], reserves = false): Promise<[BatchEntry, CachedRow][]> {
+    const requests = entries.map(({ key, firstLineOnly, contender }) => {
+      const reservation = reserves ? contender.createRequest(systemClock.now(), this.serverClock.estimate()) : undefined
+      return { key, firstLineOnly, reservation }
+    })
+    const rows = await this.storage.read(requests)
+    const served: [BatchEntry, CachedRow][] = []
+    for (const entry of rows === undefined ? [] : entries) {
+      const row = rows?.get(entry.key)
+      if (row === undefined) entry.obstacle = 'reservation refused'
+      else if (row.failure !== undefined) rejectJobs(entry, row.failure)
+      else {
+        const { version, state, queue, history, isReserved, checkedKeys } = row
+        entry.checkedKeys = checkedKeys
+        if (reserves) entry.contender.recordReservation()
+        // Nothing but this reservation has changed the row.
+        if (reserves && entry.guardedAtVersion === version - 1) entry.guardedAtVersion = version
+        const isContended = isReserved || (this.cache.get(entry.key)?.version ?? version) !== version
+        const cached = { version, state, queue, history, isContended, expiresAtMs: undefined, isReserved }
+        this.cache.set(entry.key, cached)
+        served.push([entry, cached])
+      }
+    }
+    return served
+  }
+
+  private createSnapshot(entry: BatchEntry, document: string | undefined, nowMs: number): DocumentSnapshot {
+    const clockLagMs = this.serverClock.getMaxLagMs(nowMs)
+    const estimateMs = document === undefined ? this.serverClock.estimate() : 0
+    // While the reply to the read was waiting to be processed, the name may have been granted and its rows deleted.
+    const minTokenMs = estimateMs - nowMs < CLOCK_LAG_TOLERANCE_MS ? 0 : estimateMs
+    const connections = this.storage.getConnections?.(entry.checkedKeys, () => {
+      entry.needsCheckedKeys = true
+    })
+    return { document, nowMs, clockLagMs, minTokenMs, isListening: () => true, isGuarded: entry.isGuarded, connections }
+  }
+
+  /** Applies the entry's jobs to the row's document. If one throws, rejects all of them and returns undefined. */
+  private plan(entry: BatchEntry, base: CachedRow, nowMs = this.serverClock.now()): Plan | undefined {
+    const messages: SessionMessage[] = []
+    const results: unknown[] = []
+    const original = base.state === undefined ? undefined : joinDocument(base.state, entry.firstLineOnly ? null : base.queue)
+    let document: string | null | undefined
+    let writeDeadlineMs = Number.POSITIVE_INFINITY
+    let expiresAtMs = Number.POSITIVE_INFINITY
+    let newToken: number | undefined
+    let guardMark: number | undefined
+    let operationCount = 0
+    try {
+      for (const { apply } of entry.jobs) {
+        const current = document === undefined ? original : (document ?? undefined)
+        const update = apply(this.createSnapshot(entry, current, nowMs))
+        results.push(update.result)
+        messages.push(...update.messages)
+        if (update.document !== undefined) document = update.document
+        expiresAtMs = update.expiresAtMs
+        writeDeadlineMs = Math.min(writeDeadlineMs, update.writeDeadlineMs)
+        newToken = update.newToken ?? newToken
+        guardMark = update.guardMark ?? guardMark
+        operationCount += update.operationCount
+      }
+    } catch (error) {
+      rejectJobs(entry, error)
+      return undefined
+    }
+    const isNew = base.version === 0
+    // The initial version is random, so that a new row is never mistaken for another one with the same name.
+    const expectedVersion = isNew ? -randomInt(1, 2 ** 48) : base.version
+    const [firstLine, secondLine = null] = document?.split('\n') ?? []
+    const state = document === null ? null : firstLine
+    const queue = entry.firstLineOnly ? undefined : secondLine
+    return {
+      entry,
+      base,
+      results,
+      operationCount,
+      key: entry.key,
+      expectedVersion,
+      isNew,
+      freeAtMs: undefined,
+      state,
+      queue,
+      expiresAtMs,
+      writeDeadlineMs,
+      newToken,
+      guardMark,
+      messages,
+    }
+  }
+
+  /** Settles the entries that were written or have failed. */
+  private async write(planned: readonly PlannedWrite[]): Promise<void> {
+    const sentMs = systemClock.now()
+    const { versions, histories, guarded, failures, doubts } = await this.storage.write(planned).catch((error) => {
+      for (const { key } of planned) this.invalidate(key)
+      throw error
+    })
+    for (const write of planned) {
+      const { entry, key, base } = write
+      const version = versions.get(key)
+      if (version !== undefined) {
+        this.cache.set(key, toCachedRow(write, version, histories?.get(key), sentMs))
+        resolveJobs(entry, write.results)
+        continue
+      }
+      this.invalidate(key)
+      if (failures?.has(key)) rejectJobs(entry, failures.get(key))
+      // A plain storage checks the guard separately, so it cannot mistake a concurrent write for one.
+      if (this.storage.isPlain) entry.guardedAtVersion = base.version
+      if (guarded.has(key) && !entry.isGuarded && (entry.guardedAtVersion ?? base.version) === base.version) entry.obstacle = 'guard'
+      entry.isGuarded = guarded.has(key) && entry.guardedAtVersion === base.version
+      entry.guardedAtVersion = guarded.has(key) ? base.version : undefined
+      this.recordPurpose(write)
+    }
+    if (doubts !== undefined && doubts.size > 0) await this.settleInDoubt(planned, doubts)
+  }
+
+  /** Jobs are applied again only if their write certainly had no effect: a forced release would otherwise remove the next holder. */
+  private async settleInDoubt(planned: readonly PlannedWrite[], doubts: ReadonlyMap<string, Doubt>): Promise<void> {
+    const inDoubt = planned.filter(({ key }) => doubts.has(key))
+    const rows = new Map(await this.read(inDoubt.map(({ entry }) => entry)).catch(() => []))
+    for (const { entry, key, results } of inDoubt) {
+      const [row, doubt] = [rows.get(entry), doubts.get(key) as Doubt]
+      const wasWritten = row && doubt.wasWritten(row)
+      if (wasWritten === undefined) rejectJobs(entry, doubt.getFailure())
+      else if (wasWritten) resolveJobs(entry, results)
+    }
+  }
+
+  /** Forces a read of the row before its next update. */
+  invalidate(key: string): void {
+    const cached = this.cache.get(key)
+    if (cached !== undefined) this.cache.set(key, { ...cached, isContended: true, expiresAtMs: undefined, recentUntilMs: undefined })
+  }
+
+  onConnectionLost(): void {
+    // In-flight statements may have been executed, and other processes may have updated rows since.
+    this.cache = new BoundedMap(CACHE_SIZE)
+    // The next connection may lead to another server, with another clock.
+    this.serverClock.invalidate()
+  }
+}
+
+function seemsCurrent({ isContended, recentUntilMs }: CachedRow): boolean {
+  return !isContended || (recentUntilMs !== undefined && systemClock.now() < recentUntilMs)
+}
+
+function isWrite(plan: Plan | undefined): plan is PlannedWrite {
+  return plan?.state !== undefined
+}
+
+function toCachedRow(
+  { base, state, queue, expiresAtMs }: PlannedWrite,
+  version: number,
+  history: Row['history'],
+  sentMs: number,
+): CachedRow {
+  const { isContended } = base
+  const recentUntilMs = isContended ? systemClock.now() + Math.max(RECENT_WRITE_MS, systemClock.now() - sentMs) : undefined
+  if (queue === undefined)
+    return { version, history, state: state ?? undefined, queue: base.queue, isContended, expiresAtMs: undefined, recentUntilMs }
+  return { version, history, state: state ?? undefined, queue, isContended, expiresAtMs, recentUntilMs }
+}
