@@ -1,7 +1,11 @@
 /** `halocksmith/store`: the interface for custom stores. `storeConformance()` in `halocksmith/testing` checks an implementation. */
 
+import { preloadInJest } from '../util/lazy.js'
+
 export type { Clock, Timer } from '../util/time/clock.js'
 export type { Life, SectionOutcome, StoreOverview, Successor } from './deprecated-names.js'
+export type { RecordBackend, RecordReservation, RecordWrite, StoredRecord } from './records/backend.js'
+export { createRecordStore, type RecordStoreOptions } from './records/record-store.js'
 export type {
   CachedResult,
   ClaimRecord,
@@ -9,6 +13,7 @@ export type {
   ClaimRequest,
   DowngradeReply,
   Grant,
+  GuardRecord,
   GuardRow,
   HolderRecord,
   HolderUpdate,
@@ -23,3 +28,5 @@ export type {
   WaiterRecord,
 } from './store.js'
 export { OptionFailure, SPARE_TOKENS, StoreFailure, type StoreFailureKind } from './store.js'
+
+preloadInJest()

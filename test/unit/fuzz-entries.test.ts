@@ -5,6 +5,7 @@ import { afterEach, describe, expect, test } from 'vitest'
 import * as dashboards from '../../src/dashboard/index.js'
 import * as fencing from '../../src/fence/index.js'
 import * as main from '../../src/index.js'
+import * as lockfile from '../../src/lockfile/index.js'
 import * as memory from '../../src/memory.js'
 import * as nestjs from '../../src/nestjs/index.js'
 import * as opentelemetry from '../../src/opentelemetry/index.js'
@@ -147,6 +148,10 @@ const EXPORTS: Record<string, Record<string, Entry>> = {
     // No arbitrary value is a transaction. The tests of `guard` cover the likely mistakes.
     guard: undefined,
   },
+  // These throw proper-lockfile's errors, and create files. test/lockfile covers invalid arguments.
+  'halocksmith/lockfile': Object.fromEntries(
+    ['default', ...['lock', 'unlock', 'check', 'getHolder'].flatMap((name) => [name, `${name}Sync`])].map((name) => [name, undefined]),
+  ),
   'halocksmith/nestjs': {
     getLocksmithToken: { args: [fc.oneof(anyValue, anyString)], call: (locksmith) => nestjs.getLocksmithToken(locksmith) },
     Locked: { args: [fc.oneof(anyValue, anyString)], call: (names) => nestjs.Locked(names) },
@@ -176,7 +181,12 @@ const EXPORTS: Record<string, Record<string, Entry>> = {
     StoreFailure: undefined,
     SPARE_TOKENS: undefined,
   },
-  'halocksmith/store': { OptionFailure: undefined, StoreFailure: undefined, SPARE_TOKENS: undefined },
+  'halocksmith/store': {
+    createRecordStore: { args: [anyValue], call: (backend) => store.createRecordStore(backend) },
+    OptionFailure: undefined,
+    StoreFailure: undefined,
+    SPARE_TOKENS: undefined,
+  },
   'halocksmith/testing': {
     TestStore: { args: [anyValue], call: (options) => new testing.TestStore(options) },
     FakeClock: undefined,
@@ -190,6 +200,7 @@ const SOURCES: Record<string, object> = {
   'halocksmith/clients': clients,
   'halocksmith/dashboard': dashboards,
   'halocksmith/fence': fencing,
+  'halocksmith/lockfile': lockfile,
   'halocksmith/memory': memory,
   'halocksmith/nestjs': nestjs,
   'halocksmith/opentelemetry': opentelemetry,
