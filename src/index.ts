@@ -1,5 +1,5 @@
 /**
- * Distributed locks on SQLite, PostgreSQL, Redis or Valkey: mutexes, semaphores, read-write locks and leader election.
+ * Distributed locks on SQLite, PostgreSQL, MySQL, MongoDB or Redis: mutexes, semaphores, read-write locks and leader election.
  *
  * `require('halocksmith')` and the default export are the factory function of the v2 API. With `require`, all other exports are its properties.
  */

@@ -41,6 +41,19 @@ export function translateGuardError(cause: unknown, lock: HeldLock, transaction:
   return cause
 }
 
+/** The same for MySQL and MariaDB. */
+export function translateMysqlGuardError(cause: unknown, lock: HeldLock, transaction: object, table: string): unknown {
+  const codes = getErrorChain(cause).map(({ errno, originalCode, code }) => Number(errno ?? originalCode ?? code))
+  const has = (...numbers: number[]) => numbers.some((number) => codes.includes(number))
+  // With `innodb_snapshot_isolation`, MariaDB itself rejects a row that is newer than the snapshot.
+  if (has(1020)) return createLostError(lock, cause)
+  const details = { key: lock.name, cause }
+  if (has(1049, 1146)) return new LockOptionError('transaction', transaction, `must be on the server that has the table ${table}`, details)
+  if (!has(1044, 1142, 1143)) return cause
+  const remedy = `the transaction's user lacks privileges on the lock table. Run: GRANT SELECT, UPDATE ON ${table} TO <user>`
+  return new LockUnavailableError(`guard() cannot check lock ${JSON.stringify(lock.name)}: ${remedy}`, details)
+}
+
 /** Returns the error and the errors that it wraps, outermost first. */
 function getErrorChain(error: unknown, depth = 0): Record<string, unknown>[] {
   if (typeof error !== 'object' || error === null || depth > MAX_ERROR_DEPTH) return []

@@ -1,8 +1,9 @@
-/** `guard()`: fails a transaction if the lock has passed to another holder. The data and the locks must be in one PostgreSQL database. */
+/** `guard()`: fails a transaction if the lock has passed to another holder. The data and the locks must be on one database server. */
 
 import { type HeldLock, LockOptionError } from '../index.js'
 import type { GuardRow } from '../store/index.js'
 import { createLostError, createRowSecurityError, translateGuardError } from './guard-errors.js'
+import { type GuardedRecord, guardRecords } from './guard-record.js'
 import { type SqlRow, type SqlStatement, type TransactionAdapter, toTransactionAdapter } from './transactions.js'
 
 /** The method that returns the {@link GuardedName} of a held lock. A registered symbol, so that all installed copies share it. */
@@ -11,6 +12,7 @@ const GUARDED = Symbol.for('halocksmith.guarded')
 /** The row and token to check for one lock name: see `GuardTarget`. Locks of earlier versions lack the optional members. */
 interface GuardedName extends GuardRow {
   readonly fencingToken: number
+  readonly id?: string
   readonly isSealed?: true
   disableAllHandoffs?(): void
 }
@@ -25,13 +27,13 @@ interface GuardableLock extends HeldLock {
 }
 
 /**
- * Verifies, inside a transaction on the PostgreSQL database that stores the lock, that the lock has not passed to another holder, and keeps
+ * Verifies, inside a transaction on the database that stores the lock, that the lock has not passed to another holder, and keeps
  * others from acquiring it until the transaction ends. This holds even after the lock is released, so the transaction can be inside the
  * callback of `using()` or around it. For a read lock, and after `downgrade()`, it verifies that no writer has acquired the lock.
  *
  * @param lock a lock that this process holds. The database detects a loss that the process has not noticed, for example after a pause
- * @param transaction a transaction of `pg`, postgres.js, pg-promise, Prisma, Drizzle, Knex, Kysely, TypeORM, Sequelize or MikroORM. At
- * REPEATABLE READ and SERIALIZABLE, it must not have run a query before the lock was acquired
+ * @param transaction a transaction of `pg`, postgres.js, pg-promise, mysql2, Prisma, Drizzle, Knex, Kysely, TypeORM, Sequelize or MikroORM,
+ * or a session of mongodb or Mongoose. At REPEATABLE READ and SERIALIZABLE, it must not have run a query before the lock was acquired
  * @throws {LockLostError} if another holder has acquired the lock, or the transaction's snapshot may predate the lock. Roll back the transaction
  * @throws {LockOptionError} if the lock is in another store or is a semaphore with a limit above 1, or if `transaction` is invalid or
  * read-only
@@ -53,7 +55,12 @@ interface GuardableLock extends HeldLock {
  */
 export async function guard(lock: HeldLock, transaction: object): Promise<void> {
   const names = getGuardedNames(lock)
-  const [{ table }] = names as [GuardedName]
+  const [{ table, record }] = names as [GuardedName]
+  if (record !== undefined) {
+    const targets = getParts(lock).map(({ hold }, index) => ({ ...names[index], isNested: hold !== undefined }) as GuardedRecord)
+    await guardRecords(lock, targets, transaction)
+    return assertHoldsActive(lock)
+  }
   const { run, createNotInTransactionError } = toTransactionAdapter(transaction)
   const rows = await run(createGuardStatement(table, names)).catch((error) => {
     throw translateGuardError(error, lock, transaction, table)
@@ -62,8 +69,7 @@ export async function guard(lock: HeldLock, transaction: object): Promise<void> 
     const [[isHidden] = []] = await run(createIsHiddenStatement(table, names))
     throw isHidden === 'true' ? createRowSecurityError(lock, table) : createLostError(lock)
   }
-  // The database does not track reentrant holds. If one was released before the row was locked, the next may already have started.
-  for (const part of getParts(lock)) if (part.hold !== undefined && part.state === 'released') part.assertHeld()
+  assertHoldsActive(lock)
   // Verify that a transaction is open. It gets an ID on its first write, or at the latest by locking the row. If there is still no ID,
   // each statement ran in autocommit mode.
   const [earlierXid, isolation] = rows[0] as SqlRow
@@ -71,6 +77,11 @@ export async function guard(lock: HeldLock, transaction: object): Promise<void> 
   if (typeof xid !== 'string') throw createNotInTransactionError()
   if (isolation === 'repeatable read' || isolation === 'serializable') await checkSnapshot(lock, names, run)
   for (const { hold } of getParts(lock)) if (hold !== undefined) lastNestedXids.set(hold, xid)
+}
+
+/** The database does not track reentrant holds. If one was released before the row was locked, the next may already have started. */
+function assertHoldsActive(lock: HeldLock): void {
+  for (const part of getParts(lock)) if (part.hold !== undefined && part.state === 'released') part.assertHeld()
 }
 
 /** For each reentrant lock, the ID of the last transaction that a nested call guarded. */
@@ -118,7 +129,7 @@ function disableHandoff(lock: GuardableLock): void {
 }
 
 const WRONG_STORE_REASON =
-  'must be stored in the PostgreSQL database that the transaction writes to: use createLocksmith({ url: "postgres://…" }). ' +
+  'must be stored in the PostgreSQL, MySQL or MongoDB database that the transaction writes to: pass its URL to createLocksmith(). ' +
   'For data in Redis, use fence(). For other databases, compare lock.fencingToken. See docs/fencing.md'
 
 /** The transaction ID is null until the transaction has written something. */

@@ -1,4 +1,4 @@
-/** Adapts the transactions of the supported PostgreSQL libraries for `guard()`. Libraries are detected by shape, not loaded. */
+/** Adapts the transactions of the supported SQL libraries for `guard()`. Libraries are detected by shape, not loaded. */
 
 import { readOption } from '../checks.js'
 import { LockOptionError } from '../index.js'
@@ -7,6 +7,8 @@ import { LockOptionError } from '../index.js'
 export interface SqlStatement {
   readonly fragments: readonly string[]
   readonly values: readonly string[]
+  /** The statement returns no rows. */
+  readonly isWrite?: true
 }
 
 /** The values of a row, in column order. Column names are not reliable, because an application can have its library change them. */
@@ -44,8 +46,8 @@ function callQueryMethod(tx: Candidate, name: string, statement: SqlStatement): 
 }
 
 /**
- * In detection order: Prisma, MikroORM, TypeORM, Sequelize, Kysely, Drizzle, Knex, postgres.js and `pg`. MikroORM has `getRepository` as
- * TypeORM does, and `pg` matches any object with a `query` method, which includes the transactions of pg-promise.
+ * In detection order: Prisma, MikroORM, TypeORM, Sequelize, Kysely, Drizzle, Knex, postgres.js, mysql2 and `pg`. MikroORM has
+ * `getRepository` as TypeORM does, and `pg` matches any object with a `query` method, which includes the transactions of pg-promise.
  */
 const LIBRARIES: readonly LibraryAdapter[] = [
   {
@@ -72,7 +74,7 @@ const LIBRARIES: readonly LibraryAdapter[] = [
     matches: (tx) => 'sequelize' in tx || hasMethod(tx, 'getQueryInterface'),
     isTransaction: (tx) => hasMethod(tx, 'commit') && !tx.finished,
     run: (tx, statement) => {
-      const options = { transaction: tx, bind: [...statement.values], type: 'SELECT', raw: true }
+      const options = { transaction: tx, bind: [...statement.values], type: statement.isWrite ? 'UPDATE' : 'SELECT', raw: true }
       return (tx.sequelize as { query(text: string, options: object): unknown }).query(toSqlText(statement), options)
     },
   },
@@ -111,6 +113,12 @@ const LIBRARIES: readonly LibraryAdapter[] = [
     run: (tx, statement) => callQueryMethod(tx, 'unsafe', statement),
   },
   {
+    expectedArgument: 'the connection on which `beginTransaction()` was called',
+    matches: (tx) => hasMethod(tx, 'escapeId'),
+    isTransaction: (tx) => hasMethod(tx, 'beginTransaction'),
+    run: (tx, statement) => callQueryMethod((tx as { promise?(): Candidate }).promise?.() ?? tx, 'query', statement),
+  },
+  {
     expectedArgument: 'the client that ran BEGIN',
     matches: (tx) => hasMethod(tx, 'query'),
     isTransaction: (tx) => !('totalCount' in tx),
@@ -118,7 +126,7 @@ const LIBRARIES: readonly LibraryAdapter[] = [
   },
 ]
 
-const LIBRARY_NAMES = 'pg, postgres.js, pg-promise, Prisma, Drizzle, Knex, Kysely, TypeORM, Sequelize or MikroORM'
+const LIBRARY_NAMES = 'pg, postgres.js, pg-promise, mysql2, Prisma, Drizzle, Knex, Kysely, TypeORM, Sequelize or MikroORM'
 
 /** A library-independent view of a transaction. */
 export interface TransactionAdapter {
@@ -137,12 +145,17 @@ export function toTransactionAdapter(value: unknown): TransactionAdapter {
     const createNotInTransactionError = () =>
       new LockOptionError('transaction', value, `must be an open transaction. Pass ${library.expectedArgument}`)
     if (!library.isTransaction(value as Candidate)) throw createNotInTransactionError()
-    return { run: async (statement) => getRows(await library.run(value as Candidate, statement)), createNotInTransactionError }
+    const run = async (statement: SqlStatement) => {
+      const result = await library.run(value as Candidate, statement)
+      return statement.isWrite ? [] : getRows(result)
+    }
+    return { run, createNotInTransactionError }
   })
 }
 
-/** Some libraries return an array of rows, others an object with `rows`. */
+/** Some libraries return an array of rows, others an object with `rows`. mysql2 returns the rows and their column definitions. */
 function getRows(result: unknown): readonly SqlRow[] {
+  if (Array.isArray(result) && result[1]?.[0]?.columnType !== undefined) return getRows(result[0])
   const rows = Array.isArray(result) ? result : (result as { rows?: unknown } | undefined)?.rows
   if (!Array.isArray(rows)) throw new TypeError('The transaction did not return the result rows that guard() needs')
   return rows.map((row) => Object.values(row))

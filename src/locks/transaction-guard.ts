@@ -1,4 +1,4 @@
-/** Supports `guard()` from `halocksmith/fence`, which ties a SQL transaction to a lock: finds the row that shows if the lock is held. */
+/** Supports `guard()` from `halocksmith/fence`, which ties a transaction to a lock: finds the row that shows if the lock is held. */
 
 import { LockOptionError } from '../errors.js'
 import type { Lease } from '../lease/lease.js'
@@ -25,6 +25,8 @@ export interface GuardTarget extends GuardRow {
    * token of a later holder could lie between the two.
    */
   readonly fencingToken: number
+  /** The holder's id in the store. */
+  readonly id: string
   /** Signals to `guard()` that this lock has disabled local handoff, which locks of earlier versions do not. */
   readonly isSealed: true
   /** Makes the database grant every later lock of the store. */
@@ -55,8 +57,8 @@ export function prepareGuardTarget({ sharedGrant, terms }: Lease, store: LockSto
   if (row === undefined) return undefined
   sharedGrant.disableHandoff()
   return {
-    table: row.table,
-    key: row.key,
+    ...row,
+    id: sharedGrant.id,
     fencingToken: sharedGrant.firstToken,
     isSealed: true,
     disableAllHandoffs: () => void storesWithoutHandoff.add(store),

@@ -6,6 +6,8 @@ import { warnOnce } from '../warnings.js'
 import { adaptStore } from './deprecated-names.js'
 import { fileProvider } from './file/provider.js'
 import { type ClientDetector, findMissingStoreMethod, toUrlText } from './misplaced-options.js'
+import { type MongodbStoreOptions, mongodbProvider } from './mongodb/provider.js'
+import { type MysqlStoreOptions, mysqlProvider } from './mysql/provider.js'
 import { type PostgresStoreOptions, postgresProvider } from './postgres/provider.js'
 import type { CommonStoreOptions, StoreProvider } from './provider.js'
 import type { RedisOptions } from './redis/options/redis-options.js'
@@ -14,12 +16,12 @@ import type { LockStore } from './store.js'
 import { explainUnsupportedClient } from './unsupported-clients.js'
 
 /** Redis is last, because it is the default. */
-const BUILT_IN = [fileProvider, postgresProvider, redisProvider] as const
+const BUILT_IN = [fileProvider, postgresProvider, mysqlProvider, mongodbProvider, redisProvider] as const
 export const PROVIDERS: readonly StoreProvider[] = BUILT_IN
 export type BuiltInProvider = (typeof BUILT_IN)[number]
 
 /** Options that select and configure the store. */
-export interface StoreOptions extends CommonStoreOptions, PostgresStoreOptions, RedisOptions {
+export interface StoreOptions extends CommonStoreOptions, PostgresStoreOptions, MysqlStoreOptions, MongodbStoreOptions, RedisOptions {
   /** A store instance, such as a `MemoryStore`. The locksmith never closes it. By default, the other options select the store. */
   store?: LockStore | undefined
 }

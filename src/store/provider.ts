@@ -10,6 +10,8 @@ export interface CommonStoreOptions {
    *
    * - SQLite, in a local directory: `file:.locks` or `file:/var/lock/app`
    * - PostgreSQL: `postgres://user:password@host:port/database`
+   * - MySQL or MariaDB: `mysql://user:password@host:port/database`, or `mariadb://`
+   * - MongoDB: `mongodb://user:password@host:port/database`, or `mongodb+srv://`
    * - Redis: `redis://user:password@host:port/database`, `rediss://` for TLS, `unix:///path`, or `host:port`. `valkey://` and `valkeys://`
    *   are aliases. The query parameters are `db`, `tls`, `username`, `password`, `family` and `protocol`. A comma-separated list of
    *   addresses is equivalent to `nodes`.

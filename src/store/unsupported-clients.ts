@@ -1,14 +1,18 @@
 /** Recognizes objects of database libraries that cannot be the `client` option, by duck typing, because bundlers rename classes. */
 
-const POOL_OR_URL = 'a pg Pool or a postgres.js instance as client, or the postgres:// connection string as url'
+const POOL_OR_URL = 'a pg Pool, a postgres.js instance, a mysql2 pool or a MongoClient as client, or the connection string as url'
 
 /** A member that identifies the library, what the object is, and what to pass. The first match applies. */
 const UNSUPPORTED: readonly (readonly [member: string, description: string, replacement?: string])[] = [
   ['$queryRaw', 'a Prisma client'],
-  ['$with', 'a Drizzle database', 'db.$client if it is a pg Pool or a postgres.js instance, or the postgres:// connection string as url'],
+  [
+    '$with',
+    'a Drizzle database',
+    'db.$client if it is a pg Pool, a postgres.js instance or a mysql2 pool, or the connection string as url',
+  ],
   ['queryBuilder', 'a Knex instance'],
-  ['selectFrom', 'a Kysely instance', 'the pg Pool of its PostgresDialect'],
-  ['createQueryRunner', 'a TypeORM DataSource', 'dataSource.driver.master after initialize()'],
+  ['selectFrom', 'a Kysely instance', 'the pg Pool of its PostgresDialect, or the mysql2 pool of its MysqlDialect'],
+  ['createQueryRunner', 'a TypeORM DataSource', 'dataSource.driver.master after initialize(), or dataSource.driver.pool for MySQL'],
   ['getQueryInterface', 'a Sequelize instance'],
   ['getUnitOfWork', 'a MikroORM EntityManager'],
   ['discoverEntity', 'a MikroORM instance'],
@@ -16,6 +20,13 @@ const UNSUPPORTED: readonly (readonly [member: string, description: string, repl
   ['connectionParameters', 'a single pg Client', 'a pg Pool as client, or the postgres:// connection string as url'],
   ['unsafe', 'a SQL tag function without the connection settings of postgres.js, such as a transaction'],
   ['DatabaseError', 'the pg module', 'a new pg.Pool()'],
+  [
+    'escapeId',
+    'a single MySQL connection, or not a pool of mysql2',
+    'the result of createPool() of mysql2 as client, or the connection string as url',
+  ],
+  ['Mongoose', 'the mongoose module', 'mongoose.connection'],
+  ['bulkWrite', 'a MongoDB collection or a Mongoose model', 'a MongoClient, a Db or a Mongoose connection, and set mongodb.collection'],
 ]
 
 /** Returns the rest of an error message that starts with the name of the option, or undefined if the value is not recognized. */
@@ -23,5 +34,5 @@ export function explainUnsupportedClient(value: unknown): string | undefined {
   const match = UNSUPPORTED.find(([member]) => member in Object(value))
   if (match === undefined) return undefined
   const [, description, replacement = POOL_OR_URL] = match
-  return `is ${description}: for PostgreSQL, pass ${replacement}`
+  return `is ${description}: pass ${replacement}`
 }

@@ -29,7 +29,9 @@ const LAYERS: readonly (readonly string[])[] = [
   ['store/redis/'],
   ['store/redis/options/'],
   ['store/redis/clients/'],
-  ['store/file/', 'store/postgres/', 'store/memory/'],
+  ['store/file/', 'store/postgres/', 'store/mysql/', 'store/mongodb/', 'store/memory/', 'store/index.ts'],
+  ['store/records/'],
+  ['store/optimistic/'],
   ['store/documents/'],
   ['store/rules/'],
   // The store interface and shared store code.
@@ -59,7 +61,7 @@ const SHARED_INTERNALS = [
 
 /** The core reaches the stores only through `store/factory.ts`. */
 const CORE = ['acquire/', 'lease/', 'locks/', 'locksmith/', 'options/']
-const SHARED_BY_STORES = ['documents', 'rules']
+const SHARED_BY_STORES = ['documents', 'optimistic', 'records', 'rules']
 
 /** Returns the directory of the store that a file belongs to. */
 function getStore(path: string): string | undefined {

@@ -1,15 +1,5 @@
 // Checks the public API name by name. Removing a name or changing its type would break applications.
 import { createServer, type Server } from 'node:http'
-import halocksmith, {
-  createLocksmith,
-  HALocksmith,
-  LockClosedError,
-  LockConflictError,
-  LockLostError,
-  LockOptionError,
-  LockTimeoutError,
-  LockUnavailableError,
-} from 'halocksmith'
 import type {
   AcquireOptions,
   HalocksmithOptions,
@@ -17,14 +7,24 @@ import type {
   LockCallback,
   LockFunction,
   LockInfo,
+  LockStore,
   Locksmith,
   LocksmithOptions,
-  LockStore,
   Mutex,
   NodeAddress,
   ReadWriteLock,
   Release,
   Semaphore,
+} from 'halocksmith'
+import halocksmith, {
+  createLocksmith,
+  HALocksmith,
+  type LockClosedError,
+  type LockConflictError,
+  type LockLostError,
+  type LockOptionError,
+  type LockTimeoutError,
+  type LockUnavailableError,
 } from 'halocksmith'
 import { createDashboard, type DashboardHandler, type DashboardOptions } from 'halocksmith/dashboard'
 import { type Fence, type FencedReply, fence } from 'halocksmith/fence'
@@ -47,6 +47,8 @@ export const locksmithOptions: Required<Omit<LocksmithOptions, 'store'>> = {
   waitMs: Number.POSITIVE_INFINITY,
   redis: {},
   postgres: { table: 'app.locks', create: false, listenUrl: '' },
+  mysql: { table: 'app.locks' },
+  mongodb: { collection: 'locks' },
   minReplicas: 0,
   name: '',
   handOverLimit: 16,

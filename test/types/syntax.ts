@@ -1,4 +1,4 @@
-import halocksmith, { createLocksmith, LockUnavailableError } from 'halocksmith'
+import halocksmith, { type createLocksmith, LockUnavailableError } from 'halocksmith'
 import type { LockFunction, Release } from 'halocksmith'
 import * as clients from 'halocksmith/clients'
 import * as dashboards from 'halocksmith/dashboard'

@@ -16,12 +16,12 @@ export type OptionSpecs = Readonly<Record<string, OptionSpec>>
 
 /** Options that select the store. Every subcommand accepts them. */
 export const STORE_OPTIONS: OptionSpecs = {
-  url: { type: 'string', valueName: 'URL', help: 'file:DIR, postgres://… or redis://…; - reads stdin' },
+  url: { type: 'string', valueName: 'URL', help: 'file:DIR or the URL of a server; - reads stdin' },
   nodes: { type: 'string', valueName: 'A,B,…', help: 'Redis nodes: replicas, Sentinels, Cluster or quorum' },
   sentinels: { type: 'string', valueName: 'A,B,…', help: 'Redis Sentinel addresses' },
   'sentinel-name': { type: 'string', valueName: 'NAME', help: 'name of the primary that the Sentinels monitor' },
   prefix: { type: 'string', valueName: 'STRING', help: 'namespace for lock names (default: __halocksmith:)' },
-  table: { type: 'string', valueName: 'NAME', help: 'PostgreSQL table, as table or schema.table' },
+  table: { type: 'string', valueName: 'NAME', help: 'SQL table (table or schema.table), or collection' },
 }
 
 export interface ParsedArgs {

@@ -16,14 +16,14 @@ export function formatHelp(command?: string): string {
   if (command !== undefined && !command.startsWith('-') && !['help', 'version'].includes(command)) return formatCommandHelp(command)
   const commands = [...Object.values(COMMANDS), COMPLETION_COMMAND].map(({ usage, help }) => `  ${usage.padEnd(32)} ${help}`)
   return `Usage: halocksmith COMMAND [options]
-Run commands under locks on SQLite, PostgreSQL or Redis, and inspect locks.
+Run commands under locks that processes and machines share, and inspect locks.
 
 ${EXAMPLES}
 
 Commands (run halocksmith COMMAND --help for options):
 ${commands.join('\n')}
 
-Pass --url file:DIR, postgres://… or redis://… to choose the store.
+Choose the store with --url file:DIR, postgres:, mysql:, mongodb: or redis://….
 The default store is $HALOCKSMITH_URL, then $REDIS_URL, then localhost:6379.`
 }
 

@@ -3,17 +3,33 @@
 import { createRequire } from 'node:module'
 import { resolve } from 'node:path'
 
+interface Outcome<Package> {
+  readonly loaded?: Package
+  readonly error?: unknown
+}
+
+export function optionalRequire<Package>(name: string): Outcome<Package> {
+  return withRequire((load) => {
+    const loaded = load(name) as Package & { default?: Package }
+    return loaded.default ?? loaded
+  })
+}
+
+/** Returns the path of the package's entry point. */
+export function optionalResolve(name: string): Outcome<string> {
+  return withRequire((load) => load.resolve(name))
+}
+
 /**
  * Resolves the package from this module, then from the working directory, because this code may be bundled. Bundlers do not follow
  * `createRequire()`. If both attempts fail, `error` is the error of the first.
  */
-export function optionalRequire<Package>(name: string): { readonly loaded?: Package; readonly error?: unknown } {
+function withRequire<Package>(use: (load: NodeJS.Require) => Package): Outcome<Package> {
   let firstError: unknown
   for (const parentPath of [typeof __filename === 'string' ? __filename || '/' : '/', 'index.js']) {
     try {
       // `resolve` throws for the relative path if the working directory has been deleted.
-      const loaded = createRequire(resolve(parentPath))(name) as Package & { default?: Package }
-      return { loaded: loaded.default ?? loaded }
+      return { loaded: use(createRequire(resolve(parentPath))) }
     } catch (error) {
       firstError ??= error
     }

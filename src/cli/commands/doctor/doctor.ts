@@ -11,6 +11,8 @@ import { createStyler, escapeMultiline, type TextStyle, toSafeJson } from '../..
 import { getTerminalInfo } from '../../output/terminal.js'
 import { checkDirectory } from './file/missing-store.js'
 import type { Finding } from './finding.js'
+import { checkMongodb } from './mongodb/checks.js'
+import { checkMysql } from './mysql/checks.js'
 import { checkPostgres } from './postgres/checks.js'
 import { checkRedis } from './redis/checks.js'
 
@@ -20,6 +22,8 @@ type StoreCheck<Settings> = (locksmith: Locksmith, settings: Settings, options: 
 const CHECKS: { [Provider in BuiltInProvider as Provider['name']]: StoreCheck<ReturnType<Provider['resolve']>> } = {
   SQLite: checkDirectory,
   PostgreSQL: checkPostgres,
+  MySQL: checkMysql,
+  MongoDB: checkMongodb,
   Redis: checkRedis,
 }
 

@@ -21,12 +21,13 @@ const MISTAKES: readonly (readonly [pattern: RegExp, reason: string])[] = [
   ],
   [
     /^https?:\/\//i,
-    'must start with redis://, rediss://, postgres:// or file:. Redis requires a TCP connection: for Upstash, use the rediss:// URL',
+    'must start with redis://, rediss://, postgres://, mysql://, mongodb:// or file:. Redis requires a TCP connection: for Upstash, use the rediss:// URL',
   ],
   [
     /^(jdbc:postgres|postgres(ql)?\+\w+:|prisma(\+postgres)?:\/\/)|(^|\s)dbname=/i,
     'must have the form postgres://user:password@host:5432/database for PostgreSQL',
   ],
+  [/^(jdbc:(mysql|mariadb)|(mysql|mariadb)\+\w+):/i, 'must have the form mysql://user:password@host:3306/database for MySQL'],
 ]
 
 /** @throws LockOptionError if the URL is certainly not that of a Redis server. If that is only likely, emits a warning */

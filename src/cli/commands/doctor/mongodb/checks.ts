@@ -1,0 +1,39 @@
+/** The `doctor` checks for the MongoDB store. */
+
+import type { Locksmith } from '../../../../locksmith/locksmith.js'
+import type { LocksmithOptions } from '../../../../options/locksmith.js'
+import { MongodbBackend } from '../../../../store/mongodb/mongodb-backend.js'
+import type { MongodbSettings } from '../../../../store/mongodb/options.js'
+import { wallMs } from '../../../../util/time/native-timers.js'
+import { type Finding, note, warning } from '../finding.js'
+import { checkClockSkew } from '../latency.js'
+import { checkRecordStore } from '../record-store.js'
+
+const ARBITER = warning(
+  'the replica set has an arbiter',
+  'If one other member fails, no majority can confirm a write, and no lock can be acquired.',
+  'Replace the arbiter with a member that stores data.',
+)
+const SHARDED = warning(
+  'the deployment is a sharded cluster, which is not supported',
+  "Leases expire by each router's own clock.",
+  'Use a replica set for locks.',
+)
+
+export function checkMongodb(locksmith: Locksmith, settings: MongodbSettings, options: LocksmithOptions): Promise<Finding[]> {
+  const backend = new MongodbBackend(settings)
+  return checkRecordStore(locksmith, options, 'docs/mongodb.md', () => checkServer(backend)).finally(() => backend.close())
+}
+
+async function checkServer(backend: MongodbBackend): Promise<Finding[]> {
+  const { version } = await backend.command({ buildInfo: 1 })
+  const beforeMs = wallMs()
+  const { setName, arbiters = [], msg, localTime } = await backend.command({ hello: 1 })
+  const topology = setName === undefined ? 'the server is standalone, so guard() is not available' : `the replica set is ${setName}`
+  return [
+    note(`the store is MongoDB ${version}, collection ${backend.table}`),
+    msg === 'isdbgrid' ? SHARDED : note(topology),
+    ...(arbiters.length > 0 ? [ARBITER] : []),
+    ...checkClockSkew('the server', Number(localTime), beforeMs),
+  ]
+}

@@ -1,0 +1,91 @@
+/**
+ * `guard()` on MySQL and MongoDB. The transaction first locks a guard record, and the store then marks the lock if the caller still holds
+ * it. A marked lock is granted only after the store has written the guard record, which it cannot do until the transaction has ended.
+ */
+
+import { readOption } from '../checks.js'
+import { type HeldLock, LockOptionError, LockUnavailableError } from '../index.js'
+import type { GuardRecord, GuardRow } from '../store/index.js'
+import { wallMs } from '../util/time/native-timers.js'
+import { createLostError, translateMysqlGuardError } from './guard-errors.js'
+import { toTransactionAdapter } from './transactions.js'
+
+export interface GuardedRecord extends Required<GuardRow> {
+  readonly id: string
+  /** Reentrant holds follow each other without a grant, so only a write of the transaction exposes a stale snapshot of the next one. */
+  readonly isNested: boolean
+}
+
+interface Transaction {
+  /** Resolves to false if the snapshot predates a guarded transaction of an earlier holder. */
+  lock(target: GuardedRecord, mustWrite: boolean): Promise<boolean>
+  createNotInTransactionError(): LockOptionError
+}
+
+interface Session {
+  readonly client: { db(name: string): { collection(name: string): { updateOne(...args: object[]): Promise<unknown> } } }
+  inTransaction(): boolean
+}
+
+const DAY_MS = 86_400_000
+const DIALECTS: Record<GuardRecord['dialect'], (value: object, lock: HeldLock) => Transaction> = { mysql: adaptSql, mongodb: adaptSession }
+
+/** @param targets in name order, which prevents deadlocks */
+export async function guardRecords(lock: HeldLock, targets: readonly GuardedRecord[], value: object): Promise<void> {
+  const transaction = DIALECTS[(targets[0] as GuardedRecord).record.dialect](value, lock)
+  const ask = (request: (target: GuardedRecord) => Promise<boolean>) =>
+    Promise.all(targets.map(request)).catch((cause: Error) => {
+      throw new LockUnavailableError(`guard() cannot check lock ${JSON.stringify(lock.name)}: ${cause.message}`, { key: lock.name, cause })
+    })
+  const [isMultiPrimary = false] = await ask(({ record }) => record.prepare())
+  for (const target of targets) if (!(await transaction.lock(target, isMultiPrimary || target.isNested))) throw createLostError(lock)
+  // Otherwise the statement was committed at once, or ran on another server.
+  if (!isMultiPrimary && (await ask(({ isLocked }) => isLocked())).includes(false)) throw transaction.createNotInTransactionError()
+  if ((await ask(({ record, id }) => record.mark(id))).includes(false)) throw createLostError(lock)
+}
+
+function adaptSql(value: object, lock: HeldLock): Transaction {
+  const { run, createNotInTransactionError } = toTransactionAdapter(value)
+  return {
+    createNotInTransactionError,
+    async lock({ table, key }, mustWrite) {
+      const where = `WHERE name = x'${Buffer.from(key).toString('hex')}'`
+      const select = async (clause: string) => {
+        const [row] = await run({ fragments: [`SELECT CONCAT('v', version) AS version FROM ${table} ${where} ${clause}`], values: [] })
+        return row && toText(row)
+      }
+      try {
+        // At REPEATABLE READ, a locking read returns the newest row without an error, while the application sees its snapshot.
+        const current = await select(mustWrite ? 'FOR UPDATE' : 'LOCK IN SHARE MODE')
+        if (current === undefined || (current !== 'v0' && current !== (await select('')))) return false
+        if (mustWrite) await run({ fragments: [`UPDATE ${table} SET version = version + 1 ${where}`], values: [], isWrite: true })
+        return true
+      } catch (error) {
+        throw translateMysqlGuardError(error, lock, value, table)
+      }
+    },
+  }
+}
+
+/** The application's options may have nested the value, or left it as bytes. */
+function toText(value: unknown): string {
+  if (value instanceof Uint8Array) return Buffer.from(value).toString()
+  return typeof value === 'object' && value !== null ? toText(Object.values(value)[0]) : `${value}`
+}
+
+function adaptSession(value: object): Transaction {
+  const session = value as Session
+  const reason = 'must be a session of mongodb or Mongoose with an open transaction, on the deployment that stores the lock'
+  const createNotInTransactionError = () => new LockOptionError('transaction', value, reason)
+  if (!readOption('transaction', value, () => session?.inTransaction?.())) throw createNotInTransactionError()
+  return {
+    createNotInTransactionError,
+    // A stale snapshot causes a write conflict, which `withTransaction()` retries.
+    async lock({ table, key }) {
+      const [database = '', ...collection] = table.split('.')
+      const update = { $inc: { writes: 1 }, $set: { heldUntil: 0, expiresAt: wallMs() + DAY_MS } }
+      await session.client.db(database).collection(collection.join('.')).updateOne({ _id: key }, update, { session, upsert: true })
+      return true
+    },
+  }
+}

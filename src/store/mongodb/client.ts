@@ -1,0 +1,64 @@
+/** Runs commands on the application's client. They bypass its collections, whose concerns and preferences must not apply to locks. */
+
+interface Session {
+  startTransaction(options: object): void
+  commitTransaction(): Promise<unknown>
+  endSession(): Promise<unknown>
+}
+
+interface Db {
+  readonly databaseName: string
+  readonly client: { startSession(): Session }
+  command(command: object, options: object): Promise<Reply>
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: each command has its own reply
+export type Reply = Record<string, any>
+
+export interface Request {
+  readonly command: object
+  readonly options: object
+  /** The options of a transaction for this command alone. */
+  readonly transaction?: object | undefined
+}
+
+export interface CommandRunner {
+  /** Known after the first reply. */
+  readonly databaseName: string
+  /** Rejects with the driver's error, or a copy of it. */
+  run(request: Request): Promise<Reply>
+  load?(): Promise<void> | undefined
+  close?(): Promise<void>
+}
+
+/** Returns undefined unless the value is a `MongoClient`, a `Db` or a Mongoose connection. */
+export function toDbGetter(value: unknown): (() => Db | undefined) | undefined {
+  const client = value as Record<string, unknown>
+  const hasMethods = (...names: string[]) => names.every((name) => typeof client[name] === 'function')
+  // Mongoose sets `db` when it connects, and replaces it when it connects again.
+  if (hasMethods('openUri', 'model')) return () => client.db as Db | undefined
+  if (hasMethods('db', 'startSession')) return () => (value as { db(): Db }).db()
+  return hasMethods('command', 'listCollections') ? () => value as Db : undefined
+}
+
+export class ClientRunner implements CommandRunner {
+  databaseName = ''
+
+  constructor(private readonly getDb: () => Db | undefined) {}
+
+  async run({ command, options, transaction }: Request): Promise<Reply> {
+    const db = this.getDb()
+    if (!db) throw new Error('the Mongoose connection is not open. Call connect()')
+    this.databaseName = db.databaseName
+    if (transaction === undefined) return db.command(command, options)
+    const session = db.client.startSession()
+    try {
+      session.startTransaction(transaction)
+      const reply = await db.command(command, { ...options, session })
+      if (reply.writeErrors === undefined) await session.commitTransaction()
+      return reply
+    } finally {
+      await session.endSession()
+    }
+  }
+}

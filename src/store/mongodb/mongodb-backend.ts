@@ -1,0 +1,148 @@
+/** Keeps records in a collection. Every command states its own concerns, so that a grant survives a crash and a failover. */
+
+import type { DocumentStoreTimings } from '../documents/document-store.js'
+import type { BuiltInBackend, GuardBackend, RecordReservation, RecordWrite, StoredRecord } from '../records/backend.js'
+import { openRecordStore } from '../records/record-engine.js'
+import { type LockStore, StoreFailure } from '../store.js'
+import type { CommandRunner, Reply } from './client.js'
+import { DUPLICATE_KEY, translateMongodbError, WRITE_CONFLICT } from './failures.js'
+import type { MongodbSettings } from './options.js'
+
+/** Both timeouts are shorter than the store's, so that its error has the cause, and a dead connection leaves the driver's pool. */
+const WRITE_CONCERN = { w: 'majority', j: true, wtimeout: 3_000 }
+const OPTIONS = { readPreference: 'primary', timeoutMS: 4_500, promoteValues: true, promoteLongs: true, useBigInt64: false, raw: false }
+/** A lock is granted by a later write, which also makes this one durable. */
+const PROBE_TRANSACTION = { readPreference: 'primary', readConcern: { level: 'local' }, writeConcern: { w: 1 } }
+/** A reply is cut off at 16 MB. One with fewer characters than this had room for another record. */
+const FULL_REPLY_LENGTH = 1_000_000
+
+interface LockDocument {
+  readonly _id: string
+  readonly version: number
+  readonly value: string
+  readonly reservedUntil?: number
+}
+
+export function openMongodbStore(settings: MongodbSettings, timings?: DocumentStoreTimings): LockStore {
+  return openRecordStore(new MongodbBackend(settings), settings.prefix, timings)
+}
+
+export class MongodbBackend implements BuiltInBackend, GuardBackend {
+  readonly dialect = 'mongodb'
+  readonly guard = this
+  readonly label: string
+  private readonly runner: CommandRunner
+  private readonly collection: string
+  private hasTransactions = false
+  private hasIndex = false
+
+  constructor({ createRunner, address, collection }: MongodbSettings) {
+    this.runner = createRunner()
+    this.label = address === '' ? 'MongoDB' : `MongoDB at ${address}`
+    this.collection = collection
+  }
+
+  get table(): string {
+    return `${this.runner.databaseName}.${this.collection}`
+  }
+
+  load(): Promise<void> | undefined {
+    return this.runner.load?.()
+  }
+
+  async read(keys: readonly string[], withTime: boolean): Promise<{ records: StoredRecord[]; nowMs: number | undefined }> {
+    const [records, hello] = await Promise.all([this.find({ _id: { $in: keys } }, keys.length), withTime && this.command({ hello: 1 })])
+    if (hello) this.hasTransactions = hello.setName !== undefined || hello.msg === 'isdbgrid'
+    return { records, nowMs: hello ? Number(hello.localTime) : undefined }
+  }
+
+  write(records: readonly RecordWrite[]): Promise<number> {
+    // No record has version 0, so such an upsert inserts, or fails with a duplicate key.
+    const updates = records.map(({ key, expectedVersion, version, value, heldUntilMs, expiresAtMs }) => ({
+      q: { _id: key, version: expectedVersion },
+      u: { version, value, heldUntil: heldUntilMs, expiresAt: expiresAtMs },
+      upsert: expectedVersion === 0,
+    }))
+    return this.update(updates)
+  }
+
+  async reserve(key: string, { version, owner, untilMs, rankMs, yieldsBeforeMs, nowMs, horizonMs }: RecordReservation): Promise<boolean> {
+    const isRefused = { reservedBy: { $ne: owner }, reservedUntil: { $gte: nowMs, $lte: horizonMs }, yieldsBefore: { $lte: rankMs } }
+    const $set = { version, reservedBy: owner, reservedUntil: untilMs, yieldsBefore: yieldsBeforeMs }
+    return (await this.update([{ q: { _id: key, $nor: [isRefused] }, u: { $set } }])) > 0
+  }
+
+  scan(fromKey: string, nowMs: number, limit: number): Promise<StoredRecord[]> {
+    return this.find({ _id: { $gte: fromKey }, heldUntil: { $gt: nowMs } }, limit)
+  }
+
+  async prune(nowMs: number, limit: number): Promise<number> {
+    const { collection } = this
+    const indexes = [{ key: { expiresAt: 1 }, name: 'expiry' }]
+    // Pruning also works without the index, only more slowly.
+    if (!this.hasIndex) await this.command({ createIndexes: collection, indexes }).catch(() => undefined)
+    this.hasIndex = true
+    // The second condition spares the documents of other applications.
+    const filter = { expiresAt: { $lt: nowMs }, heldUntil: { $lt: nowMs } }
+    const { cursor } = await this.command({ find: collection, filter, projection: { _id: 1 }, limit, batchSize: limit, singleBatch: true })
+    const keys = (cursor.firstBatch as LockDocument[]).map(({ _id }) => _id)
+    if (keys.length === 0) return 0
+    return (await this.command({ delete: collection, deletes: [{ q: { ...filter, _id: { $in: keys } }, limit: 0 }] })).n
+  }
+
+  /** The transaction creates the record itself. */
+  async prepare(): Promise<boolean> {
+    if (this.hasTransactions) return false
+    throw new StoreFailure('refused', `${this.label} is a standalone server, which has no transactions. Use a replica set`)
+  }
+
+  async isLocked(key: string, expiresAtMs: number): Promise<boolean> {
+    return !(await this.tryWriteGuard({ _id: key }, { expiresAt: expiresAtMs }))
+  }
+
+  /** Writes nothing if another process has revoked this mark, because that would conflict with the next holder's transaction. */
+  tryRevoke(key: string, mark: number, expiresAtMs: number): Promise<boolean> {
+    return this.tryWriteGuard({ _id: key, version: { $not: { $gte: mark } } }, { version: mark, expiresAt: expiresAtMs })
+  }
+
+  async close(): Promise<void> {
+    await this.runner.close?.()
+  }
+
+  /** @throws StoreFailure */
+  async command(command: object, transaction?: object): Promise<Reply> {
+    try {
+      const reply = await this.runner.run({ command, options: OPTIONS, transaction })
+      const error = reply.writeConcernError ?? reply.writeErrors?.find(({ code }: Reply) => code !== DUPLICATE_KEY)
+      if (error !== undefined) throw error
+      return reply
+    } catch (error) {
+      throw translateMongodbError(error, this.label)
+    }
+  }
+
+  /** In a transaction, a conflict fails at once. A plain write would wait, and one that changes nothing would not conflict. */
+  private async tryWriteGuard(q: object, fields: object): Promise<boolean> {
+    if (!this.hasTransactions) return true
+    const updates = [{ q, u: { $set: { ...fields, heldUntil: 0 }, $inc: { writes: 1 } }, upsert: true }]
+    return this.command({ update: this.collection, updates }, PROBE_TRANSACTION).then(
+      () => true,
+      (error: StoreFailure) => (error.replyCode === `${WRITE_CONFLICT}` ? false : Promise.reject(error)),
+    )
+  }
+
+  /** A command that matches nothing also waits for a majority. After a repeated write, the next read therefore shows the first attempt. */
+  private async update(updates: readonly object[]): Promise<number> {
+    return (await this.command({ update: this.collection, updates, ordered: false, writeConcern: WRITE_CONCERN })).n
+  }
+
+  private async find(filter: { _id: object; heldUntil?: object }, limit: number): Promise<StoredRecord[]> {
+    const batch = { sort: { _id: 1 }, limit, batchSize: limit, singleBatch: true }
+    const { cursor } = await this.command({ find: this.collection, filter, ...batch, readConcern: { level: 'majority' } })
+    const records = (cursor.firstBatch as LockDocument[]).map(({ _id, version, value, reservedUntil = 0 }) => {
+      return { key: _id, version, value: `${value}`, reservedUntilMs: reservedUntil }
+    })
+    if (records.length === limit || records.reduce((sum, { value }) => sum + value.length, 0) < FULL_REPLY_LENGTH) return records
+    return [...records, ...(await this.find({ ...filter, _id: { ...filter._id, $gt: records.at(-1)?.key } }, limit - records.length))]
+  }
+}

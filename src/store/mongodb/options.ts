@@ -1,0 +1,43 @@
+/** Validates the options of the MongoDB store. The driver parses the URL. */
+
+import { checkObject, rejectUnknownOptions } from '../../checks.js'
+import { LockOptionError, REDACTED } from '../../errors.js'
+import { toUrlText } from '../misplaced-options.js'
+import type { CommonStoreOptions } from '../provider.js'
+import { ClientRunner, type CommandRunner, toDbGetter } from './client.js'
+import { ThreadRunner } from './thread-runner.js'
+
+/** Options for the MongoDB store, passed to `createLocksmith()` as `mongodb`. */
+export interface MongodbOptions {
+  /** The name of the lock collection. @default 'halocksmith' */
+  collection?: string | undefined
+}
+
+export interface MongodbSettings {
+  readonly createRunner: () => CommandRunner
+  /** The hosts of the URL. Empty for the application's client. */
+  readonly address: string
+  readonly collection: string
+  readonly prefix: string
+}
+
+/** Stricter than the driver, which would take a part of an unescaped password for a host, and name it in its errors. */
+const URL_PATTERN =
+  /^mongodb(?:\+srv)?:\/\/(?:[^@/?#]*@)?((?:(?:[\w.%-]+|\[[\da-f:.]+\])(?::\d+)?(?:,|(?=[/?]|$)))+)(?:\/[^@?]*)?(?:\?(?:[^@=]*=.*)?)?$/i
+const INVALID_URL = 'must have the form mongodb://user:password@host:27017/database. Percent-encode the password with encodeURIComponent()'
+
+/** @throws LockOptionError if an option is unknown or invalid */
+export function resolveMongodbOptions({ url, client }: CommonStoreOptions, options: MongodbOptions = {}, prefix: string): MongodbSettings {
+  checkObject('mongodb', options)
+  rejectUnknownOptions(options, new Set(['collection']), 'mongodb')
+  const { collection = 'halocksmith' } = options
+  if (typeof collection !== 'string' || !/^(?!system\.|\.)[^$\0]{1,120}$/.test(collection)) {
+    throw new LockOptionError('mongodb.collection', collection, 'must be a collection name of at most 120 characters, without $')
+  }
+  const getDb = url === undefined ? toDbGetter(client) : undefined
+  if (getDb !== undefined) return { createRunner: () => new ClientRunner(getDb), address: '', collection, prefix }
+  const text = (toUrlText(url) as string).replace(/^[^:]+/, (scheme) => scheme.toLowerCase())
+  const [, address] = URL_PATTERN.exec(text) ?? []
+  if (address === undefined) throw new LockOptionError('url', REDACTED, INVALID_URL)
+  return { createRunner: () => new ThreadRunner(text), address, collection, prefix }
+}

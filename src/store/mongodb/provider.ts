@@ -1,0 +1,27 @@
+/** The MongoDB store, which a `mongodb://` URL, a `MongoClient`, a `Db` or a Mongoose connection selects. */
+
+import { lazy } from '../../util/lazy.js'
+import { toUrlText } from '../misplaced-options.js'
+import type { StoreProvider } from '../provider.js'
+import { toDbGetter } from './client.js'
+import type { MongodbOptions, MongodbSettings } from './options.js'
+
+const store = lazy((): typeof import('./mongodb-backend.js') => require('./mongodb-backend.js'))
+const validation = lazy((): typeof import('./options.js') => require('./options.js'))
+
+export interface MongodbStoreOptions {
+  /** Options for the MongoDB store. Requires a MongoDB `url` or `client`. */
+  mongodb?: MongodbOptions | undefined
+}
+
+export const mongodbProvider: StoreProvider<MongodbStoreOptions, MongodbSettings, 'MongoDB'> = {
+  name: 'MongoDB',
+  options: ['mongodb'],
+  tableOption: ['mongodb', 'collection'],
+  urlPattern: /^mongodb(\+srv)?:\/\//i,
+  detectClient: (value) => toDbGetter(value) && 'client',
+  resolve: (options, prefix) => validation().resolveMongodbOptions(options, options.mongodb, prefix),
+  open: (settings) => store().openMongodbStore(settings),
+  describe: ({ address, prefix }) => ({ ...(address && { servers: address.split(',') }), prefix }),
+  toWorkerConfig: ({ prefix }, { url, mongodb }) => ({ options: { url: toUrlText(url), prefix, mongodb } }),
+}

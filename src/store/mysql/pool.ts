@@ -1,0 +1,33 @@
+/** The parts of mysql2's callback API that the store uses. */
+
+export interface ConnectionConfig {
+  readonly host?: string
+  readonly port?: number
+  readonly socketPath?: string
+  readonly database?: string
+}
+
+export interface PoolConnection {
+  readonly config: object
+  readonly stream: { unref?(): void; destroy?(): void }
+  query(sql: string, callback: (error: unknown, result: unknown) => void): unknown
+  on(event: 'error', listener: (error: unknown) => void): unknown
+  destroy(): void
+}
+
+export interface Pool {
+  readonly config: { readonly connectionConfig: ConnectionConfig }
+  /** Private. It is the only way to reach a connection before its login has finished. */
+  readonly _allConnections?: { get?(index: number): PoolConnection | undefined }
+  getConnection(callback: (error: unknown, connection: PoolConnection) => void): void
+  emit(event: 'connection', connection: PoolConnection): unknown
+}
+
+/** Returns the value if it is a pool of mysql2, or the pool that it wraps if it is one of `mysql2/promise`. */
+export function getCorePool(value: unknown): Pool | undefined {
+  const wrapper = value as Partial<Pool> & { pool?: object }
+  if (typeof wrapper.getConnection !== 'function') return undefined
+  const pool: Partial<Pool> = Object(wrapper.pool ?? wrapper)
+  // The pools of the `mysql` package have no `execute()`.
+  return pool.config?.connectionConfig !== undefined && 'execute' in pool ? (pool as Pool) : undefined
+}
