@@ -1,7 +1,9 @@
 // Declares the benchmark's own dependencies as `any`, so that type checking works without installing them.
 declare module '@verrou/core'
 declare module '@verrou/core/drivers/redis'
+declare module '@verrou/core/drivers/knex'
 declare module 'ioredis'
+declare module 'knex'
 declare module 'proper-lockfile'
 declare module 'redis'
 declare module 'redis-semaphore'

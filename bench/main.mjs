@@ -5,7 +5,7 @@ import { parseArgs } from 'node:util'
 import { installPackages } from '../scripts/nested-packages.mjs'
 import { getContenders } from './contenders/index.mjs'
 import { BENCH_DIR, describeMachine } from './harness/packages.mjs'
-import { STORES, startStore } from './harness/stores.mjs'
+import { isInstalled, STORES, startStore } from './harness/stores.mjs'
 import { formatTable } from './harness/table.mjs'
 import { stopAll, Worker } from './harness/workers.mjs'
 
@@ -38,6 +38,7 @@ const WORKLOADS = [
   'killed',
   'capacity',
   'growth',
+  'polling',
   'startup',
   'first-lock',
   'lockfile',
@@ -64,6 +65,7 @@ for (const name of options.workloads) {
  * @param {string} storeName
  */
 async function run(name, workload, storeName) {
+  if (!isInstalled(storeName)) return console.log(`\nNot installed: the server for ${name} on ${storeName}.`)
   const store = await startStore(storeName, { fsync: !options['no-fsync'] })
   const profileOptions = options.profile === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${options.profile}`]
   // Several workloads keep requests waiting on purpose, and one uses a pooler that does not deliver notifications.

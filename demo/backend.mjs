@@ -1,20 +1,19 @@
 // @ts-check
-/** Opens the demo's store: SQLite, Redis, PostgreSQL or memory. Never installs a server. */
+/** Opens the demo's store: SQLite, Redis, a database server or memory. Never installs a server. */
 import { randomBytes } from 'node:crypto'
 import { isBuiltin } from 'node:module'
 import { join } from 'node:path'
 import { createLocksmith } from 'halocksmith'
 import { MemoryStore } from 'halocksmith/memory'
 import { findRedisServer } from '../scripts/find-redis.mjs'
-import { findPostgres, NO_POSTGRES, Postgres } from '../scripts/postgres-server.mjs'
 import { startRedis } from '../scripts/redis-server.mjs'
+import { DATABASES } from './servers.mjs'
 import { LOCK_NAME } from './task.mjs'
 
 /** Short, so that the user does not wait long for the killed worker's lease to expire. */
 const SHORT_LEASE_MS = 2_000
 /** The library's default. Used where the store releases a lock on process exit, so that no worker waits for the lease. */
 const DEFAULT_LEASE_MS = 30_000
-const CLEANUP_TIMEOUT_MS = 10_000
 
 /**
  * @typedef {object} Backend
@@ -38,7 +37,7 @@ export async function openBackend({ store, url }, dir, cleanups) {
   if (store === 'memory') return openMemory()
   if (store === 'file') return openSqlite(dir)
   if (store === 'redis') return url === undefined ? startLocalRedis(cleanups) : openExternalRedis(url, cleanups)
-  return url === undefined ? startLocalPostgres(cleanups) : openExternalPostgres(url, cleanups)
+  return url === undefined ? startLocalDatabase(store, cleanups) : openExternalDatabase(DATABASES[store], url, cleanups)
 }
 
 /**
@@ -57,20 +56,22 @@ async function startLocalRedis(cleanups) {
 }
 
 /**
+ * @param {keyof typeof DATABASES} store
  * @param {import('./run-demo.mjs').Cleanups} cleanups
  * @returns {Promise<Backend>}
  */
-async function startLocalPostgres(cleanups) {
-  if (findPostgres() === undefined)
-    throw createNotInstalledError(NO_POSTGRES, 'DATABASE_URL=postgres://user@host/database npm run demo -- postgres')
-  const server = new Postgres({ fsync: 'off' })
+async function startLocalDatabase(store, cleanups) {
+  const { title, schemes, notInstalled, createServer } = DATABASES[store]
+  const server = createServer()
+  if (server === undefined)
+    throw createNotInstalledError(notInstalled, `DATABASE_URL=${schemes[0]}user@host/database npm run demo -- ${store}`)
   await stopOnExit(
     server.create().then(() => ({ stop: () => server.dispose() })),
     cleanups,
   )
   return {
     ...SERVER_DEFAULTS,
-    description: `PostgreSQL, started for the demo on port ${server.port}`,
+    description: `${title}, started for the demo on port ${server.port}`,
     options: { url: server.url(), ttlMs: SHORT_LEASE_MS },
   }
 }
@@ -113,14 +114,15 @@ async function openExternalRedis(url, cleanups) {
 /**
  * The database may be shared, so the locks get a separate table, which is dropped on exit.
  *
+ * @param {import('./servers.mjs').Database} database
  * @param {string} url
  * @param {import('./run-demo.mjs').Cleanups} cleanups
  * @returns {Promise<Backend>}
  */
-async function openExternalPostgres(url, cleanups) {
-  if (!/^postgres(ql)?:\/\//.test(url)) throw new Error('DATABASE_URL must start with postgres:// or postgresql://')
-  const table = `public.halocksmith_demo_${randomBytes(6).toString('hex')}`
-  const options = { url, postgres: { table }, ttlMs: SHORT_LEASE_MS }
+async function openExternalDatabase({ title, schemes, toOptions, dropTable }, url, cleanups) {
+  if (!schemes.some((scheme) => url.startsWith(scheme))) throw new Error(`DATABASE_URL must start with ${schemes.join(' or ')}`)
+  const table = `halocksmith_demo_${randomBytes(6).toString('hex')}`
+  const options = { url, ...toOptions(table), ttlMs: SHORT_LEASE_MS }
   // The probe may create the table, so the cleanup also covers an interruption during it.
   const probing = probe('DATABASE_URL', options)
   cleanups.push(() =>
@@ -130,7 +132,7 @@ async function openExternalPostgres(url, cleanups) {
     ),
   )
   await probing
-  return { ...SERVER_DEFAULTS, description: 'PostgreSQL (from DATABASE_URL)', options }
+  return { ...SERVER_DEFAULTS, description: `${title} (from DATABASE_URL)`, options }
 }
 
 /**
@@ -183,21 +185,5 @@ async function removeKeys(url, prefix) {
     }
   } finally {
     client.destroy()
-  }
-}
-
-/**
- * @param {string} url
- * @param {string} table
- */
-async function dropTable(url, table) {
-  const { default: pg } = await import('pg')
-  const client = new pg.Client({ connectionString: url, connectionTimeoutMillis: CLEANUP_TIMEOUT_MS, query_timeout: CLEANUP_TIMEOUT_MS })
-  client.on('error', () => {})
-  await client.connect()
-  try {
-    await client.query(`DROP TABLE IF EXISTS ${table}`)
-  } finally {
-    await client.end()
   }
 }

@@ -4,17 +4,15 @@
  * and never outlives the process that started it.
  */
 
-import { execFile, execFileSync, spawn } from 'node:child_process'
+import { execFile, execFileSync } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { closeSync, existsSync, openSync, readdirSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
-import { chown, mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { existsSync, readdirSync, realpathSync } from 'node:fs'
+import { chown, writeFile } from 'node:fs/promises'
 import { delimiter, dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { poll } from './poll.mjs'
-import { freePort, spawnWatchdog } from './redis-server.mjs'
+import { HOST, ServerProcess, START_TIMEOUT_MS } from './server-process.mjs'
 
-export const HOST = '127.0.0.1'
+export { HOST, START_TIMEOUT_MS }
 export const NO_POSTGRES = 'PostgreSQL (initdb, postgres) not found on PATH. Install a package such as postgresql (Debian, Homebrew)'
 
 /** Debian installs the server binaries here, in one directory per version, and not on PATH. */
@@ -22,8 +20,6 @@ const DEBIAN_DIR = '/usr/lib/postgresql'
 /** When this process is root, servers run as the first of these users that exists. */
 const USERS = ['postgres', 'nobody']
 const PROGRAM_TIMEOUT_MS = 60_000
-/** Allows for a long crash recovery on a slow machine. */
-export const START_TIMEOUT_MS = 30_000
 
 /** @returns {string | undefined} the bin directory of the first installation on PATH, or else of Debian's newest version */
 export function findPostgres() {
@@ -81,27 +77,12 @@ export async function runProgram(program, args, dir, env = {}) {
 }
 
 /** A server in a temporary directory. Its superuser is `postgres`. */
-export class Postgres {
-  port = 0
-  dir = ''
-  /** @type {import('node:child_process').ChildProcess | undefined} */
-  #child
-  /** @type {Promise<unknown>} */
-  #exited = Promise.resolve()
-
+export class Postgres extends ServerProcess {
   /** @param {Record<string, string | number>} settings as in `postgresql.conf` */
   constructor(settings, password = String(randomUUID())) {
+    super('postgres')
     this.settings = settings
     this.password = password
-  }
-
-  /** The postmaster's pid while it is running. */
-  get pid() {
-    return this.#child?.pid
-  }
-
-  get dataDir() {
-    return join(this.dir, 'data')
   }
 
   /** @param {{ user?: string, password?: string, port?: number, database?: string }} [login] */
@@ -109,21 +90,12 @@ export class Postgres {
     return `postgres://${encodeURIComponent(user)}:${encodeURIComponent(password)}@${HOST}:${port}/${encodeURIComponent(database)}`
   }
 
-  /** Creates the directory and starts the server. @param {() => Promise<void>} [populate] writes the data directory; default: initdb */
-  async create(populate = () => this.initialize()) {
-    this.dir = await mkdtemp(join(tmpdir(), 'halocksmith-postgres-'))
-    try {
-      await chownToServerUser(this.dir)
-      await populate()
-      this.port ||= await freePort()
-      await this.start()
-      return this
-    } catch (error) {
-      await this.dispose()
-      throw error
-    }
+  /** @override */
+  create(populate = () => this.initialize()) {
+    return super.create(() => chownToServerUser(this.dir).then(populate))
   }
 
+  /** @override */
   async initialize() {
     const file = join(this.dir, 'password')
     await writeFile(file, this.password, { mode: 0o600 })
@@ -132,30 +104,17 @@ export class Postgres {
     await runProgram('initdb', ['-D', this.dataDir, ...authArgs, '-E', 'UTF8', '--locale=C', '--no-sync'], this.dir)
   }
 
-  /** Starts the server and resolves when it accepts queries. */
-  async start() {
-    const isReady = async () => {
-      // Right after a kill, leftovers of the old server can make the new one fail to start, so spawn it again.
-      if (this.#child === undefined) this.#spawn()
-      return (await this.query('SHOW data_directory'))[0].data_directory === this.dataDir
-    }
-    await poll('PostgreSQL accepts queries', isReady, START_TIMEOUT_MS).catch((error) => {
-      throw new Error(`${error.message}\n${readFileSync(join(this.dir, 'log'), 'utf8').slice(-2_000)}`, { cause: error.cause })
-    })
+  /** @override */
+  async isReady() {
+    return (await this.query('SHOW data_directory'))[0].data_directory === this.dataDir
   }
 
-  /** Stops the server immediately, like a crash, and keeps its data. @param {'SIGQUIT' | 'SIGKILL'} [signal] */
-  async stop(signal = 'SIGQUIT') {
-    this.#child?.kill(signal)
-    const timer = setTimeout(() => this.#child?.kill('SIGKILL'), START_TIMEOUT_MS)
-    await this.#exited
-    clearTimeout(timer)
-  }
-
-  /** Stops the server and removes its directory. */
-  async dispose() {
-    await this.stop()
-    await rm(this.dir, { recursive: true, force: true, maxRetries: 10 })
+  /**
+   * @override
+   * @param {'SIGQUIT' | 'SIGKILL'} [signal]
+   */
+  stop(signal = 'SIGQUIT') {
+    return super.stop(signal)
   }
 
   /** Opens a connection, which the caller must close. @param {Parameters<Postgres['url']>[0]} [login] */
@@ -186,32 +145,15 @@ export class Postgres {
     return rows
   }
 
-  #spawn() {
+  /** @override */
+  getCommand() {
     // The default socket directory may be writable only by the package's user.
     const settings = Object.entries({ unix_socket_directories: '', ...this.settings }).flatMap(([name, value]) => [
       '-c',
       `${name}=${value}`,
     ])
-    const log = openSync(join(this.dir, 'log'), 'a')
     const args = ['-D', this.dataDir, '-h', HOST, '-p', `${this.port}`, ...settings]
-    // A separate process group shields the server from Ctrl-C. Only this process or the watchdog stops it.
-    const child = spawn(findBinary('postgres'), args, {
-      ...getUnprivilegedUser(),
-      cwd: this.dir,
-      stdio: ['ignore', log, log],
-      detached: true,
-    })
-    closeSync(log)
-    const watchdog = child.pid === undefined ? undefined : spawnWatchdog(child.pid, this.dir)
-    // The test run uses this pid file to find leaked processes.
-    const pidFile = process.env.HALOCKSMITH_RUN_DIR && join(process.env.HALOCKSMITH_RUN_DIR, `postgres-${child.pid}.pid`)
-    if (pidFile) writeFileSync(pidFile, `${child.pid}`)
-    this.#child = child
-    this.#exited = new Promise((resolve) => child.once('exit', resolve).once('error', resolve)).then(() => {
-      watchdog?.kill('SIGKILL')
-      this.#child = undefined
-      if (pidFile) rmSync(pidFile, { force: true })
-    })
+    return { file: findBinary('postgres'), args, ...getUnprivilegedUser() }
   }
 }
 

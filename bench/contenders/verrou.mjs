@@ -1,5 +1,5 @@
 // @ts-check
-/** @verrou/core with its Redis store. Polls every 250 ms without a limit. Its 30 s leases are not renewed. */
+/** @verrou/core with its Redis or Knex store. Polls every 250 ms without a limit. Its 30 s leases are not renewed. */
 import { setTimeout as delay } from 'node:timers/promises'
 import { Verrou } from '@verrou/core'
 import { redisStore } from '@verrou/core/drivers/redis'
@@ -14,9 +14,25 @@ const CANCEL_WINDOW_MS = 300
  */
 export async function connect(url) {
   const connection = new Redis(url)
+  return createLocker(redisStore({ connection }), async () => connection.disconnect())
+}
+
+/** @param {string} url */
+export async function connectKnex(url) {
+  const [{ default: knex }, { knexStore }] = await Promise.all([import('knex'), import('@verrou/core/drivers/knex')])
+  const connection = knex({ client: 'mysql2', connection: url, pool: { max: 4 } })
+  return createLocker(knexStore({ connection }), () => connection.destroy())
+}
+
+/**
+ * @param {{ factory(): any }} driver
+ * @param {() => Promise<void>} close
+ * @returns {import('./index.mjs').Locker}
+ */
+function createLocker(driver, close) {
   let isCanceling = false
   const factory = () => {
-    const store = redisStore({ connection }).factory()
+    const store = driver.factory()
     const { save } = store
     store.save = async (/** @type {unknown[]} */ ...args) => {
       if (isCanceling) throw new Error('canceled')
@@ -24,7 +40,7 @@ export async function connect(url) {
     }
     return store
   }
-  const verrou = new Verrou({ default: 'redis', stores: { redis: { driver: { factory } } } })
+  const verrou = new Verrou({ default: 'main', stores: { main: { driver: { factory } } } })
   return {
     async acquire(name, { ttlMs } = {}) {
       const lock = verrou.createLock(name, ...(ttlMs === undefined ? [] : [ttlMs]))
@@ -37,8 +53,6 @@ export async function connect(url) {
       await delay(CANCEL_WINDOW_MS)
       isCanceling = false
     },
-    async close() {
-      connection.disconnect()
-    },
+    close,
   }
 }

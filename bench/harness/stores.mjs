@@ -1,10 +1,12 @@
 // @ts-check
-/** The three stores behind one interface. Servers are started on loopback. */
+/** The stores behind one interface. Servers are started on loopback. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { findMongodb, initiateReplicaSet, Mongodb } from '../../scripts/mongodb-server.mjs'
+import { findMysql, Mysql } from '../../scripts/mysql-server.mjs'
 import { Postgres } from '../../scripts/postgres-server.mjs'
 import { startRedis } from '../../scripts/redis-server.mjs'
 
@@ -25,7 +27,10 @@ import { startRedis } from '../../scripts/redis-server.mjs'
  * @property {() => Promise<void>} stop
  */
 
-export const STORES = ['file', 'postgres', 'redis']
+export const STORES = ['file', 'postgres', 'mysql', 'mongodb', 'redis']
+
+/** MySQL and MongoDB are optional. @param {string} name */
+export const isInstalled = (name) => (name === 'mysql' ? findMysql() : name === 'mongodb' ? findMongodb() : name) !== undefined
 
 /**
  * @param {string} name
@@ -34,6 +39,8 @@ export const STORES = ['file', 'postgres', 'redis']
  */
 export function startStore(name, { fsync }) {
   if (name === 'file') return startFileStore()
+  if (name === 'mysql') return startMysqlStore()
+  if (name === 'mongodb') return startMongodbStore()
   return name === 'postgres' ? startPostgresStore(fsync) : startRedisStore()
 }
 
@@ -93,6 +100,46 @@ async function startPostgresStore(fsync) {
       return async () => (await admin.query(totals)).rows[0]
     },
     stop: () => admin.end().finally(() => server.dispose()),
+  }
+}
+
+/** @returns {Promise<Store>} */
+async function startMysqlStore() {
+  const server = await new Mysql(['--max-connections=300']).create()
+  const counters = "SHOW GLOBAL STATUS WHERE variable_name RLIKE '^Com_(select|insert|update|delete|delete_multi|do)$'"
+  return {
+    name: 'mysql',
+    version: (await server.query('SELECT VERSION() AS version'))[0].version,
+    pids: [/** @type {number} */ (server.pid)],
+    createUrl: (database) => server.query(`CREATE DATABASE \`${database}\``).then(() => server.url({ database })),
+    async meter(exercise) {
+      await exercise()
+      return async () => ({ requests: (await server.query(counters)).reduce((sum, { Value }) => sum + Number(Value), 0), executingUs: 0 })
+    },
+    stop: () => server.dispose(),
+  }
+}
+
+/** @returns {Promise<Store>} */
+async function startMongodbStore() {
+  const server = await initiateReplicaSet([await new Mongodb(['--replSet=rs']).create()])
+  const admin = new (await import('mongodb')).MongoClient(server.url())
+  return {
+    name: 'mongodb',
+    version: `MongoDB ${(await admin.db().command({ buildInfo: 1 })).version}, a replica set of one member`,
+    pids: [/** @type {number} */ (server.pid)],
+    createUrl: async (database) => server.url({ database }),
+    async meter(exercise) {
+      await exercise()
+      return async () => {
+        const { commands } = (await admin.db().command({ serverStatus: 1 })).metrics
+        return {
+          requests: ['find', 'insert', 'update', 'delete', 'hello'].reduce((sum, name) => sum + commands[name].total, 0),
+          executingUs: 0,
+        }
+      }
+    },
+    stop: () => admin.close().finally(() => server.dispose()),
   }
 }
 
