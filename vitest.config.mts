@@ -44,6 +44,7 @@ export default defineConfig({
       project('ci', '**/*.ci', on('memory|sqlite|redis|postgres')),
       project('ci-api', 'api/**/*', { ...FAST, ...on('postgres') }),
       project('matrix', '**/*.matrix'),
+      project('matrix-api', 'api/**/*', { ...QUIET, exclude: ['test/api/released/**'], ...on('(mysql|mongodb)-.*') }),
       // These depend on real time or keep both cores busy, so each runs alone.
       project('timing', '**/*.timing', { maxWorkers: 1, sequence: { groupOrder: 1 } }),
     ],

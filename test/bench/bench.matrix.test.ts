@@ -1,18 +1,20 @@
 import { execFile } from 'node:child_process'
 import { readdirSync } from 'node:fs'
+import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { expect, inject, test } from 'vitest'
+import { expect, inject, test, vi } from 'vitest'
 import { findPostgres, NO_POSTGRES } from '../../scripts/postgres-server.mjs'
+import { installMongodb } from '../support/servers/record-servers.js'
 
 // Checks that the benchmark runs, not its results. The libraries that it compares against need not be installed.
 
 const root = new URL('../../', import.meta.url)
 const WORKLOADS = readdirSync(new URL('bench/workloads', root)).map((file) => file.replace('.mjs', ''))
 const NOT_APPLICABLE: Record<string, string[]> = {
-  file: ['network', 'round-trips', 'statements'],
-  postgres: ['crowd', 'first-lock'],
-  redis: ['crowd', 'first-lock', 'round-trips', 'statements', 'summary'],
+  file: ['network', 'polling', 'round-trips', 'statements'],
+  postgres: ['polling', 'lockfile', 'crowd', 'first-lock'],
+  redis: ['polling', 'lockfile', 'crowd', 'first-lock', 'round-trips', 'statements', 'summary'],
 }
 const IN_SUMMARY: Record<string, string[]> = {
   file: ['uncontended cycle', 'first lock together', 'ms/handoff', 'handoffs/s'],
@@ -33,6 +35,12 @@ test.concurrent.for(['file', 'postgres', 'redis'])('every workload prints result
   for (const section of sections) context.expect(section).toMatch(/-:\|\n\|.*\d \|$/m)
   const summary = sections.find((section) => section.startsWith('summary'))
   for (const figure of IN_SUMMARY[store] ?? []) context.expect(summary).toContain(figure)
+})
+
+test('prints results on MySQL and MongoDB', { timeout: 400_000 }, async () => {
+  vi.stubEnv('PATH', `${process.env.PATH}:${dirname(await installMongodb())}`)
+  const { stdout } = await bench('--tiny', '--only', 'latency,throughput,polling', '--store', 'mysql,mongodb')
+  expect(stdout.split('\n## ').filter((section) => /-:\|\n\|.*\d \|$/m.test(section))).toHaveLength(6)
 })
 
 test('rejects an unknown workload and lists the valid ones', async () => {

@@ -1,6 +1,7 @@
 import { CLUSTER_BUILTIN, CLUSTER_IOREDIS, CLUSTER_NODE_REDIS } from './cluster.js'
 import { POSTGRES } from './postgres.js'
 import { QUORUM } from './quorum.js'
+import { RECORD_TOPOLOGIES } from './records.js'
 import { PROMOTED_BY_CLIENTS, WITH_MIN_REPLICAS, WITH_SENTINELS, WITHOUT_SENTINELS } from './replicas.js'
 import { SINGLE_IN_ORDER, SINGLE_PERSISTENT, SINGLE_VOLATILE } from './single.js'
 import {
@@ -43,6 +44,7 @@ export const TOPOLOGIES: Readonly<Record<string, Topology<any>>> = {
   'sqlite-progress': SQLITE_PROGRESS,
   'postgres-progress': POSTGRES_PROGRESS,
   'single-progress': SINGLE_PROGRESS,
+  ...RECORD_TOPOLOGIES,
 }
 
 /** @throws Error if the name is unknown; the message lists the valid names */

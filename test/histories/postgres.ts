@@ -4,9 +4,12 @@ import { PostgresProxy } from '../support/servers/postgres-proxy.js'
 import { PostgresServer } from '../support/servers/postgres-server.js'
 import type { Deployment, Fault, Topology } from './topology.js'
 
-export interface PostgresDeployment extends Deployment {
-  readonly server: PostgresServer
+export interface ProxiedDeployment extends Deployment {
   readonly proxy: PostgresProxy
+}
+
+export interface PostgresDeployment extends ProxiedDeployment {
+  readonly server: PostgresServer
 }
 
 async function deploy(): Promise<PostgresDeployment> {
@@ -42,7 +45,7 @@ const SESSIONS_TERMINATED: Fault<PostgresDeployment> = {
   },
 }
 
-const CUT: Fault<PostgresDeployment> = {
+const CUT: Fault<ProxiedDeployment> = {
   description: 'the server is disconnected, with new connections refused',
   async inject({ proxy }) {
     proxy.refuse()
@@ -51,7 +54,7 @@ const CUT: Fault<PostgresDeployment> = {
   },
 }
 
-const BLACK_HOLE: Fault<PostgresDeployment> = {
+const BLACK_HOLE: Fault<ProxiedDeployment> = {
   description: 'the server is partitioned silently',
   async inject({ proxy }) {
     proxy.blackHole()
@@ -62,7 +65,7 @@ const BLACK_HOLE: Fault<PostgresDeployment> = {
   },
 }
 
-const REPLIES_LOST: Fault<PostgresDeployment> = {
+const REPLIES_LOST: Fault<ProxiedDeployment> = {
   description: 'replies to executed statements are lost',
   async inject({ proxy }, random) {
     proxy.dropReplies(random.intInRange([1, 10]))
@@ -70,11 +73,13 @@ const REPLIES_LOST: Fault<PostgresDeployment> = {
   },
 }
 
+export const NETWORK_FAULTS = [CUT, BLACK_HOLE, REPLIES_LOST]
+
 export const POSTGRES: Topology<PostgresDeployment> = {
   name: 'one PostgreSQL server',
   store: 'postgres',
   start: deploy,
-  faults: [KILLED, SESSIONS_TERMINATED, CUT, BLACK_HOLE, REPLIES_LOST],
+  faults: [KILLED, SESSIONS_TERMINATED, ...NETWORK_FAULTS],
   guarantees: { exclusive: true, reason: 'committed data survives a crash', strictOrder: true },
   ttlMs: 2_000,
   recoverMs: 5_000,

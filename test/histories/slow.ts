@@ -12,7 +12,7 @@ import type { Deployment, Fault, Topology } from './topology.js'
 /** Two thirds of this exceed the 5 s for which a store keeps an unconfirmed grant. */
 const TTL_MS = 9_000
 /** The delay of a slow connection in each direction. */
-const DELAY_MS = 15
+export const DELAY_MS = 15
 /** With the default of 50 ms, a slow process would rarely hand off a lock that it has lost. */
 const HAND_OVER_MS = 5_000
 /** Allows for a few blocked holders in a row. A run must last longer to find a waiter that starves. */
@@ -66,7 +66,7 @@ const ROWS_DELETED: Fault<PostgresDeployment> = {
     }),
 }
 
-function withSlowProcesses<S extends Deployment>(topology: Topology<S>): Topology<S> {
+export function withSlowProcesses<S extends Deployment>(topology: Topology<S>): Topology<S> {
   return {
     ...topology,
     name: `${topology.name}, with slow processes`,
@@ -95,7 +95,7 @@ function withDataLoss<S extends Deployment>(topology: Topology<S>, fault: Fault<
 }
 
 /** Nothing fails. The fast processes keep a semaphore busy, so that its state changes all the time. */
-function withProgress<S extends Deployment>(topology: Topology<S>): Topology<S> {
+export function withProgress<S extends Deployment>(topology: Topology<S>): Topology<S> {
   return {
     ...topology,
     name: `${topology.name}, with slow processes and no failure`,

@@ -7,7 +7,7 @@ import type { Random } from '../support/util/random.mjs'
 export interface Topology<S extends Deployment = Deployment> {
   readonly name: string
   /** Default: `redis`. */
-  readonly store?: 'sqlite' | 'postgres' | 'redis'
+  readonly store?: 'sqlite' | 'postgres' | 'records' | 'redis'
   start(): Promise<S>
   readonly faults: readonly Fault<S>[]
   /** Checked in addition to the universal guarantees: fencing works, no two holders share a token, and every claim settles. */

@@ -19,6 +19,7 @@ const SOURCES = [
   source('../support/databases', installPinned),
   source('../support/databases/prisma', installPrisma),
   source('orms', installPinned),
+  source('record-libraries', installPinned),
 ]
 
 function source(path: string, install: (dir: string) => Promise<string>) {

@@ -29,12 +29,12 @@ interface Runner {
 }
 
 /** The guide to testing applications, and the guide to the conformance suites for stores and client adapters. */
-const [GUIDE, CONFORMANCE] = [read('docs/testing.md'), read('docs/internals/extending.md')]
+const [GUIDE, CONFORMANCE] = [read('docs/testing.md'), read('docs/custom-stores.md')]
 const getCodeBlocks = (text: string, fence: string): string[] =>
   [...text.matchAll(/^```(.*)\n([\s\S]*?)^```/gm)].filter(([, info]) => info === fence).map(([, , code]) => code as string)
 
 const [suite = ''] = getCodeBlocks(CONFORMANCE, 'js run')
-const adaptSuiteLoop = (example: string): string => example.replace(/^for \(.*\n/m, getCodeBlocks(CONFORMANCE, 'js')[0] as string)
+const adaptSuiteLoop = (example: string): string => example.replace(/^for \(.*\n/m, getCodeBlocks(CONFORMANCE, 'js').at(-1) as string)
 
 /** Returns a runner's output whether it passes or fails. */
 const captureOutput = (app: string, ...args: string[]): Promise<string> => runNode(app, ...args).catch((error) => error.message)

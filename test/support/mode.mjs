@@ -15,7 +15,7 @@ export const MODE_OPTIONS = Object.freeze(JSON.parse(process.env.HALOCKSMITH_TES
 export function withModeOptions(options) {
   const { batchLimit, ...others } = MODE_OPTIONS
   // Only Redis has this option.
-  const isRedis = !('store' in options) && !/^(file|postgres)/.test(`${Reflect.get(options, 'url')}`)
+  const isRedis = !('store' in options) && !/^(file|postgres|mysql|mongodb)/.test(`${Reflect.get(options, 'url')}`)
   const mode = batchLimit === undefined || !isRedis ? others : { ...others, batchLimit }
   return { ...mode, ...options }
 }

@@ -10,6 +10,7 @@ import { TestStore } from '../../src/testing/index.js'
 import { useLockDir } from './file/temp-dir.js'
 import { useLocksmiths } from './locksmiths.js'
 import { usePostgres } from './servers/postgres.js'
+import { RECORD_SERVERS, useRecordServer } from './servers/record-servers.js'
 import { type TestRedis, useRedis } from './servers/redis.js'
 import { eventually } from './util/until.js'
 
@@ -98,6 +99,20 @@ const STORES: readonly StoreEntry[] = [
       }
     },
   },
+  ...RECORD_SERVERS.map(
+    (name): StoreEntry => ({
+      name,
+      scope: 'network',
+      use() {
+        const target = useRecordServer(name)
+        return {
+          getOptions: () => ({ url: target.url }),
+          loseLocks: (lock) => target.server.deleteRecords(lock && toPattern(lock)),
+          countConnections: () => target.server.countConnections(),
+        }
+      },
+    }),
+  ),
 ]
 
 /** The table does not exist before the first lock. */

@@ -1,14 +1,11 @@
 import { readFileSync } from 'node:fs'
-import { copyFile, rename, writeFile } from 'node:fs/promises'
+import { copyFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { chownToServerUser, findPostgres, HOST, Postgres, runProgram, START_TIMEOUT_MS } from '../../../scripts/postgres-server.mjs'
-import { isPortFree } from '../../../scripts/redis-server.mjs'
 import { isAlive } from '../../../src/cli/process/proc.js'
 import { getDescendants } from '../../../src/cli/process/watchdog.js'
-import { run } from '../../package/run.js'
-import { cached } from '../install.js'
 import { until } from '../util/until.js'
-import { withReservedPort } from './ports.js'
+import { initializeOnce, reservePort } from './server-setup.js'
 import { tlsFile } from './tls.js'
 
 export const PASSWORD = 'of a test'
@@ -64,23 +61,12 @@ export class PostgresServer extends Postgres {
     return server.create(async () => {
       await populate(server)
       if (tls) server.settings = { ...(await tlsSettings(server.dir)), ...server.settings }
-      server.port = await withReservedPort(async (port) => {
-        if (await isPortFree(port)) return port
-        throw Object.assign(new Error(`port ${port} is taken`), { code: 'EADDRINUSE' })
-      })
+      server.port = await reservePort()
     })
   }
 
-  /** Copies the result of one `initdb` per test run, which is several times as fast. */
-  override async initialize(): Promise<void> {
-    const runDir = process.env.HALOCKSMITH_RUN_DIR
-    if (runDir === undefined) return super.initialize()
-    const template = await cached(join(runDir, encodeURIComponent(`${findPostgres()}`)), async (target) => {
-      await super.initialize()
-      await rename(this.dataDir, join(target, 'data'))
-    })
-    // Unlike fs.cp(), this keeps the owner.
-    await run(template, 'cp', '-pR', 'data', this.dataDir)
+  override initialize(): Promise<void> {
+    return initializeOnce(this, `${findPostgres()}`, () => super.initialize())
   }
 
   get alive(): boolean {

@@ -1,0 +1,94 @@
+import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
+import { createRecordStore, type RecordBackend, type RecordWrite, StoreFailure } from '../../../src/store/index.js'
+import { getRejection, useLocksmiths, waitForWaiters } from '../../support/locksmiths.js'
+import { until } from '../../support/util/until.js'
+
+// The engine on a backend in memory, which lets a test act between two steps.
+
+const createLocksmith = useLocksmiths()
+let records: Map<string, RecordWrite & { reservedUntilMs: number }>
+beforeEach(() => void (records = new Map()))
+
+async function write(writes: readonly RecordWrite[]): Promise<number> {
+  const matching = writes.filter(({ key, expectedVersion }) => (records.get(key)?.version ?? 0) === expectedVersion)
+  for (const record of matching) records.set(record.key, { ...record, reservedUntilMs: 0 })
+  return matching.length
+}
+
+function open() {
+  const backend = {
+    read: vi.fn<RecordBackend['read']>(async (keys) => ({ records: keys.flatMap((key) => records.get(key) ?? []), nowMs: Date.now() })),
+    write: vi.fn(write),
+    reserve: async () => true,
+    scan: async () => [...records.values()],
+    close: async () => {},
+  }
+  const store = createRecordStore(backend, { checkEveryMs: 50 })
+  onTestFinished(() => store.close())
+  return { backend, locksmith: createLocksmith({ store }) }
+}
+
+test('needs one write to acquire and one to release, however many names are in flight', async () => {
+  const { backend, locksmith } = open()
+  await Promise.all(Array.from({ length: 100 }, (_, i) => locksmith.using(`${i}`, () => {})))
+  expect(backend.write).toHaveBeenCalledTimes(2)
+})
+
+test('finds out which writes of a batch have matched', async () => {
+  const [a, b] = [open().locksmith, open().locksmith]
+  await a.acquire('taken')
+  await b.query()
+  expect((await Promise.all(['free', 'taken'].map((name) => b.tryAcquire(name)))).map(Boolean)).toEqual([true, false])
+})
+
+test.each([
+  [0, 1],
+  [20, 'LOCK_UNAVAILABLE'],
+])('does not repeat a forced release whose reply is lost, after %i further cycles', async (cycles, outcome) => {
+  const [{ backend, locksmith: operator }, other] = [open(), open().locksmith]
+  await open().locksmith.acquire('k')
+  backend.write.mockImplementationOnce(async (writes) => {
+    await write(writes)
+    for (let i = 0; i < cycles; i++) await other.using('k', () => {})
+    await other.acquire('k')
+    throw new Error('connection lost')
+  })
+  expect(await operator.forceRelease('k').catch(({ code }) => code)).toBe(outcome)
+  expect((await other.query()).held).toHaveLength(1)
+})
+
+test('tells a waiter of its turn, and a holder of deleted data', async () => {
+  const [a, b] = [open().locksmith, open().locksmith]
+  const first = await a.acquire('k')
+  const waiting = b.acquire('k', { ttlMs: 600_000 })
+  await waitForWaiters(a, 'k')
+  await first.release()
+  const { signal } = await waiting
+  records.clear()
+  await until(() => signal.aborted)
+})
+
+test('fails only the request whose name is too long or whose record has another format', async () => {
+  await write([{ key: 'newer', value: '{"v":2}', version: 1, expectedVersion: 0, heldUntilMs: 0, expiresAtMs: 0 }])
+  const { locksmith } = open()
+  const results = ['\u0001'.repeat(512), 'newer', 'good'].map((name) => locksmith.using(name, () => 'ran').catch(({ code }) => code))
+  expect(await Promise.all(results)).toEqual(['LOCK_UNAVAILABLE', 'LOCK_CONFLICT', 'ran'])
+  expect(records.get('newer')?.value).toBe('{"v":2}')
+})
+
+test('ignores unknown members of a record', async () => {
+  await open().locksmith.acquire('k')
+  for (const [key, record] of records) records.set(key, { ...record, value: record.value.replace('{', '{"later":1,') })
+  expect(await open().locksmith.tryAcquire('k')).toBeNull()
+})
+
+test('reports a refusal and a missing clock at once, and rejects invalid arguments', async () => {
+  const { backend, locksmith } = open()
+  backend.read.mockRejectedValue(new StoreFailure('refused', 'no access'))
+  expect((await getRejection(locksmith.acquire('k'))).message).toContain('no access')
+  backend.read.mockResolvedValue({ records: [] })
+  expect((await getRejection(locksmith.acquire('k'))).message).toContain('nowMs')
+  expect(() => createRecordStore({ ...backend, scan: undefined as never })).toThrow('no scan() method')
+  for (const options of [{ prefix: 1 }, { ttlMs: 1 }, { checkEveryMs: 0 }])
+    expect(() => createRecordStore(backend, options as object)).toThrow(Object.keys(options)[0])
+})
