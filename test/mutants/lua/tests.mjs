@@ -7,14 +7,14 @@ export const CONFORMANCE = 'conformance suite'
 const SCRIPTS = 'test/stores/redis/scripts.test.ts'
 const VOTER = 'test/stores/redis/scripts-voter.test.ts'
 const FULL_MEMORY = 'test/stores/redis/scripts-out-of-memory.test.ts'
-const DATES = 'test/stores/redis/conformance/clock-skew.test.ts'
+const DATES = 'test/stores/redis/conformance/clock-skew.ci.test.ts'
 const CONFLICTS = 'test/stores/redis/conflicts.ci.test.ts'
 const DATA = 'test/stores/redis/faults/server-data.ci.test.ts'
 const OTHER_SERVERS = 'test/stores/redis/server-quirks.ci.test.ts'
 
 /** @type {readonly (readonly [string, readonly string[]])[]} path prefixes relative to lua/; the first match wins */
 const TESTS = [
-  ['setnx', ['test/stores/redis/setnx.test.ts']],
+  ['setnx', ['test/stores/redis/setnx.ci.test.ts']],
   ['mark-voter', [VOTER, FULL_MEMORY]],
   ['includes/voter', [VOTER, DATES]],
   ['fast-path/acquire', [CONFORMANCE, SCRIPTS, 'test/stores/redis/v2-key-conflicts.ci.test.ts', CONFLICTS, FULL_MEMORY, OTHER_SERVERS]],
