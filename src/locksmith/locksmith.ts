@@ -186,7 +186,7 @@ export interface Locksmith extends AsyncDisposable {
    * Running callbacks keep their locks and have two seconds to finish. Finally, it closes the connections that the locksmith opened.
    *
    * @example
-   * process.once('SIGTERM', () => locksmith.close({ drainMs: 10_000 }))
+   * process.on('SIGTERM', () => locksmith.close({ drainMs: 10_000 }))
    */
   close(options?: CloseOptions): Promise<void>
 }

@@ -270,7 +270,7 @@ export interface GuardRecord {
 export interface LockStore {
   /** The clock for all times in this interface. Locksmiths on this store use it too. Absent: `performance.now()`. */
   readonly clock?: Clock | undefined
-  /** How many milliseconds a waiter has to renew a lock that was pushed to it. A waiter polls at least twice in that time. */
+  /** How many milliseconds a waiter has to renew a lock that was pushed to it. A waiter polls at least once in that time. */
   readonly claimWindowMs: number
   /** The interval in milliseconds at which a waiter polls if it receives no notification. */
   readonly checkEveryMs: number

@@ -67,6 +67,35 @@ test('Scheduled job: a late instance reruns a failed job', async () => {
   expect(await runProcesses(getGuideExample('scheduled-jobs', 'One run per interval'), 1)).toEqual(['running the nightly job'])
 })
 
+test('Spacing calls: two processes share one rate', async () => {
+  const startedMs = performance.now()
+  expect(await runProcesses(getGuideExample('mutex', 'Spacing calls', { '200': '1_000' }), 2)).toHaveLength(6)
+  expect(performance.now() - startedMs).toBeGreaterThan(4_900)
+})
+
+test("Releasing by owner ID: releases another process's lock only for its owner", async () => {
+  const lock = await makeLocksmith().acquire('document:7', { metadata: { ownerId: 'ann' } })
+  const code = getGuideExample('mutex', 'Releasing by owner ID', { 'await locksmith.acquire': '//' })
+  expect(await runProcesses(code, 1)).toEqual(['false', 'true'])
+  await until(() => lock.signal.aborted)
+})
+
+test('A leader flag: follows the lock', async () => {
+  const locksmith = makeLocksmith()
+  const program = start(getGuideExample('leader-election', 'A leader flag', { '1_000': '20' }))
+  const untilPrinted = (text: string) => until(() => mergeOutput(program).at(-1) === text, { timeoutMs: 30_000 })
+  await untilPrinted('leading')
+  await locksmith.locks.request('leader', { steal: true }, () => untilPrinted('on standby'))
+  await untilPrinted('leading')
+  program.signal('SIGTERM')
+  expect(await program.exited).toMatchObject({ code: 0 })
+})
+
+test('Store selection: does not fall back in production', async () => {
+  const program = start(`process.env.NODE_ENV = 'production'\n${getGuideExample('stores', 'Store selection')}`)
+  expect(await program.exited).toEqual({ code: 1, stderr: expect.stringContaining('Error: HALOCKSMITH_URL is not set') })
+})
+
 const MIGRATING = "console.log('applying pending migrations')"
 
 test('Migration: runs on one instance at a time', async () => {

@@ -68,6 +68,9 @@ A mutant is a copy of the code with one small injected bug. If no test fails, th
 ${total.toLocaleString('en')} possible mutants of the Lua scripts and the TypeScript core, a fixed sample of ${results.length} is tested. The tests kill
 ${results.length - survivors.length} of them (${(getScore(results) * 100).toFixed(1)} %). \`test/mutants/README.md\` explains how to run more.
 
+That score includes tests that were written for the sample's survivors. Before them, it was 79 % for Lua and 82 % for TypeScript, which is the
+better estimate for code outside the sample.
+
 ## Survivors
 
 No test fails for these. Each has a reason, from \`test/mutants/survivors.json\`.

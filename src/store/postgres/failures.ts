@@ -59,7 +59,7 @@ export const ERROR_CLASSES: readonly ErrorClass[] = [
   { codes: ['57014', '55P03'], kind: 'unreachable', text: 'the server canceled a statement. Check statement_timeout and lock_timeout' },
   // The database does not accept connections during maintenance, or is in use by another command.
   { codes: ['55000', '55006'], kind: 'unreachable' },
-  { codes: ['28*'], kind: 'refused', text: 'authentication failed. Check the user name, the password and pg_hba.conf' },
+  { codes: ['28*'], kind: 'refused', text: 'authentication failed. Check the user name, the password, sslmode and pg_hba.conf' },
   {
     codes: ['22P05', '22021'],
     kind: 'refused',
