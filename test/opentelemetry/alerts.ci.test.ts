@@ -124,7 +124,6 @@ describe('an alert fires', () => {
   })
 })
 
-test('the docs page shows the alerts file, and the OTLP variant differs only in metric names', () => {
-  expect(read('docs/monitoring.md')).toContain(`\`\`\`yaml\n${ALERTS}\`\`\``)
+test('the OTLP variant differs only in metric names', () => {
   expect(read('examples/prometheus/alerts-otlp.yml')).toBe(withUnits(ALERTS))
 })

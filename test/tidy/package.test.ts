@@ -103,7 +103,7 @@ describe('the packed package', async () => {
       Array.from(read(page).matchAll(/!\[[^\]]*\]\(([^)]+)\)/g), ([, path = '']) => posix.join(posix.dirname(page), path)),
     )
     const otherFiles = packed.filter((file) => !file.startsWith('dist/') && !['package.json', 'LICENSE'].includes(file))
-    expect(otherFiles.sort()).toEqual([...new Set([...manual, ...images])].sort())
+    expect(otherFiles.sort()).toEqual([...new Set([...manual, ...images, 'docs/alerts.yml'])].sort())
   })
 
   test.each(pages)('has no dead links in %s', (page) => {

@@ -7,7 +7,7 @@ import { generateSeries, type SimulatedApp } from './series.js'
 /** Appends the unit to metric names, as an OpenTelemetry Collector and Prometheus' OTLP endpoint do. */
 export const withUnits = (text: string): string => text.replace(/\bhalocksmith_(hold|wait|renewal)_(age|duration)/g, '$&_seconds')
 
-export const ALERTS = read('examples/prometheus/alerts.yml')
+export const ALERTS = read('docs/alerts.yml')
 
 export interface AlertScenario {
   readonly programs?: readonly SimulatedApp[]
