@@ -1,5 +1,7 @@
 /** Runs commands on the application's client. They bypass its collections, whose concerns and preferences must not apply to locks. */
 
+import { AbortController } from '../../util/time/native-timers.js'
+
 interface Session {
   startTransaction(options: object): void
   commitTransaction(): Promise<unknown>
@@ -27,6 +29,8 @@ export interface CommandRunner {
   readonly databaseName: string
   /** Rejects with the driver's error, or a copy of it. */
   run(request: Request): Promise<Reply>
+  /** Ends the commands in flight, and closes their connections. Recent drivers ignore `timeoutMS`. */
+  disconnect(): void
   load?(): Promise<void> | undefined
   close?(): Promise<void>
 }
@@ -43,10 +47,22 @@ export function toDbGetter(value: unknown): (() => Db | undefined) | undefined {
 
 export class ClientRunner implements CommandRunner {
   databaseName = ''
+  private readonly running = new Set<{ abort(reason: Error): void }>()
 
   constructor(private readonly getDb: () => Db | undefined) {}
 
-  async run({ command, options, transaction }: Request): Promise<Reply> {
+  run(request: Request): Promise<Reply> {
+    const controller = new AbortController()
+    this.running.add(controller)
+    const options = { ...request.options, signal: controller.signal }
+    return this.send({ ...request, options }).finally(() => this.running.delete(controller))
+  }
+
+  disconnect(): void {
+    for (const controller of this.running) controller.abort(new Error('the connection did not respond'))
+  }
+
+  private async send({ command, options, transaction }: Request): Promise<Reply> {
     const db = this.getDb()
     if (!db) throw new Error('the Mongoose connection is not open. Call connect()')
     this.databaseName = db.databaseName

@@ -8,9 +8,9 @@ import type { CommandRunner, Reply } from './client.js'
 import { DUPLICATE_KEY, translateMongodbError, WRITE_CONFLICT } from './failures.js'
 import type { MongodbSettings } from './options.js'
 
-/** Both timeouts are shorter than the store's, so that its error has the cause, and a dead connection leaves the driver's pool. */
+/** The timeout is shorter than the store's, so that its error has the cause. */
 const WRITE_CONCERN = { w: 'majority', j: true, wtimeout: 3_000 }
-const OPTIONS = { readPreference: 'primary', timeoutMS: 4_500, promoteValues: true, promoteLongs: true, useBigInt64: false, raw: false }
+const OPTIONS = { readPreference: 'primary', promoteValues: true, promoteLongs: true, useBigInt64: false, raw: false }
 /** A lock is granted by a later write, which also makes this one durable. */
 const PROBE_TRANSACTION = { readPreference: 'primary', readConcern: { level: 'local' }, writeConcern: { w: 1 } }
 /** A reply is cut off at 16 MB. One with fewer characters than this had room for another record. */
@@ -103,6 +103,10 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
   /** Writes nothing if another process has revoked this mark, because that would conflict with the next holder's transaction. */
   tryRevoke(key: string, mark: number, expiresAtMs: number): Promise<boolean> {
     return this.tryWriteGuard({ _id: key, version: { $not: { $gte: mark } } }, { version: mark, expiresAt: expiresAtMs })
+  }
+
+  disconnect(): void {
+    this.runner.disconnect()
   }
 
   async close(): Promise<void> {

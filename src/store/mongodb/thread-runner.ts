@@ -13,39 +13,37 @@ const IDLE_MS = 30_000
 /** The id of the message that says that the driver is loaded. */
 const LOADED = 0
 
-/** Text instead of a file, which bundlers would leave behind. `run` does the same as `ClientRunner.run()`. */
+/** Text instead of a file, which bundlers would leave behind. `run` does the same as `ClientRunner.send()`. */
 const SOURCE = `
 const { parentPort, workerData: { driverPath, url } } = process.getBuiltinModule('node:worker_threads')
 const { MongoClient } = process.getBuiltinModule('node:module').createRequire(driverPath)(driverPath)
-let connecting, idleTimer
+let connecting, isConnected, idleTimer
 // Shorter than the store's timeout, so that its error has the cause.
 const defaults = /serverSelectionTimeoutMS=/i.test(url) ? {} : { serverSelectionTimeoutMS: 2000 }
 const connect = async () => new MongoClient(url, defaults).connect()
 function disconnect() {
   connecting?.then((client) => client.close()).catch(() => {})
-  connecting = undefined
+  connecting = isConnected = undefined
 }
 async function run({ command, options, transaction }) {
   clearTimeout(idleTimer)
   idleTimer = setTimeout(disconnect, ${IDLE_MS})
-  const used = (connecting ??= connect().catch((error) => (disconnect(), Promise.reject(error))))
-  const client = await used
+  const client = await (connecting ??= connect().catch((error) => (disconnect(), Promise.reject(error))))
+  isConnected = true
   const db = client.db(), session = transaction && client.startSession()
   try {
     session?.startTransaction(transaction)
     const { $clusterTime, ...reply } = await db.command(command, { ...options, session })
     if (reply.writeErrors === undefined) await session?.commitTransaction()
     return { reply, databaseName: db.databaseName }
-  } catch (error) {
-    // The pool's other connections are probably dead too.
-    if (error.name === 'MongoOperationTimeoutError' && used === connecting) disconnect()
-    throw error
   } finally {
     await session?.endSession()
   }
 }
 const copy = (error) => error && { name: error.name, message: error.message, code: error.code, cause: copy(error.cause) }
 parentPort.on('message', async ({ id, request }) => {
+  // A slow login continues.
+  if (request === undefined) return isConnected && disconnect()
   parentPort.postMessage({ id, ...(await run(request).catch((error) => ({ error: copy(error) }))) })
 })
 parentPort.postMessage({ id: ${LOADED} })`
@@ -86,6 +84,10 @@ export class ThreadRunner implements CommandRunner {
     if (reply === undefined) throw error
     this.databaseName = databaseName
     return reply
+  }
+
+  disconnect(): void {
+    this.worker?.postMessage({})
   }
 
   async close(): Promise<void> {

@@ -8,6 +8,7 @@ import { createTempDir } from '../../support/file/temp-dir.js'
 import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
 import { expectPermanentError } from '../../support/servers/postgres-locks.js'
+import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { PASSWORD } from '../../support/servers/postgres-server.js'
 import { MongodbServer, toReplicaSetUrl, useRecordServer } from '../../support/servers/record-servers.js'
 import { tlsFile } from '../../support/servers/tls.js'
@@ -53,7 +54,9 @@ test('rejects wrong settings with the remedy, and needs only the readWrite role'
   const tls = ['--tlsMode=allowTLS', `--tlsCertificateKeyFile=${pem}`, `--${ca}`, '--tlsAllowConnectionsWithoutCertificates']
   const server = await MongodbServer.startNew('mongodb-standalone', ['--auth', ...tls])
   onTestFinished(() => server.dispose())
-  await server.command({ createUser: 'app', pwd: PASSWORD, roles: [{ role: 'readWrite', db: 'app' }] })
+  await server.command({ createUser: 'root', pwd: PASSWORD, roles: ['root'] })
+  const admin = connect(server.url(), { auth: { username: 'root', password: PASSWORD }, authSource: 'admin' }).db('admin')
+  await admin.command({ createUser: 'app', pwd: PASSWORD, roles: [{ role: 'readWrite', db: 'app' }] })
   const url = `mongodb://app:${encodeURIComponent(PASSWORD)}@127.0.0.1:${server.port}/app?authSource=admin`
   const expectRefusal = (wrong: string, pattern: RegExp) => expectPermanentError(() => create({ url: wrong }).acquire('k'), pattern)
   await expectRefusal(url.replace('@', 'x@'), /authentication failed/)
@@ -62,6 +65,14 @@ test('rejects wrong settings with the remedy, and needs only the readWrite role'
   await expectRefusal(`${url}&unknown=1`, /rejected its settings/)
   expect(await call('doctor', '--url', `${url}&tls=true&${ca}`)).toMatchObject({ code: 0, out: expect.stringContaining('standalone') })
   expect(await getRejection(create({ url: `${target.url}&tls=true` }).tryAcquire('k'))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+})
+
+test("removes a dead connection from the application's pool", async () => {
+  const proxy = await PostgresProxy.start(target.server.port)
+  const locksmith = create({ client: connect(target.server.url({ port: proxy.port }), { maxPoolSize: 1 }) })
+  await locksmith.using('dead', () => {})
+  proxy.abandonConnections()
+  expect(await locksmith.tryAcquire('dead')).not.toBeNull()
 })
 
 test('guard() says that it needs a replica set', async () => {
