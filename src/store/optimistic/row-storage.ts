@@ -70,8 +70,8 @@ export interface WriteOutcomes {
 
 /** A write that may have been executed. */
 export interface Doubt {
-  /** Returns undefined if the current row does not tell. */
-  wasWritten(row: Row): boolean | undefined
+  /** Returns undefined if the current row does not tell. @param rows the current rows of all writes in doubt, by key */
+  wasWritten(row: Row, rows: ReadonlyMap<string, Row>): boolean | undefined
   getFailure(): StoreFailure
 }
 

@@ -333,10 +333,11 @@ export class RowUpdater {
   /** Jobs are applied again only if their write certainly had no effect: a forced release would otherwise remove the next holder. */
   private async settleInDoubt(planned: readonly PlannedWrite[], doubts: ReadonlyMap<string, Doubt>): Promise<void> {
     const inDoubt = planned.filter(({ key }) => doubts.has(key))
-    const rows = new Map(await this.read(inDoubt.map(({ entry }) => entry)).catch(() => []))
+    const served = await this.read(inDoubt.map(({ entry }) => entry)).catch(() => [])
+    const rows = new Map(served.map(([{ key }, row]) => [key, row]))
     for (const { entry, key, results } of inDoubt) {
-      const [row, doubt] = [rows.get(entry), doubts.get(key) as Doubt]
-      const wasWritten = row && doubt.wasWritten(row)
+      const [row, doubt] = [rows.get(key), doubts.get(key) as Doubt]
+      const wasWritten = row && doubt.wasWritten(row, rows)
       if (wasWritten === undefined) rejectJobs(entry, doubt.getFailure())
       else if (wasWritten) resolveJobs(entry, results)
     }

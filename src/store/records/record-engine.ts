@@ -10,6 +10,7 @@ import {
   type Doubt,
   joinDocument,
   type ReadRow,
+  type Row,
   type RowRequest,
   type RowStorage,
   type RowWrite,
@@ -170,8 +171,11 @@ class RecordEngine implements DocumentBackend, RowStorage {
     for (const { write, row } of batch) {
       if (count < batch.length) {
         doubts.set(write.key, {
-          // While the version is unchanged, a lost attempt may still be executed.
-          wasWritten: (current) => (lostAttempt && current.version === write.base.version ? undefined : wasWritten(row, current)),
+          wasWritten(current, rows) {
+            if (lostAttempt === undefined) return wasWritten(row, current) ?? inferFromCount(batch, count, rows)
+            // While the version is unchanged, the lost attempt may still be executed.
+            return current.version === write.base.version ? undefined : wasWritten(row, current)
+          },
           getFailure: () =>
             lostAttempt ?? new ContentionFailure('other processes updated the lock too often to confirm a write. Retry later'),
         })
@@ -231,6 +235,16 @@ class RecordEngine implements DocumentBackend, RowStorage {
       else listener.onDisconnected(failure)
     }
   }
+}
+
+/** Whether the writes that their rows no longer show were executed. The batch's count tells if all of them were, or none. */
+function inferFromCount(batch: readonly EncodedWrite[], count: number, rows: ReadonlyMap<string, Row>): boolean | undefined {
+  const outcomes = batch.map(({ write, row }) => {
+    const current = rows.get(write.key)
+    return current && wasWritten(row, current)
+  })
+  if (outcomes.filter((outcome) => outcome === true).length === count) return false
+  return outcomes.filter((outcome) => outcome !== false).length === count || undefined
 }
 
 function orderBy(keys: readonly string[], records: readonly StoredRecord[]): (StoredRecord | undefined)[] {

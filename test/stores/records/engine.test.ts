@@ -41,6 +41,23 @@ test('finds out which writes of a batch have matched', async () => {
   expect((await Promise.all(['free', 'taken'].map((name) => b.tryAcquire(name)))).map(Boolean)).toEqual([true, false])
 })
 
+test.each([false, true])('finds that out for a busy lock whose record no longer shows the write (matched: %s)', async (hasMatched) => {
+  const [{ backend, locksmith }, other] = [open(), open().locksmith]
+  const cycle = (name: string) => other.semaphore(name, 2).using(() => {})
+  backend.write.mockImplementationOnce(async (writes) => {
+    await cycle(hasMatched ? 'quiet' : 'busy')
+    const count = await write(writes)
+    for (let i = 0; i < 20; i++) await cycle('busy')
+    return count
+  })
+  await Promise.all(['busy', 'quiet'].map((name) => locksmith.semaphore(name, 2).tryAcquire()))
+  expect(backend.write.mock.calls.map(([writes]) => writes.map(({ key }) => key))).toEqual([
+    ['busy', 'quiet'],
+    [hasMatched ? 'quiet' : 'busy'],
+  ])
+  expect((await other.query()).held).toHaveLength(2)
+})
+
 test.each([
   [0, 1],
   [20, 'LOCK_UNAVAILABLE'],
