@@ -161,7 +161,8 @@ export class TestSession implements SessionListener {
   /** Waits for a pushed grant and confirms it with a renewal, as a waiter does. On `changed`, resends the claim instead. */
   async acceptGrant(claim: SentClaim<WaitingReply>): Promise<Grant> {
     const { id, request } = claim
-    if (this.fixture.harness.hintsOnly) return (await this.waitForGrant(id)).grant
+    const resentGrant = this.fixture.harness.hintsOnly && (await this.resendOnHints(id))
+    if (resentGrant) return resentGrant
     if (this.fixture.harness.polls) await this.pollForGrant(id)
     const notification = await this.fixture.waitFor(`the grant of ${id}`, () => {
       return this.grants.find((grant) => grant.id === id) ?? this.changedIds.find((changedId) => changedId === id)
@@ -201,7 +202,8 @@ export class TestSession implements SessionListener {
   private async getHintedHolderIds(claims: readonly SentClaim<WaitingReply>[]): Promise<string[]> {
     const names = new Set(claims.map(({ request }) => request.name))
     const held = (await Promise.all([...names].map((name) => this.fixture.getHolders(name)))).flat()
-    return claims.map(({ id }) => id).filter((id) => this.changedIds.includes(id) && held.some((holder) => holder.id === id))
+    const notifiedIds = [...this.changedIds, ...this.grants.map(({ id }) => id)]
+    return claims.map(({ id }) => id).filter((id) => notifiedIds.includes(id) && held.some((holder) => holder.id === id))
   }
 
   /** Resends the claim every `checkEveryMs`, as a waiter does in case a notification was lost. */
@@ -220,14 +222,19 @@ export class TestSession implements SessionListener {
     }
   }
 
-  /** Resends the claim after each hint. For stores that do not push grants. */
-  private async resendOnHints(id: string): Promise<void> {
-    const request = this.requests.get(id) as ClaimRequest
-    for (let handledHints = 0; !this.grants.some((pushed) => pushed.id === id); ) {
-      const countHints = () => this.changedIds.filter((changedId) => changedId === id).length
-      handledHints = await this.fixture.waitFor(`a hint for ${id}`, () => (countHints() > handledHints ? countHints() : undefined))
-      const reply = await this.resendAfterHint(request)
-      if (reply.status === 'granted') this.granted(id, reply)
+  /** Resends the claim after each hint. Resolves to undefined if the grant arrives otherwise: a store may push it to its own sessions. */
+  private async resendOnHints(id: string): Promise<Grant | undefined> {
+    const countHints = () => this.changedIds.filter((changedId) => changedId === id).length
+    const hasGrant = () => this.grants.some((pushed) => pushed.id === id)
+    for (let handledHints = 0; ; ) {
+      handledHints = await this.fixture.waitFor(`a hint for ${id}`, () =>
+        hasGrant() || countHints() > handledHints ? countHints() : undefined,
+      )
+      if (hasGrant()) return undefined
+      const reply = await this.resendAfterHint(this.requests.get(id) as ClaimRequest)
+      if (reply.status !== 'granted') continue
+      this.granted(id, reply)
+      return reply
     }
   }
 
