@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process'
 import { createPool as createCallbackPool } from 'mysql2'
 import { createPool } from 'mysql2/promise'
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
@@ -173,6 +174,24 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
   })
 })
 
+class GaleraNode extends MysqlServer {
+  override password = 'shared-by-all-nodes'
+
+  static async launch(args: readonly string[]): Promise<GaleraNode> {
+    const node = Object.assign(new GaleraNode(args), { port: await reservePort() })
+    onTestFinished(() => node.dispose())
+    return node.create()
+  }
+
+  /** The state transfer uses rsync, whose daemon changes from root to nobody. */
+  override getCommand() {
+    const command = super.getCommand()
+    if (process.getuid?.() !== 0) return command
+    execFileSync('chown', ['-R', '65534:65534', this.dir])
+    return { ...command, uid: 65_534, gid: 65_534 }
+  }
+}
+
 describe('Galera', () => {
   const create = useLocksmiths()
 
@@ -180,7 +199,7 @@ describe('Galera', () => {
     timeout: 180_000,
   }, async () => {
     const startNode = async (port: number, seed: string) =>
-      startServer([
+      GaleraNode.launch([
         ...['--wsrep-on=ON', '--wsrep-provider=/usr/lib/galera/libgalera_smm.so', '--binlog-format=ROW', '--innodb-autoinc-lock-mode=2'],
         ...[`--wsrep-cluster-address=gcomm://${seed}`, `--wsrep-node-address=127.0.0.1:${port}`],
         `--wsrep-provider-options=gmcast.listen_addr=tcp://127.0.0.1:${port};ist.recv_addr=127.0.0.1:${await reservePort()};gcache.size=8M`,

@@ -20,8 +20,6 @@ export class MysqlServer extends Mysql {
   static async startNew(name: RecordServerName, args: readonly string[] = []): Promise<MysqlServer> {
     const program = name === 'mysql-9' ? join(await installConda('mysql-server=9.6.0'), 'mysqld') : undefined
     const server = new MysqlServer(args, program)
-    // The nodes of a cluster share their users.
-    server.password = 'secret-of-a-test'
     server.port = await reservePort()
     return server.create(() => initializeOnce(server, name, () => server.initialize()))
   }
