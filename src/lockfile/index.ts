@@ -84,4 +84,5 @@ function withSignal<Target extends object>(release: Target, held: HeldLock): Tar
   return Object.defineProperty(release, 'signal', { get: () => held.signal }) as Target & Pick<Release, 'signal'>
 }
 
+/** @alias */
 export default lock

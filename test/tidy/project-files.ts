@@ -24,7 +24,7 @@ export const projectFiles = (): string[] =>
 /** Returns a module's imports in any syntax, including type imports: project paths for relative imports, specifiers for packages. */
 export function parseImports(path: string, text: string): string[] {
   const code = text.replace(/\/\*[\s\S]*?\*\//g, '').replace(/^\s*\/\/.*$/gm, '')
-  const specifiers = [...code.matchAll(/\b(?:from|import|require)\s*\(?\s*(['"])(.+?)\1/g)].map((match) => match[2] as string)
+  const specifiers = [...code.matchAll(/(?<!')\b(?:from|import|require)\s*\(?\s*(['"])(.+?)\1/g)].map((match) => match[2] as string)
   return specifiers.map((specifier) =>
     specifier.startsWith('.') ? posix.join(dirname(path), specifier).replace(/\.js$/, '.ts') : specifier,
   )
