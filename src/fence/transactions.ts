@@ -46,8 +46,8 @@ function callQueryMethod(tx: Candidate, name: string, statement: SqlStatement): 
 }
 
 /**
- * In detection order: Prisma, MikroORM, TypeORM, Sequelize, Kysely, Drizzle, Knex, postgres.js, mysql2 and `pg`. MikroORM has
- * `getRepository` as TypeORM does, and `pg` matches any object with a `query` method, which includes the transactions of pg-promise.
+ * In detection order: Prisma, MikroORM, TypeORM, Sequelize, Kysely, Drizzle, mysql2, Knex, postgres.js and `pg`. MikroORM has
+ * `getRepository` as TypeORM does, and mysql2 has `raw` as Knex does. `pg` matches any object with `query`, as pg-promise has.
  */
 const LIBRARIES: readonly LibraryAdapter[] = [
   {
@@ -101,6 +101,12 @@ const LIBRARIES: readonly LibraryAdapter[] = [
     },
   },
   {
+    expectedArgument: 'the connection on which `beginTransaction()` was called',
+    matches: (tx) => hasMethod(tx, 'escapeId'),
+    isTransaction: (tx) => hasMethod(tx, 'beginTransaction'),
+    run: (tx, statement) => callQueryMethod((tx as { promise?(): Candidate }).promise?.() ?? tx, 'query', statement),
+  },
+  {
     expectedArgument: 'the `trx` argument of the `knex.transaction()` callback',
     matches: (tx) => hasMethod(tx, 'raw'),
     isTransaction: (tx) => tx.isTransaction === true,
@@ -111,12 +117,6 @@ const LIBRARIES: readonly LibraryAdapter[] = [
     matches: (tx) => hasMethod(tx, 'unsafe'),
     isTransaction: (tx) => !hasMethod(tx, 'end'),
     run: (tx, statement) => callQueryMethod(tx, 'unsafe', statement),
-  },
-  {
-    expectedArgument: 'the connection on which `beginTransaction()` was called',
-    matches: (tx) => hasMethod(tx, 'escapeId'),
-    isTransaction: (tx) => hasMethod(tx, 'beginTransaction'),
-    run: (tx, statement) => callQueryMethod((tx as { promise?(): Candidate }).promise?.() ?? tx, 'query', statement),
   },
   {
     expectedArgument: 'the client that ran BEGIN',
