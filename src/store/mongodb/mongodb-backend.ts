@@ -34,7 +34,7 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
   private readonly runner: CommandRunner
   private readonly collection: string
   private hasTransactions = false
-  private hasIndex = false
+  private hasRequestedIndex = false
 
   constructor({ createRunner, address, collection }: MongodbSettings) {
     this.runner = createRunner()
@@ -56,7 +56,8 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     return { records, nowMs: hello ? Number(hello.localTime) : undefined }
   }
 
-  write(records: readonly RecordWrite[]): Promise<number> {
+  async write(records: readonly RecordWrite[]): Promise<number> {
+    if (!this.hasRequestedIndex) await this.createIndex()
     // No record has version 0, so such an upsert inserts, or fails with a duplicate key.
     const updates = records.map(({ key, expectedVersion, version, value, heldUntilMs, expiresAtMs }) => ({
       q: { _id: key, version: expectedVersion },
@@ -78,10 +79,6 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
 
   async prune(nowMs: number, limit: number): Promise<number> {
     const { collection } = this
-    const indexes = [{ key: { expiresAt: 1 }, name: 'expiry' }]
-    // Pruning also works without the index, only more slowly.
-    if (!this.hasIndex) await this.command({ createIndexes: collection, indexes }).catch(() => undefined)
-    this.hasIndex = true
     // The second condition spares the documents of other applications.
     const filter = { expiresAt: { $lt: nowMs }, heldUntil: { $lt: nowMs } }
     const { cursor } = await this.command({ find: collection, filter, projection: { _id: 1 }, limit, batchSize: limit, singleBatch: true })
@@ -123,6 +120,16 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     } catch (error) {
       throw translateMongodbError(error, this.label)
     }
+  }
+
+  /** Precedes the first lock, because building an index waits for guarded transactions, and blocks the collection meanwhile. */
+  private async createIndex(): Promise<void> {
+    this.hasRequestedIndex = true
+    const indexes = [{ key: { expiresAt: 1 }, name: 'expiry' }]
+    // Pruning also works without the index, only more slowly.
+    await this.command({ createIndexes: this.collection, indexes, writeConcern: { w: 1 } }).catch((error: StoreFailure) => {
+      if (error.kind !== 'refused') throw error
+    })
   }
 
   /** In a transaction, a conflict fails at once. A plain write would wait, and one that changes nothing would not conflict. */
