@@ -36,6 +36,8 @@ interface StoreEntry {
   readonly name: string
   /** Who can share locks. Within a machine, a lock ends with its process and has no lease by default. */
   readonly scope: 'process' | 'machine' | 'network'
+  /** The store has no notifications, and checks a process's locks whenever it reads them. */
+  readonly polls?: true
   /** Registers the hooks that start and stop the store. */
   use(): Backend
 }
@@ -103,6 +105,7 @@ const STORES: readonly StoreEntry[] = [
     (name): StoreEntry => ({
       name,
       scope: 'network',
+      polls: true,
       use() {
         const target = useRecordServer(name)
         return {

@@ -83,7 +83,8 @@ describeEachStore((store) => {
     /** The holder subscribes and verifies its lock within this time, and the store's clock passes the reserved tokens. */
     const loseData = () => delay(200).then(async () => void (await store.loseLocks()))
 
-    test('a local handoff has a smaller token than the new holder', async () => {
+    const title = store.polls ? 'the next local request reveals the loss' : 'a local handoff has a smaller token than the new holder'
+    test(title, async () => {
       const [stale, other] = [create(), create()]
       await stale.once('subscribe', () => {})
       const first = await stale.acquire('mutex')
@@ -91,8 +92,14 @@ describeEachStore((store) => {
       const current = await other.acquire('mutex')
       const second = stale.acquire('mutex')
       await waitForWaiters(other, 'mutex')
-      await first.release()
-      expect((await second).fencingToken).toBe(first.fencingToken + 1)
+      if (store.polls) {
+        await until(() => first.signal.aborted)
+        await current.release()
+        expect((await second).fencingToken).toBeGreaterThan(current.fencingToken)
+      } else {
+        await first.release()
+        expect((await second).fencingToken).toBe(first.fencingToken + 1)
+      }
       expect(current.fencingToken).toBeGreaterThan(first.fencingToken + 1_000)
     })
 

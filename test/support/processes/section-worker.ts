@@ -67,10 +67,9 @@ export class SectionWorker {
       process.messages.filter((message) => message.type === type && message.id === id) as unknown as CallbackEvent[]
     process.send({ type: 'ask', id, callers: 1, ...request })
     return {
-      settled: until(() => messagesOfType('answered')[0], {
-        description: `process ${process.pid} replies`,
-        timeoutMs: 30_000,
-      }) as Promise<any>,
+      get settled(): Promise<any> {
+        return until(() => messagesOfType('answered')[0], { description: `process ${process.pid} replies`, timeoutMs: 30_000 })
+      },
       started: () => messagesOfType('began'),
       waitForStart: (index = 0) =>
         until(() => messagesOfType('began')[index], {
