@@ -48,7 +48,8 @@ export class Claim {
       if (entries !== null) yield* this.removeAbandoned(entries)
       const error = yield* this.publish(metadata)
       if (error === undefined) break
-      const isOccupied = hasCode(error, 'ENOTEMPTY', 'EEXIST')
+      // On Windows, a deleted claim can remain until another process has finished reading it.
+      const isOccupied = entries?.[0] || hasCode(error, 'ENOTEMPTY', 'EEXIST')
       // Windows and sticky directories report another claim as a missing permission. If none shows up, the error is what it says.
       if (!isOccupied && (round === MAX_ROUNDS || !hasCode(error, 'EPERM', 'EBUSY', 'EACCES'))) throw error
       if (round === MAX_ROUNDS) return {}

@@ -24,26 +24,20 @@ export type { CheckOptions, Holder, LockOptions, Release, ReleaseSync, RetryOpti
 export async function lock(file: string, options?: LockOptions): Promise<Release> {
   const settings = resolveOptions(file, options)
   const held = await runAsync(acquire(file, settings, false), settings)
-  return Object.assign(
-    withSignal(() => held.release(), held),
-    {
-      setMetadata: (metadata: unknown) => held.setMetadata(metadata),
-      [Symbol.asyncDispose]: async () => (held.isHeld ? held.release() : undefined),
-    },
-  )
+  return createRelease(() => held.release(), held, {
+    setMetadata: (metadata: unknown) => held.setMetadata(metadata),
+    [Symbol.asyncDispose]: async () => (held.isHeld ? held.release() : undefined),
+  })
 }
 
 /** The synchronous form of {@link lock}. With `waitMs`, it blocks the thread. @throws `ELOCKED`, or `ESYNC` if `retries` is set */
 export function lockSync(file: string, options?: LockOptions): ReleaseSync {
   const settings = resolveOptions(file, options, true)
   const held = runSync(acquire(file, settings, true), settings.fs)
-  return Object.assign(
-    withSignal(() => held.releaseSync(), held),
-    {
-      setMetadata: (metadata: unknown) => held.setMetadataSync(metadata),
-      [Symbol.dispose]: () => (held.isHeld ? held.releaseSync() : undefined),
-    },
-  )
+  return createRelease(() => held.releaseSync(), held, {
+    setMetadata: (metadata: unknown) => held.setMetadataSync(metadata),
+    [Symbol.dispose]: () => (held.isHeld ? held.releaseSync() : undefined),
+  })
 }
 
 /** Releases this thread's lock on a file. @throws `ENOTACQUIRED` if it has none */
@@ -80,8 +74,8 @@ export function checkSync(file: string, options?: CheckOptions): boolean {
   return getHolderSync(file, options) !== null
 }
 
-function withSignal<Target extends object>(release: Target, held: HeldLock): Target & Pick<Release, 'signal'> {
-  return Object.defineProperty(release, 'signal', { get: () => held.signal }) as Target & Pick<Release, 'signal'>
+function createRelease<Fn extends object, Methods>(release: Fn, held: HeldLock, methods: Methods): Fn & Methods & Pick<Release, 'signal'> {
+  return Object.assign(Object.defineProperty(release, 'signal', { get: () => held.signal }) as Fn & Pick<Release, 'signal'>, methods)
 }
 
 /** @alias */
