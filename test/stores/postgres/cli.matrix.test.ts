@@ -67,7 +67,7 @@ describe('run', () => {
 })
 
 test('the SQL statement in the permission error can be run as printed', async () => {
-  await postgres.run('REVOKE CREATE ON SCHEMA public FROM app')
+  await postgres.run('REVOKE CREATE ON SCHEMA public FROM app, PUBLIC')
   const { code, err } = await call('run', 'x', '--', 'true')
   expect(code).toBe(69)
   const [, statement = ''] = /database owner run:\n([\s\S]*)/.exec(err) ?? []
