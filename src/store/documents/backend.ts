@@ -86,8 +86,14 @@ export interface DocumentBackend {
    * Updates the document of a lock atomically. If another process writes first, `apply` is called again with the new document.
    *
    * @param firstLineOnly `apply` needs only the first line of the document. It may receive only that line, and the rest is preserved
+   * @param onRead called before an asynchronous read. An operation that began later must not get its result from that snapshot
    */
-  update<Result>(name: string, apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>, firstLineOnly?: boolean): Promise<Result>
+  update<Result>(
+    name: string,
+    apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>,
+    firstLineOnly?: boolean,
+    onRead?: () => void,
+  ): Promise<Result>
   /**
    * Lists the documents that have a second line, or `marker` in their first {@link MARKER_SEARCH_LENGTH} characters, and possibly others.
    * Results are paginated so that a large listing does not block other work.

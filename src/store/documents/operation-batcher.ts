@@ -27,7 +27,7 @@ interface Batch<Operation> {
 }
 
 export class OperationBatcher<Operation> {
-  /** The last batch of each lock, until the backend starts to apply it. */
+  /** The last batch of each lock, until the backend starts to read or apply it. */
   private readonly openBatches = new Map<string, Batch<Operation>>()
   private readonly deferred = new Set<Promise<void>>()
 
@@ -66,16 +66,17 @@ export class OperationBatcher<Operation> {
 
   private async run(name: string, batch: Batch<Operation>): Promise<void> {
     const { jobs, firstLineOnly } = batch
+    const close = () => this.close(name, batch)
     const apply = (snapshot: DocumentSnapshot) => {
-      this.close(name, batch)
+      close()
       const operations = jobs.map(({ operation }) => operation)
       return this.apply(name, operations, snapshot)
     }
     try {
-      const results = await this.backend.update(name, apply, firstLineOnly)
+      const results = await this.backend.update(name, apply, firstLineOnly, close)
       jobs.forEach(({ resolve, reject }, i) => void (results[i] instanceof StoreFailure ? reject : resolve)(results[i]))
     } catch (error) {
-      this.close(name, batch)
+      close()
       // The server may have rejected a value of one operation, which must not fail the others.
       const isRefused = error instanceof StoreFailure && error.kind === 'refused'
       if (isRefused && jobs.length > 1) await Promise.all(jobs.map((job) => this.run(name, { jobs: [job], firstLineOnly })))

@@ -6,6 +6,7 @@ import { Contender } from './contention.js'
 
 /** One call of `DocumentBackend.update()`. */
 export interface UpdateJob {
+  readonly onRead?: (() => void) | undefined
   readonly firstLineOnly: boolean
   readonly apply: (snapshot: DocumentSnapshot) => DocumentUpdate<unknown>
   readonly resolve: (result: unknown) => void

@@ -72,11 +72,16 @@ export class RowUpdater {
   ) {}
 
   /** See `DocumentBackend.update()`. */
-  update<Result>(key: string, apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>, firstLineOnly = false): Promise<Result> {
+  update<Result>(
+    key: string,
+    apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>,
+    firstLineOnly = false,
+    onRead?: () => void,
+  ): Promise<Result> {
     if (this.closed) return Promise.reject(closedFailure())
     return new Promise<Result>((resolve, reject) => {
       if (firstLineOnly) this.pauses.get(key)?.()
-      this.batcher.add(key, { apply, firstLineOnly, resolve: resolve as (result: unknown) => void, reject })
+      this.batcher.add(key, { apply, firstLineOnly, onRead, resolve: resolve as (result: unknown) => void, reject })
     })
   }
 
@@ -218,6 +223,7 @@ export class RowUpdater {
       const reservation = reserves ? contender.createRequest(systemClock.now(), this.serverClock.estimate()) : undefined
       return { key, firstLineOnly, reservation }
     })
+    for (const { jobs } of entries) for (const { onRead } of jobs) onRead?.()
     const rows = await this.storage.read(requests)
     const served: [BatchEntry, CachedRow][] = []
     for (const entry of rows === undefined ? [] : entries) {

@@ -82,9 +82,14 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
     return this.serverClock.toLocalTime(timeMs)
   }
 
-  update<Result>(name: string, apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>, firstLineOnly = false): Promise<Result> {
+  update<Result>(
+    name: string,
+    apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>,
+    firstLineOnly = false,
+    onRead?: () => void,
+  ): Promise<Result> {
     this.connections.resume()
-    return this.updater.update(toKey(this.settings.prefix + name), apply, firstLineOnly)
+    return this.updater.update(toKey(this.settings.prefix + name), apply, firstLineOnly, onRead)
   }
 
   async list({ name, prefix = '' }: StoreFilter, marker: string, cursor?: string): Promise<DocumentPage> {

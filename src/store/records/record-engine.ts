@@ -95,9 +95,14 @@ class RecordEngine implements DocumentBackend, RowStorage {
     return this.serverClock.toLocalTime(timeMs)
   }
 
-  update<Result>(name: string, apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>, isRenewal?: boolean): Promise<Result> {
+  update<Result>(
+    name: string,
+    apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>,
+    isRenewal?: boolean,
+    onRead?: () => void,
+  ): Promise<Result> {
     const key = toKey(this.prefix + name)
-    if (Buffer.byteLength(key) <= MAX_KEY_BYTES) return this.updater.update(key, apply, isRenewal)
+    if (Buffer.byteLength(key) <= MAX_KEY_BYTES) return this.updater.update(key, apply, isRenewal, onRead)
     return Promise.reject(
       new StoreFailure('refused', `the lock's prefix and name exceed ${MAX_KEY_BYTES} bytes as JSON. Use a shorter name`),
     )
