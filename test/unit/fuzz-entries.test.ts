@@ -177,6 +177,7 @@ const EXPORTS: Record<string, Record<string, Entry>> = {
       ],
       call: (options) => new memory.MemoryStore(options),
     },
+    createRecordStore: undefined,
     OptionFailure: undefined,
     StoreFailure: undefined,
     SPARE_TOKENS: undefined,

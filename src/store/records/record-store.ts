@@ -1,6 +1,6 @@
 /** Builds a complete store on a database that offers conditional writes of single records. */
 
-import { checkDuration, checkObject, checkWellFormed, rejectUnknownOptions } from '../../checks.js'
+import { checkDuration, checkObject, checkWellFormed, readOption, rejectUnknownOptions } from '../../checks.js'
 import { LockOptionError } from '../../errors.js'
 import { lazy } from '../../util/lazy.js'
 import type { LockStore } from '../store.js'
@@ -20,6 +20,7 @@ export interface RecordStoreOptions {
   waiterLifeMs?: number | undefined
 }
 
+const METHODS = ['read', 'write', 'reserve', 'scan', 'close'] as const
 const DURATIONS = ['claimWindowMs', 'checkEveryMs', 'waiterLifeMs'] as const
 
 /**
@@ -29,7 +30,7 @@ const DURATIONS = ['claimWindowMs', 'checkEveryMs', 'waiterLifeMs'] as const
  * @throws LockOptionError if the backend lacks a method, or an option is invalid
  */
 export function createRecordStore(backend: RecordBackend, options: RecordStoreOptions = {}): LockStore {
-  const missing = (['read', 'write', 'reserve', 'scan', 'close'] as const).find((method) => typeof backend?.[method] !== 'function')
+  const missing = readOption('backend', backend, () => METHODS.find((method) => typeof backend?.[method] !== 'function'))
   if (missing !== undefined) throw new LockOptionError('backend', backend, `must be a RecordBackend: it has no ${missing}() method`)
   checkObject('options', options)
   rejectUnknownOptions(options, new Set(['prefix', ...DURATIONS]), 'createRecordStore()')
