@@ -93,6 +93,7 @@ afterEach(expectNoPollution)
 const clientStub = { command: () => {}, keepProcessAlive: () => {} }
 
 /** A stub that passes validation as a locksmith. Its methods are never called. */
+const backendStub = Object.fromEntries(['read', 'write', 'reserve', 'scan', 'close'].map((name) => [name, async () => {}]))
 const locksmithStub = { query: () => {}, forceRelease: () => {} }
 
 /** How to call an export, and with which arguments. Undefined for exports that are not fuzzed, such as constants and error classes. */
@@ -183,7 +184,10 @@ const EXPORTS: Record<string, Record<string, Entry>> = {
     SPARE_TOKENS: undefined,
   },
   'halocksmith/store': {
-    createRecordStore: { args: [anyValue], call: (backend) => store.createRecordStore(backend) },
+    createRecordStore: {
+      args: [fc.oneof(anyValue, fc.constant(backendStub))],
+      call: (backend) => store.createRecordStore(backend).close(),
+    },
     OptionFailure: undefined,
     StoreFailure: undefined,
     SPARE_TOKENS: undefined,
