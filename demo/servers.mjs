@@ -58,7 +58,7 @@ export const DATABASES = {
     toOptions: (collection) => ({ mongodb: { collection } }),
     async dropTable(url, collection) {
       const { MongoClient } = await import('mongodb')
-      const client = new MongoClient(url, { timeoutMS: CLEANUP_TIMEOUT_MS })
+      const client = new MongoClient(url, { serverSelectionTimeoutMS: CLEANUP_TIMEOUT_MS, socketTimeoutMS: CLEANUP_TIMEOUT_MS })
       await client
         .db()
         .dropCollection(collection)
