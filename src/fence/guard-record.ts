@@ -33,15 +33,15 @@ const DIALECTS: Record<GuardRecord['dialect'], (value: object, lock: HeldLock) =
 /** @param targets in name order, which prevents deadlocks */
 export async function guardRecords(lock: HeldLock, targets: readonly GuardedRecord[], value: object): Promise<void> {
   const transaction = DIALECTS[(targets[0] as GuardedRecord).record.dialect](value, lock)
-  const ask = (request: (target: GuardedRecord) => Promise<boolean>) =>
+  const checkAll = (request: (target: GuardedRecord) => Promise<boolean>) =>
     Promise.all(targets.map(request)).catch((cause: Error) => {
       throw new LockUnavailableError(`guard() cannot check lock ${JSON.stringify(lock.name)}: ${cause.message}`, { key: lock.name, cause })
     })
-  const [isMultiPrimary = false] = await ask(({ record }) => record.prepare())
+  const [isMultiPrimary = false] = await checkAll(({ record }) => record.prepare())
   for (const target of targets) if (!(await transaction.lock(target, isMultiPrimary || target.isNested))) throw createLostError(lock)
   // Otherwise the statement was committed at once, or ran on another server.
-  if (!isMultiPrimary && (await ask(({ isLocked }) => isLocked())).includes(false)) throw transaction.createNotInTransactionError()
-  if ((await ask(({ record, id }) => record.mark(id))).includes(false)) throw createLostError(lock)
+  if (!isMultiPrimary && (await checkAll(({ isLocked }) => isLocked())).includes(false)) throw transaction.createNotInTransactionError()
+  if ((await checkAll(({ record, id }) => record.mark(id))).includes(false)) throw createLostError(lock)
 }
 
 function adaptSql(value: object, lock: HeldLock): Transaction {

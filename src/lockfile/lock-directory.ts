@@ -1,7 +1,7 @@
 /**
  * The empty directory `<file>.lock`, which excludes proper-lockfile. Its mtime shows that the holder is alive.
  *
- * Our holders set an mtime that proper-lockfile never does: the mark. They also own the claim while they use the directory. Whoever owns
+ * Our holders set an mtime that proper-lockfile never does: the mark. They also own the claim while they use the directory. A process that owns
  * the claim therefore knows that a marked directory is abandoned, even if it is not stale yet.
  */
 
