@@ -305,7 +305,8 @@ export function testProcessExit(getVersions: () => FleetVersions, observer: Obse
   test.each(ORDERS)('%s killed as holder and as waiter: the other version acquires the lock', async (_first, inOrder) => {
     const [first, { worker: nextWaiter }] = inOrder(getVersions())
     const [holder, waiter] = (await Promise.all([first.spawn(), first.spawn()])) as [LockWorker, LockWorker]
-    if (detectsProcessExit) await stopPolling(nextWaiter)
+    // 4ea823e needs its long timers: it waits for 1 s if an exiting process resets its connection. The lease still outlasts the test.
+    if (detectsProcessExit && first === getVersions().older) await stopPolling(nextWaiter)
     const claim = { name: 'k', options: { ttlMs: detectsProcessExit ? 600_000 : 2_000 } }
     const { fencingToken } = await holder.acquire(claim)
     const [, next] = await enqueueInOrder(

@@ -62,6 +62,15 @@ test('does not wait indefinitely for a peer that has exited or does not read', a
   await sent
 })
 
+test('reports a peer as closed if it exits before it accepts the connection', async () => {
+  const dir = createTempDir()
+  const holder = createSockets(dir, 'holder')
+  holder.listen(noop)
+  const status = createSockets(dir, 'waiter').getStatus('holder')
+  holder.close(false)
+  expect(await status).toBe('closed')
+})
+
 test('ignores a socket file that it cannot delete', () => {
   const dir = createTempDir()
   // Root may delete any file, but no user can unlink a directory.

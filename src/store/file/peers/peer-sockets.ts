@@ -157,7 +157,8 @@ export class PeerSockets {
   private classifyFailure(id: string, hadLink: boolean, code: string | undefined): SocketStatus {
     // The listener's backlog is full, as it may be while that process is stopped.
     if (code === 'EAGAIN') return 'listening'
-    if (!hadLink || code === 'ECONNREFUSED') return 'closed'
+    // ECONNRESET: the listener was closed while the connection was in its backlog, as happens during an exit.
+    if (!hadLink || code === 'ECONNREFUSED' || code === 'ECONNRESET') return 'closed'
     // Other errors, such as EMFILE, would not be cured by moving the socket.
     if (code !== undefined && !['ENOENT', 'EACCES', 'EPERM'].includes(code)) return 'unknown'
     return this.external?.requestAccess(id) ? 'unknown' : 'closed'
