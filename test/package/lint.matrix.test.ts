@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, expect, inject, test } from 'vitest'
 import { read } from '../tidy/project-files.js'
-import { run, runNode } from './run.js'
+import { npm, runNode } from './run.js'
 
 // Lints the introductory examples in a TypeScript project with typescript-eslint's strictest rules. The project pins its own TypeScript,
 // because typescript-eslint does not support the version that builds this package.
@@ -14,7 +14,7 @@ let project = ''
 beforeAll(async () => {
   project = await mkdtemp(join(tmpdir(), 'halocksmith-lint-'))
   await cp(fileURLToPath(new URL('lint', import.meta.url)), project, { recursive: true })
-  await run(project, 'npm', 'ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error')
+  await npm(project, 'ci', '--ignore-scripts')
   await symlink(join(inject('app'), 'node_modules/halocksmith'), join(project, 'node_modules/halocksmith'), 'junction')
 }, 300_000)
 

@@ -6,6 +6,11 @@ export function userEnv(): NodeJS.ProcessEnv {
   return Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(VITEST.*|NODE_ENV|NODE_OPTIONS|TEST)$/.test(name)))
 }
 
+/** Restores the certificates that the global setup has removed from the environment, for a program that downloads packages. */
+export function downloadEnv(): NodeJS.ProcessEnv {
+  return { NODE_EXTRA_CA_CERTS: process.env.HALOCKSMITH_DOWNLOAD_CA_CERTS ?? process.env.NODE_EXTRA_CA_CERTS }
+}
+
 /** Runs a program in `cwd` and resolves with its stdout. @throws Error with the program's output if it fails */
 export function run(cwd: string, program: string, ...args: string[]): Promise<string> {
   return runWithEnv({}, cwd, program, ...args)
@@ -29,5 +34,5 @@ export function runNode(cwd: string, ...args: string[]): Promise<string> {
 }
 
 export function npm(cwd: string, command: string, ...args: string[]): Promise<string> {
-  return run(cwd, 'npm', command, '--no-audit', '--no-fund', '--loglevel=error', ...args)
+  return runWithEnv(downloadEnv(), cwd, 'npm', command, '--no-audit', '--no-fund', '--loglevel=error', ...args)
 }

@@ -35,6 +35,10 @@ export default async function setup(project: TestProject): Promise<() => Promise
   }
   project.provide('redisProgram', redis)
 
+  // With this variable, each of thousands of processes would parse certificates at startup. Only downloads need it: see `downloadEnv()`.
+  if (process.env.NODE_EXTRA_CA_CERTS) process.env.HALOCKSMITH_DOWNLOAD_CA_CERTS = process.env.NODE_EXTRA_CA_CERTS
+  delete process.env.NODE_EXTRA_CA_CERTS
+
   // Test processes inherit the variable. scripts/redis-server.mjs and processes.ts write a PID file there for every process they start.
   const runDir = mkdtempSync(join(tmpdir(), 'halocksmith-run-'))
   process.env.HALOCKSMITH_RUN_DIR = runDir

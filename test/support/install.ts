@@ -6,7 +6,7 @@ import { chmod, cp, mkdir, mkdtemp, readFile, realpath, rm, symlink } from 'node
 import { basename, join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { run, runWithEnv } from '../package/run.js'
+import { downloadEnv, run, runWithEnv } from '../package/run.js'
 
 const CACHE = fileURLToPath(new URL('../../node_modules/.cache/halocksmith', import.meta.url))
 
@@ -37,7 +37,7 @@ export async function installPinned(source: string, buildEnv?: NodeJS.ProcessEnv
   const dir = await cached(join(CACHE, `${basename(source)}-${hash.digest('hex').slice(0, 12)}`), async (target) => {
     for (const file of ['package.json', 'package-lock.json']) await cp(join(source, file), join(target, file))
     const flags = ['--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error', `--ignore-scripts=${buildEnv === undefined}`]
-    await runWithEnv(buildEnv ?? {}, target, 'npm', 'ci', ...flags)
+    await runWithEnv({ ...downloadEnv(), ...buildEnv }, target, 'npm', 'ci', ...flags)
   })
   return join(dir, 'node_modules')
 }
