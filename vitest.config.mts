@@ -12,7 +12,7 @@ function project(name: string, include: string, options: object = {}) {
       name,
       include: [`test/${include}.test.ts`],
       exclude: OTHER_DIRECTORIES,
-      // Each test file has its own process, which can be killed, paused and checked for leaks without affecting other files.
+      // By default, each test file has its own process, which can be killed, paused and checked for leaks without affecting other files.
       pool: 'forks',
       // Tests mostly wait, so more of them run at once than there are cores.
       maxWorkers: 4,
@@ -29,7 +29,10 @@ function project(name: string, include: string, options: object = {}) {
 /** Many tests provoke the library's warnings, and observe them as events. Printed, they would bury the summary. */
 const QUIET = { execArgv: ['--disable-warning=HalocksmithWarning'] }
 
-const FAST = { ...QUIET, exclude: [...OTHER_DIRECTORIES, '**/*.{ci,matrix,timing}.test.ts'] }
+/** Starting a process and loading the source takes longer than most files of `npm test`, so they share processes. */
+const SHARED = { ...QUIET, isolate: false, setupFiles: './test/support/reset-modules.ts' }
+
+const FAST = { ...SHARED, exclude: [...OTHER_DIRECTORIES, '**/*.{ci,matrix,timing}.test.ts'] }
 
 /** Selects the entries of test/support/stores.ts on which a project runs `test/api`. The matrix narrows them to one store. */
 const on = (stores: string) => ({ provide: { stores: `^(?=${process.env.HALOCKSMITH_TEST_STORE ?? ''})(${stores})$` } })
@@ -37,8 +40,7 @@ const on = (stores: string) => ({ provide: { stores: `^(?=${process.env.HALOCKSM
 export default defineConfig({
   test: {
     projects: [
-      // Starting a process takes longer than most files of unit tests, so they share processes.
-      project('unit', 'unit/**/*', { ...QUIET, exclude: [], isolate: false, setupFiles: './test/support/reset-modules.ts' }),
+      project('unit', 'unit/**/*', { ...SHARED, exclude: [] }),
       project('integration', '**/*', { ...FAST, ...on('memory|sqlite|redis') }),
       project('tidy', 'tidy/*', { exclude: [] }),
       project('ci', '**/*.ci', on('memory|sqlite|redis|postgres')),
