@@ -45,8 +45,11 @@ export function createMutant(file, source, { start, end, replacement, operator }
  * @property {readonly string[]} only restricts the run to these ids or path prefixes; empty for no restriction
  */
 
+/** The smallest id in the sample. Change it to draw a new sample; tests have been written for this one and for the one that starts at 0. */
+const SAMPLE_START = 0x8000_0000
+
 /**
- * Whether a mutant is in the sample. Ids are hashes, and those below a threshold are sampled, so a larger sample includes a smaller one.
+ * Whether a mutant is in the sample. Ids are hashes, and a range of them is sampled, so a larger sample includes a smaller one.
  *
  * @param {Mutant} mutant
  * @param {Selection} selection
@@ -54,5 +57,5 @@ export function createMutant(file, source, { start, end, replacement, operator }
 export function isSampled({ id, file }, { share, only }) {
   if (only.includes(id)) return true
   const matchesFilter = only.length === 0 || only.some((prefix) => file.startsWith(prefix))
-  return matchesFilter && Number.parseInt(id, 16) < share * 2 ** 32
+  return matchesFilter && (Number.parseInt(id, 16) - SAMPLE_START) >>> 0 < share * 2 ** 32
 }

@@ -5,8 +5,7 @@ import { requireAsImport } from '../../../scripts/require-as-import.mjs'
 /** Runs unit tests first: the first failure kills a mutant, and unit tests fail without waiting. */
 class FastestFirstSequencer extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rank = ({ moduleId }: TestSpecification) =>
-      ['unit', 'conformance', 'integration'].findIndex((kind) => moduleId.includes(`/${kind}/`))
+    const rank = ({ moduleId }: TestSpecification) => ['unit', 'stores', 'api'].findIndex((kind) => moduleId.includes(`/test/${kind}/`))
     return files.toSorted((a, b) => rank(a) - rank(b))
   }
 }
