@@ -41,10 +41,10 @@ export class HolderLookup {
   }
 
   /** Resolves to an empty array if the store does not respond in time. */
-  getHolders(name: string): Promise<readonly HolderRecord[]> {
+  getHolders(name: string, timeoutMs = LOOKUP_TIMEOUT_MS): Promise<readonly HolderRecord[]> {
     const request = this.inFlight.get(name) ?? this.query({ name, holdersOnly: true }).finally(() => this.inFlight.delete(name))
     this.inFlight.set(name, request)
-    return withTimeout(LOOKUP_TIMEOUT_MS, this.clock, request, () => new Error('no answer')).then(
+    return withTimeout(timeoutMs, this.clock, request, () => new Error('no answer')).then(
       ({ held }) => held,
       () => [],
     )

@@ -78,7 +78,8 @@ export class SlowWaitReporter {
   private async reportHolders(pending: PendingClaim): Promise<void> {
     const { name } = pending.claim
     this.reportedNames.add(name)
-    const held = await this.holderLookup.getHolders(name)
+    // No caller waits for this lookup. With a short timeout, every waiter would repeat it each second while the store is overloaded.
+    const held = await this.holderLookup.getHolders(name, STALLED_QUEUE_MS)
     const nowMs = this.clock.now()
     const sinceGrantMs = held.reduce((newest, { ageMs }) => Math.min(newest, ageMs), nowMs - pending.startedAtMs)
     const hasMoved = nowMs - sinceGrantMs > pending.startedAtMs + CONCURRENT_GRANT_MS

@@ -1,6 +1,7 @@
 import { describe, expect, test, vi } from 'vitest'
 import { createLocksmith, type HeldLock } from '../../../../src/index.js'
 import { FakeClock, TestStore } from '../../../../src/testing/index.js'
+import { sleep } from '../../../../src/util/async/timeout.js'
 import { collectEvents, getRejection } from '../../../support/locksmiths.js'
 
 /** Warnings about claims that wait for a long time. */
@@ -63,6 +64,21 @@ test('warns once about a nested claim that waits for the lock of its enclosing s
 })
 
 describe('a claim without a timeout', () => {
+  test('queries a slow store only once for the warning', async () => {
+    const { clock, store, locksmith, another } = createFixture()
+    const query = store.query.bind(store)
+    const spy = vi.spyOn(store, 'query').mockImplementation((filter) => sleep(clock, 500).then(() => query(filter)))
+    const messages = await collectEvents('halocksmith:warning', async () => {
+      const held = await another.acquire('a')
+      const claim = locksmith.acquire('a')
+      await clock.advance(0)
+      await clock.advance(20_000)
+      await releaseAll([held, claim])
+    })
+    expect(messages).toMatchObject([{ code: 'WAITING' }])
+    expect(spy).toHaveBeenCalledOnce()
+  })
+
   test('warns once per name with the holder, the hold time and the lease expiry', async () => {
     const { clock, store, locksmith } = createFixture()
     const web = createLocksmith({ store, name: 'web' })
