@@ -8,6 +8,7 @@ import { openBackend } from './backend.mjs'
 import { checkJobRound, checkLockedRound, sum } from './checks.mjs'
 import { Counter } from './counter.mjs'
 import { runJobRound, runLockedRound, runUnlockedRound } from './rounds.mjs'
+import { LOCK_NAME } from './task.mjs'
 import { WorkerPool } from './worker-pool.mjs'
 
 const WORKERS = 4
@@ -71,7 +72,8 @@ async function setUp(backend, dir, cleanups) {
   cleanups.push(() => observer.close())
   const pool = new WorkerPool({ size: WORKERS, dir, backend })
   cleanups.push(() => pool.stop())
-  await pool.ready()
+  // The observer connects now, because its query after the kill measures the rest of a lease.
+  await Promise.all([pool.ready(), observer.query({ name: LOCK_NAME })])
   return { observer, pool, counter: new Counter(dir) }
 }
 
