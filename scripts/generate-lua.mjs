@@ -37,7 +37,7 @@ const SHORT_NAMES = new Map([
 const RESERVED_NAMES = new Set(SHORT_NAMES.values())
 
 /** An invalid Lua source. The message starts with the file name. */
-class LuaSourceError extends Error {}
+export class LuaSourceError extends Error {}
 
 /**
  * Returns the source of the generated module.

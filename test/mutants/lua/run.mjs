@@ -5,7 +5,7 @@ import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { generate } from '../../../scripts/generate-lua.mjs'
+import { generate, LuaSourceError } from '../../../scripts/generate-lua.mjs'
 import { isSampled } from '../mutant.mjs'
 import { generateMutants } from './mutate.mjs'
 import { createTestRunner } from './runner.mjs'
@@ -41,12 +41,15 @@ export function luaMutants(selection) {
  */
 export async function runLuaMutants(mutants, report, isExpectedSurvivor) {
   const original = await generateScripts()
-  const jobs = await Promise.all(
-    mutants.map(async ({ mutant, text }) => {
-      const tests = getTests(mutant.file.slice(LUA.length))
-      return { mutant, id: mutant.id, scripts: await generateScripts(mutant, text), tests }
-    }),
-  )
+  const jobs = []
+  for (const { mutant, text } of mutants) {
+    try {
+      jobs.push({ mutant, id: mutant.id, scripts: await generateScripts(mutant, text), tests: getTests(mutant.file.slice(LUA.length)) })
+    } catch (error) {
+      if (!(error instanceof LuaSourceError)) throw error
+      report({ mutant, outcome: 'killed', by: 'the build' })
+    }
+  }
   const tests = await createTestRunner(original)
   try {
     const inSuite = jobs.filter((job) => job.tests.includes(CONFORMANCE))
