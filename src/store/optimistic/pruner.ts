@@ -2,7 +2,8 @@
 
 import { systemClock } from '../../util/time/clock.js'
 
-const INTERVAL_MS = 10_000
+/** Rows are retained for an hour, so a shorter interval would only add statements, from every locksmith. */
+const INTERVAL_MS = 60_000
 /** The shorter interval after a run that deleted more than {@link BACKLOG_THRESHOLD} names. */
 const BACKLOG_INTERVAL_MS = 500
 const BACKLOG_THRESHOLD = 100

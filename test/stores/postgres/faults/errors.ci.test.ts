@@ -23,8 +23,8 @@ async function connectThroughProxy() {
   const proxy = await PostgresProxy.start(postgres.port)
   const locksmith = createLocksmith({ url: database.url({ port: proxy.port }), ...OPTIONS })
   await locksmith.using('k', () => {})
-  // Pruning is due at a random time. Once it has run, it does not interfere for 10 s.
-  await skipAhead(10_000)
+  // Pruning is due at a random time. Once it has run, it does not interfere for a minute.
+  await skipAhead(60_000)
   await locksmith.using('k', () => {})
   await locksmith.query()
   return { database, proxy, locksmith }
@@ -148,7 +148,7 @@ describe('an idle locksmith', () => {
     const listRows = async () => (await database.query("SELECT name FROM locks WHERE name <> 'app:other'")).map(({ name }) => name)
     expect(await listRows()).toHaveLength(5)
     await until(async () => {
-      await skipAhead(10_000)
+      await skipAhead(60_000)
       await locksmith.using('other', () => {})
       return (await listRows()).length < 5
     })
