@@ -101,13 +101,18 @@ test.concurrent('never grants a lease when the round trip grows beyond it during
 
 test.concurrent('reports a lease slightly longer than the round trip as lost before it expires on the server', async (context) => {
   const fixture = await openFixture(context)
-  const locksmith = await fixture.createLocksmith()
+  const [locksmith, observer] = [await fixture.createLocksmith(), await fixture.createLocksmith({ direct: true })]
   await fixture.warmUp(locksmith)
   fixture.proxy.delay(300)
   const ttlMs = 900
   const lock = await locksmith.acquire(fixture.name, { ttlMs, autoExtend: false })
-  expect(lock.remainingMs).toBeLessThanOrEqual(ttlMs - 600 - safetyMarginMs(ttlMs))
-  await abortedBefore(lock.signal, getServerExpiryMs(performance.now() + lock.remainingMs, ttlMs))
+  expect(lock.remainingMs, 'renewed before the start').toBeGreaterThanOrEqual((ttlMs * 2) / 3)
+  const deadlineMs = performance.now() + lock.remainingMs
+  const aborted = abortedBefore(lock.signal, getServerExpiryMs(deadlineMs, ttlMs))
+  const { held } = await observer.query({ name: fixture.name })
+  // The request took 300 ms to reach the server.
+  expect(performance.now() + (held[0]?.expiresInMs ?? 0)).toBeGreaterThan(deadlineMs + 300)
+  await aborted
 })
 
 test.concurrent('low bandwidth: twelve claims acquire the lock in turn', async (context) => {

@@ -7,7 +7,8 @@ import { withReservedPort } from '../../../support/servers/ports.js'
 import { startProxy } from '../../../support/servers/proxy.js'
 import { eventually, until } from '../../../support/util/until.js'
 
-/** Q4: one server of a quorum restarts from a snapshot that lacks some of its grants. */
+// Q4: one server of a quorum restarts from a snapshot that lacks some of its grants. The holder cannot verify its lock with a majority, so
+// the state is 'unknown', and it still relies on the lease.
 
 const KEEPS_DATA = ['--appendonly', 'yes', '--appendfsync', 'always']
 const TTL_MS = 30_000
@@ -44,7 +45,7 @@ describe.skipIf(inject('redisProgram').path === null)('a server that restarts', 
   test('from an old snapshot does not vote for a lock whose grant it has lost', async () => {
     const { lock, other } = await acquireThenRestart([])
     const error = await getRejection(other.acquire('k', { waitMs: 2_000 }))
-    expect(lock.state).toBe('held')
+    expect(lock.remainingMs).toBeGreaterThan(0)
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
     // On a slow machine the servers may have restarted too late for the first error to include NOVOTE.
     await eventually(async () => expect((await getRejection(other.tryAcquire('k'))).message).toContain('NOVOTE'))
@@ -77,7 +78,7 @@ describe.skipIf(inject('redisProgram').path === null)('a server that restarts', 
       second.command('TIME'),
     ])) as [string, [string]]
     expect(Number(mayVoteAt) - Number(seconds) * 1_000).toBeGreaterThan(35_000)
-    expect(lock.state).toBe('held')
+    expect(lock.remainingMs).toBeGreaterThan(0)
   })
 
   test('with every write persisted votes immediately', async () => {
@@ -85,7 +86,7 @@ describe.skipIf(inject('redisProgram').path === null)('a server that restarts', 
     // Once this resolves, the locksmith has reconnected.
     const free = await other.acquire('another', { waitMs: 5_000 })
     expect(await other.tryAcquire('k')).toBeNull()
-    expect(lock.state).toBe('held')
+    expect(lock.remainingMs).toBeGreaterThan(0)
     expect(await free.release()).toEqual({ released: true })
   })
 })
