@@ -25,6 +25,8 @@ export default defineConfig({
       'test/api/{locksmith/{api,lead,once,once-keep-time,operators,printing,reentrant,using,web-locks/requests},locks/{downgrade,shared-modes},options/validation}.test.ts',
       'test/api/locksmith/{once-results,reentrant-concurrent,web-locks/*}.ci.test.ts',
     ],
+    // Stryker runs tests in threads, where changing HOME does not affect `os.homedir()`.
+    exclude: ['test/unit/store/file/url.test.ts'],
     globalSetup: './test/support/global-setup.ts',
     testTimeout: 60_000,
     sequence: { sequencer: FastestFirstSequencer },
