@@ -2,14 +2,17 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { inject, test, vi } from 'vitest'
+import { beforeAll, inject, test, vi } from 'vitest'
 import { getRuntimeCommand } from './command.js'
-import { createProject } from './project.js'
+import { createProject, locatePackage } from './project.js'
 import { run, userEnv } from './run.js'
 
 // A process archives its own lock directory, from several threads, while it and other processes increment a counter under a lock.
 
 vi.setConfig({ testTimeout: 240_000 })
+
+// The first run compiles this driver.
+beforeAll(() => locatePackage('better-sqlite3'), 900_000)
 
 const INCREMENTS = 25
 /** How many processes start at once, in each round. One that starts alone finds no file lock on the database. */

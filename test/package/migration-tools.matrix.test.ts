@@ -8,7 +8,7 @@ import { read } from '../tidy/project-files.js'
 import { createDatabaseUrl } from './orms/test-libraries.js'
 import { createProject } from './project.js'
 import { requirePostgres } from './required-servers.js'
-import { runWithEnv } from './run.js'
+import { downloadEnv, runWithEnv } from './run.js'
 
 /** Migration tools that run under a lock, on an empty database that also stores that lock. They create the table `book`. */
 
@@ -27,7 +27,7 @@ async function migrate(url: string, files: Record<string, string>, args: readonl
   if (packages === undefined) await symlink(await installPinned(TOOLS_DIR), join(dir, 'node_modules'), 'junction')
   const node = inject('runtimes')['Node.js 24']
   // CHECKPOINT_DISABLE disables Prisma's online update check.
-  const env = { DATABASE_URL: url, CHECKPOINT_DISABLE: '1' }
+  const env = { ...downloadEnv(), DATABASE_URL: url, CHECKPOINT_DISABLE: '1' }
   return runWithEnv(env, dir, node, join(project, 'node_modules/.bin/halocksmith'), 'run', '--url', url, 'migration', '--', node, ...args)
 }
 

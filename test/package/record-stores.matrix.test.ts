@@ -19,7 +19,7 @@ import {
 import { read } from '../tidy/project-files.js'
 import { getRuntimeCommand, RUNTIMES } from './command.js'
 import { createProject, locatePackage } from './project.js'
-import { run, runWithEnv } from './run.js'
+import { downloadEnv, run, runWithEnv } from './run.js'
 
 // MySQL, MariaDB and MongoDB with the packed package, and the backend of docs/custom-stores.md.
 
@@ -34,7 +34,7 @@ let guard: GuardSubject['guard']
 beforeAll(async () => {
   const dir = join(await locatePackage('mongoose'), '../..')
   writeFileSync(join(dir, 'schema.prisma'), read('test/support/databases/prisma/schema.prisma').replace('postgresql', 'mysql'))
-  await runWithEnv({ CHECKPOINT_DISABLE: '1' }, dir, process.execPath, 'node_modules/prisma/build/index.js', 'generate')
+  await runWithEnv({ ...downloadEnv(), CHECKPOINT_DISABLE: '1' }, dir, process.execPath, 'node_modules/prisma/build/index.js', 'generate')
   load = createRequire(join(dir, 'index.js'))
   const loadPackage = createRequire(join(await createProject(inject('app'), ['mysql2', 'mongodb']), 'index.js'))
   halocksmith = loadPackage('halocksmith')

@@ -1,7 +1,7 @@
 import { cp } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { runWithEnv } from '../../package/run.js'
+import { downloadEnv, runWithEnv } from '../../package/run.js'
 import { installPinned } from '../install.js'
 import type { LibraryOpener } from './libraries.js'
 
@@ -15,7 +15,7 @@ export async function installPrisma(): Promise<string> {
   const dir = dirname(modules)
   await cp(join(PRISMA_DIR, 'schema.prisma'), join(dir, 'schema.prisma'))
   // Disable Prisma's online update check.
-  const env = { CHECKPOINT_DISABLE: '1', PRISMA_HIDE_UPDATE_MESSAGE: '1' }
+  const env = { ...downloadEnv(), CHECKPOINT_DISABLE: '1', PRISMA_HIDE_UPDATE_MESSAGE: '1' }
   await runWithEnv(env, dir, process.execPath, 'node_modules/prisma/build/index.js', 'generate', '--schema', 'schema.prisma')
   return modules
 }
