@@ -23,6 +23,7 @@ const TESTS = [
     [
       CONFORMANCE,
       SCRIPTS,
+      'test/stores/redis/scripts-grants.test.ts',
       VOTER,
       FULL_MEMORY,
       CONFLICTS,

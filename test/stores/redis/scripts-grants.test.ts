@@ -34,6 +34,20 @@ describe.each(['x', 'c'] as const)('a pushed grant of mode %s', (mode) => {
   test('has the full lease if the waiter is connected and has just sent a request', () =>
     expectLease(60_000, () => call(...enqueue('p'), 'L h.1 0 0 0')))
 
+  test('removes the waiter from the queue', async () => {
+    await expectLease(60_000, () => call(...enqueue('p'), 'L h.1 0 0 0'))
+    expect(await redis.command('EXISTS', `${STATE_KEY}:queue`, `${STATE_KEY}:waiters`)).toBe(0)
+  })
+
+  test.each([
+    [2_499, 2],
+    [2_500, 1],
+  ])('of %i ms causes %i notifications: the next waiter must learn of a lease that ends before its poll', async (ttlMs, publish) => {
+    await (await redis.connect()).subscribe(`p:inbox:${sha1('w')}`, () => {})
+    await call(acquireOperation('h.1'), acquireOperation('w.1', { mode, wake: 'p', ttlMs }), acquireOperation('w.2', { wake: 'p' }))
+    expect((await redis.countCommands(() => call('L h.1 0 0 0'))).calls).toMatchObject({ publish })
+  })
+
   test('has the claim window if the receivers cannot be counted', () => expectLease(5_000, () => call(...enqueue('c'), 'L h.1 0 0 0')))
 
   test('has the claim window on a quorum', () =>

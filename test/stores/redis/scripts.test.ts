@@ -90,6 +90,13 @@ test('caps an exclusive lease at its duration after a clock rollback', async () 
   expect(Number(remainingMs)).toBeLessThanOrEqual(5_000)
 })
 
+test('keeps a cached result for its whole duration after a clock rollback', async () => {
+  const [key, ticket, untilMs] = [`${STATE_KEY}:outcome`, (Date.now() + HOUR_MS) * 1_000, Date.now() + 2 * HOUR_MS]
+  await redis.command('HSET', key, 'text', 'done', 'until', untilMs, 'ticket', ticket, 'length', `${ticket} ${untilMs} ${HOUR_MS}`)
+  expect(await call(acquireOperation('o.1').replace('A', 'O'))).toEqual([[6, 'done']])
+  expect(Number(await redis.command('PTTL', key)) / HOUR_MS).toBeCloseTo(1, 1)
+})
+
 describe('the state of a continuously used name keeps a TTL of an hour', () => {
   const getTtlMs = async (): Promise<number> => Number(await redis.command('PTTL', STATE_KEY))
   /** Simulates a TTL that was set long ago and not refreshed, because each grant followed the previous one within ten seconds. */
@@ -376,6 +383,15 @@ test('ignores foreign data at the queue key when it lists only the holders', asy
 
 /** A fast path that falls back to the general operation gives the same reply, so only the commands show the difference. */
 describe('command counts', () => {
+  test('an idle lock is inspected by the fast path', async () => {
+    await call(acquireOperation('h.1'), 'L h.1 0 0 0')
+    expect((await redis.countCommands(() => call('Q '))).calls).toEqual({ time: 1, hmget: 1, exists: 1 })
+  })
+
+  test('a forced release of an unused name writes nothing', async () => {
+    expect((await redis.countCommands(() => call('F '))).calls).toEqual({ time: 1, hmget: 1, hgetall: 2 })
+  })
+
   test('a new name is granted by the fast path', async () => {
     const { calls, result } = await redis.countCommands(() => firstReply(acquireOperation('h.1')))
     expect(result).toMatch(/^1 /)

@@ -284,6 +284,10 @@ describe('the script', () => {
     expect(await call(acquireOperation('h.1'))).toEqual(replies)
   })
 
+  test('rejects a request that arrives after its cancellation', async () => {
+    expect(await call('L w.1 0 1 0', acquireOperation('w.1'))).toEqual(['0', '4'])
+  })
+
   test('grants an expired lock to a queued waiter, and writes the v2 key for it', async () => {
     await createScriptRunner(redis)(acquireOperation('h.1'), acquireOperation('w.1'))
     await redis.command('HSET', STATE_KEY, 'ends', Date.now() - 1_000)

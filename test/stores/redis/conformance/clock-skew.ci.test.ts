@@ -1,5 +1,7 @@
+import { expect, onTestFinished, test } from 'vitest'
 import { useMachineClocks } from '../../../support/processes/machine-clocks.js'
 import { type TestRedis, useRedis } from '../../../support/servers/redis.js'
+import { acquireOperation, createScriptRunner } from '../../../support/store/scripts.js'
 import { testCases } from '../../../support/store/store-cases.js'
 import { until } from '../../../support/util/until.js'
 import { quorumSuite } from './quorum-store-suite.js'
@@ -26,3 +28,9 @@ const redis = skewedServers[0] as (typeof skewedServers)[0]
 testCases('one server', redisStoreSuite(redis, undefined, { setClock }).filter(isClockSkewCase))
 testCases('one of three servers', quorumSuite([redis, ...accurateServers], { setClock }).filter(isClockSkewCase))
 testCases('each of three servers', quorumSuite(skewedServers, { setClock }).filter(isClockSkewCase))
+
+test('a token has 16 digits even if the server starts in 1970', async () => {
+  onTestFinished(() => setClock(0))
+  await setClock(Date.UTC(1970, 1) - Date.now())
+  expect(await createScriptRunner(redis)(acquireOperation('h.1'))).toEqual([expect.stringMatching(/^1 \d{16} /)])
+})
