@@ -10,7 +10,14 @@ declare module '@stryker-mutator/core' {
 
   export class Stryker {
     constructor(options: object)
-    runMutationTest(): Promise<(StrykerMutant & { status: string; killedBy?: string[] })[]>
+    runMutationTest(): Promise<(StrykerMutant & { status: string; killedBy?: string[]; coveredBy?: string[]; testsCompleted?: number })[]>
+  }
+}
+
+declare module '@stryker-mutator/instrumenter' {
+  export class Instrumenter {
+    constructor(logger: object)
+    instrument(files: object[], options: object): Promise<{ mutants: import('./typescript/translate.mjs').StrykerMutant[] }>
   }
 }
 

@@ -48,12 +48,7 @@ const recordResult = (result) => {
 const allLua = luaMutants({ share: 1, only: [] }).map(({ mutant }) => mutant)
 const chosenLua = luaMutants({ share: SAMPLE_RATES.lua * times, only })
 if (chosenLua.length > 0) await runLuaMutants(chosenLua, recordResult, isExpectedSurvivor)
-// Skip Stryker if possible: its setup takes half a minute.
-const isLua = (/** @type {string} */ filter) => allLua.some(({ id, file }) => id === filter || file.startsWith(filter))
-const onlyLua = only.length > 0 && only.every(isLua)
-const allTypeScript = onlyLua
-  ? []
-  : await runTypeScriptMutants({ share: SAMPLE_RATES.typescript * times, only }, recordResult, isExpectedSurvivor)
+const allTypeScript = await runTypeScriptMutants({ share: SAMPLE_RATES.typescript * times, only }, recordResult)
 
 const isUnfiltered = only.length === 0
 const allIds = new Set([...allLua, ...allTypeScript].map(({ id }) => id))

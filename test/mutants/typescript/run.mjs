@@ -1,25 +1,27 @@
 // @ts-check
 /** Uses Stryker to mutate the TypeScript core, and runs each sampled mutant against the tests that cover it. */
 
-import { readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Stryker } from '@stryker-mutator/core'
+import { Instrumenter } from '@stryker-mutator/instrumenter'
+import { isSampled } from '../mutant.mjs'
 import { fromStrykerMutant } from './translate.mjs'
 
 /** The code that decides which claims wait, which hold the lock, and for how long. */
 const CORE = [
-  'src/acquire/*.ts',
-  'src/lease/*.ts',
-  'src/locks/*.ts',
-  'src/locksmith/**/*.ts',
-  'src/store/documents/*.ts',
-  'src/store/memory/*.ts',
+  'src/acquire/',
+  'src/lease/',
+  'src/locks/',
+  'src/locksmith/',
+  'src/store/documents/',
+  'src/store/memory/',
   'src/store/redis/quorum/vote-tally.ts',
   'src/store/redis/protocol/replies.ts',
-  'src/store/rules/*.ts',
-  'src/util/**/*.ts',
+  'src/store/rules/',
+  'src/util/',
 ]
 
 /** @typedef {import('../mutant.mjs').Mutant} Mutant */
@@ -30,35 +32,51 @@ const OUTCOMES = { Killed: 'killed', Timeout: 'timeout', Survived: 'survived', N
 /**
  * @param {import('../mutant.mjs').Selection} selection
  * @param {(result: Result) => void} report called for each result at the end of the run
- * @param {(mutant: Mutant) => boolean} isExpectedSurvivor whether the mutant is an expected survivor
  * @returns {Promise<Mutant[]>} all mutants, including those outside the sample
  * @throws Error if a test fails on the unmodified code
  */
-export async function runTypeScriptMutants(selection, report, isExpectedSurvivor) {
-  const { all, results } = await run(selection, true)
+export async function runTypeScriptMutants(selection, report) {
+  const all = await listMutants([...CORE, ...selection.only])
+  const sample = all.filter(({ mutant }) => isSampled(mutant, selection))
   // The cancellation triggered by `bail` can arrive late and cancel the next run instead, whose mutant then appears to survive.
-  const unexpected = results.filter(({ outcome, mutant }) => outcome === 'survived' && !isExpectedSurvivor(mutant))
-  for (const result of results) if (!unexpected.includes(result)) report(result)
-  if (unexpected.length === 0) return all
-  const retry = await run({ share: 0, only: unexpected.map(({ mutant }) => mutant.id) }, false)
-  for (const result of retry.results) report(result)
-  return all
+  const canceledIds = await run(sample, true, report)
+  const canceled = sample.filter(({ mutant }) => canceledIds.includes(mutant.id))
+  await run(canceled, false, report)
+  return all.map(({ mutant }) => mutant)
 }
 
 /**
- * @param {import('../mutant.mjs').Selection} selection
- * @param {boolean} bail whether to stop testing a mutant at the first failure
- * @returns {Promise<{ all: Mutant[], results: Result[] }>}
+ * Returns each mutant with its range, in the syntax of Stryker's `mutate` option. Instrumenting whole files would slow down every test.
+ *
+ * @param {readonly string[]} prefixes of the files
  */
-async function run(selection, bail) {
+async function listMutants(prefixes) {
+  const files = readdirSync('src', { recursive: true, encoding: 'utf8' })
+    .map((path) => `src/${path.replaceAll('\\', '/')}`)
+    .filter((name) => name.endsWith('.ts') && prefixes.some((prefix) => name.startsWith(prefix)))
+    .map((name) => ({ name, content: readFileSync(name, 'utf8'), mutate: true }))
+  const logger = { debug() {}, info() {}, warn: console.warn, isDebugEnabled: () => false }
+  const { mutants } = await new Instrumenter(logger).instrument(files, { plugins: null, excludedMutations: [], ignorers: [] })
+  return mutants.map((mutant) => {
+    const { start, end } = mutant.location
+    const range = `${mutant.fileName}:${start.line + 1}:${start.column}-${end.line + 1}:${end.column}`
+    return { mutant: fromStrykerMutant(mutant, readFileSync(mutant.fileName, 'utf8')), range }
+  })
+}
+
+/**
+ * @param {readonly { mutant: Mutant, range: string }[]} sample
+ * @param {boolean} bail whether to stop testing a mutant at the first failure
+ * @param {(result: Result) => void} report
+ * @returns {Promise<string[]>} the ids of the mutants that were not reported, because some of their tests did not run
+ */
+async function run(sample, bail, report) {
+  if (sample.length === 0) return []
   const here = (/** @type {string} */ path) => fileURLToPath(new URL(path, import.meta.url))
-  // Path filters reduce the files to instrument and the tests to run. The file of an id is not known yet.
-  const paths = selection.only.map((filter) => (filter.endsWith('.ts') ? filter : `${filter.replace(/\/$/, '')}/**/*.ts`))
-  const mutateAll = paths.length === 0 || !selection.only.every((filter) => filter.startsWith('src/'))
   const stryker = new Stryker({
-    mutate: mutateAll ? CORE : paths,
+    mutate: sample.map(({ range }) => range),
     testRunner: 'vitest',
-    vitest: { configFile: here('vitest.config.mts') },
+    vitest: { configFile: here('vitest.config.mts'), related: false },
     coverageAnalysis: 'perTest',
     disableBail: !bail,
     // Code that runs at module load belongs to no single test, so each such mutant would need the whole suite.
@@ -66,7 +84,9 @@ async function run(selection, bail) {
     plugins: [fileURLToPath(import.meta.resolve('@stryker-mutator/vitest-runner')), here('chosen.mjs')],
     checkers: ['chosen'],
     concurrency: 2,
-    timeoutMS: 5_000,
+    // A timeout counts as a kill, so it must not occur just because the machine is busy.
+    timeoutMS: 20_000,
+    dryRunTimeoutMinutes: 15,
     reporters: ['progress-append-only'],
     tempDirName: join(tmpdir(), `halocksmith-stryker-${process.pid}`),
     ignorePatterns: ['bench', 'demo', 'docs'],
@@ -75,18 +95,18 @@ async function run(selection, bail) {
     disableTypeChecks: false,
     allowConsoleColors: false,
     warnings: { unknownOptions: false },
-    ...{ selection },
+    // A range also contains the mutants of its subexpressions.
+    selection: { share: 0, only: sample.map(({ mutant }) => mutant.id) },
   })
-  /** @type {Result[]} */
-  const results = []
-  const all = (await stryker.runMutationTest()).map(({ status, killedBy, ...strykerMutant }) => {
+  const canceledIds = []
+  for (const { status, killedBy, coveredBy = [], testsCompleted = 0, ...strykerMutant } of await stryker.runMutationTest()) {
     const location = { start: toZeroBased(strykerMutant.location.start), end: toZeroBased(strykerMutant.location.end) }
     const mutant = fromStrykerMutant({ ...strykerMutant, location }, readFileSync(strykerMutant.fileName, 'utf8'))
     const outcome = OUTCOMES[status]
-    if (outcome !== undefined) results.push({ mutant, outcome, by: killedBy?.[0] })
-    return mutant
-  })
-  return { all, results }
+    if (bail && outcome === 'survived' && testsCompleted < coveredBy.length) canceledIds.push(mutant.id)
+    else if (outcome !== undefined) report({ mutant, outcome, by: killedBy?.[0] })
+  }
+  return canceledIds
 }
 
 /**

@@ -28,6 +28,8 @@ export default defineConfig({
     // Stryker runs tests in threads, where changing HOME does not affect `os.homedir()`.
     exclude: ['test/unit/store/file/url.test.ts'],
     globalSetup: './test/support/global-setup.ts',
+    isolate: false,
+    setupFiles: './test/support/reset-modules.ts',
     testTimeout: 60_000,
     sequence: { sequencer: FastestFirstSequencer },
   },
