@@ -1,7 +1,11 @@
 /** A manually advanced clock for tests. */
 
 import type { Clock, Timer } from '../memory.js'
+import { TickBudget } from '../util/async/yielding.js'
 import { setImmediate } from '../util/time/native-timers.js'
+
+/** Limits the wait for replies, because code that locks in an endless loop always has one pending. */
+const MAX_REPLY_TICKS = 10
 
 interface FakeTimer extends Timer {
   readonly dueMs: number
@@ -45,15 +49,15 @@ export class FakeClock implements Clock {
    */
   async advance(ms: number): Promise<void> {
     const untilMs = this.nowMs + ms
-    await flushMicrotasks()
+    await waitForReplies()
     for (let next = this.findNextDue(untilMs); next; next = this.findNextDue(untilMs)) {
       this.timers.delete(next)
       this.nowMs = Math.max(this.nowMs, next.dueMs)
       next.fire()
-      await flushMicrotasks()
+      await waitForReplies()
     }
     this.nowMs = untilMs
-    await flushMicrotasks()
+    await waitForReplies()
   }
 
   /** Returns the earliest timer due by `untilMs`. Of timers with the same due time, the one set first wins. */
@@ -64,6 +68,12 @@ export class FakeClock implements Clock {
     }
     return next
   }
+}
+
+/** On a slow machine, the memory store replies in a later tick. Fake time that passed until then would change the result of a test. */
+async function waitForReplies(): Promise<void> {
+  await flushMicrotasks()
+  for (let tick = 0; tick < MAX_REPLY_TICKS && TickBudget.yieldingCount > 0; tick++) await flushMicrotasks()
 }
 
 /** Resolves after all pending microtasks, including those that they queue. */

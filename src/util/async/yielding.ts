@@ -39,6 +39,8 @@ export async function mapYielding<T, U>(items: Iterable<T>, fn: (item: T) => U):
 
 /** Limits the time per event loop tick for stores that reply without I/O. Calling one in a loop would otherwise starve the event loop. */
 export class TickBudget {
+  /** How many budgets are delaying their callers. A fake clock must not advance meanwhile. */
+  static yieldingCount = 0
   private sliceStartMs: number | undefined
   /** Shared, so that the callers resume together and their next requests can be batched. */
   private nextTick: Promise<void> | undefined
@@ -47,8 +49,14 @@ export class TickBudget {
   yieldIfExhausted(): Promise<void> | undefined {
     const nowMs = monotonicMs()
     if (this.sliceStartMs === undefined) this.startSlice(nowMs)
-    else if (nowMs - this.sliceStartMs >= SLICE_MS) this.nextTick ??= yieldToEventLoop()
+    else if (nowMs - this.sliceStartMs >= SLICE_MS) this.nextTick ??= this.waitForNextTick()
     return this.nextTick
+  }
+
+  private async waitForNextTick(): Promise<void> {
+    TickBudget.yieldingCount += 1
+    await yieldToEventLoop()
+    TickBudget.yieldingCount -= 1
   }
 
   private startSlice(nowMs: number): void {
