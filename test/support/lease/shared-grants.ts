@@ -21,7 +21,7 @@ export function createSharedGrant(nowMs: number, overrides: SharedGrantOverrides
     inDoubt = false,
     info = '',
   } = overrides
-  const { fencingToken = 7, validUntilMs = nowMs + ttlMs, othersWait, allowsHandoff } = overrides
-  const grant = { fencingToken, validUntilMs, othersWait, allowsHandoff }
+  const { fencingToken = 7, validUntilMs = nowMs + ttlMs, othersWait, allowsHandoff, spareTokensOnly } = overrides
+  const grant = { fencingToken, validUntilMs, othersWait, allowsHandoff, spareTokensOnly }
   return new SharedGrant({ request: { id, mode, permits, limit, ttlMs, priority }, sentInfo: info, inDoubt }, grant, nowMs, pushed)
 }

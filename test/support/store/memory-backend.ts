@@ -14,7 +14,7 @@ const EPOCH_MS = 1_700_000_000_000
 /** Keeps documents in memory. A session that unsubscribes counts as an exited process. */
 export class MemoryBackend implements DocumentBackend {
   readonly exits: DocumentBackend['exits'] = { watch() {}, check: async () => false }
-  readonly hasMonotonicClock = false
+  hasMonotonicClock = false
   /** The skew of the backend's clock. */
   aheadMs = 0
   readonly canNotify = true

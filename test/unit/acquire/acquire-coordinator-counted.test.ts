@@ -53,6 +53,16 @@ describe('counted claims', () => {
     expect(store.pending).toEqual([])
   })
 
+  test('send no try-acquire after a handoff, which frees no permit', async () => {
+    const sharedGrant = await acquireGrant(permit)
+    for (let i = 0; i < 4; i++) startClaim(permit)
+    const [first, ...others] = takeRequests()
+    await first?.reply(waitingReply())
+    for (const request of others) await request.reply({ status: 'busy' })
+    expect(await handOff(sharedGrant)).toBe(true)
+    expect(store.pending).toEqual([])
+  })
+
   test('use a new request id after their try-acquire was canceled', async () => {
     const entries = [startClaim(permit), startClaim(permit)]
     const [first, second] = takeRequests()

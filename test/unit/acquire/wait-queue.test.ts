@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import type { Claim } from '../../../src/acquire/claim.js'
+import { type Claim, isHandoffCompatible } from '../../../src/acquire/claim.js'
 import { PollScheduler } from '../../../src/acquire/poll-timer.js'
 import { PendingClaim, QueueSlot, WaitQueue } from '../../../src/acquire/wait-queue.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
@@ -147,4 +147,17 @@ test('counts only the slots that join the queue in the store, and ignores a repe
     return queue.queuedSlotCount
   })
   expect(counts).toEqual([2, 1, 1, 0])
+})
+
+test('a read lock is never handed off to a writer, even if all other parameters match', () => {
+  expect(isHandoffCompatible(READER, READER)).toBe(true)
+  expect(isHandoffCompatible(READER, { ...READER, mode: 'exclusive' })).toBe(false)
+})
+
+test.each([true, false])('after a busy probe, a slot needs canceling only if an earlier request is in doubt: %s', (inDoubt) => {
+  const slot = addSlot(enqueue(CLAIM))
+  slot.inDoubt = inDoubt
+  slot.markSent(5, true)
+  slot.markProbeBusy()
+  expect(slot.sentAtMs).toBe(inDoubt ? 5 : undefined)
 })

@@ -113,3 +113,11 @@ test('ignores a reply that arrives after the release', async () => {
   await flushMicrotasks()
   expect(reports).toEqual([])
 })
+
+test('renews leases together if they become overdue at most 10 ms apart', async () => {
+  for (const laterMs of [0, 10, 11]) worker.track(createEntry({ id: `s.${laterMs}`, validUntilMs: clock.now() + TTL_MS + laterMs }))
+  await clock.advance(OVERDUE_MS - 1)
+  const renew = vi.spyOn(store, 'renew')
+  await clock.advance(1)
+  expect(renew.mock.calls.map(([, id]) => id)).toEqual(['s.0', 's.10'])
+})

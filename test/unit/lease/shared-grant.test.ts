@@ -1,5 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
+import { TokenRanges } from '../../../src/lease/token-ranges.js'
 import { SPARE_TOKENS } from '../../../src/store/store.js'
 import { createSharedGrant, type SharedGrantOverrides } from '../../support/lease/shared-grants.js'
 import { HANDOFF_LIMITS } from '../../support/store/lock-manager.js'
@@ -230,4 +231,21 @@ describe('a confirmed renewal', () => {
   test('is not needed for a grant received in a reply', () => {
     expect(createGrant().isProvisional).toBe(false)
   })
+})
+
+test("a quorum's exclusive grant has only its reserved tokens, regardless of the elapsed time", () => {
+  const sharedGrant = createGrant({ spareTokensOnly: true })
+  const tokens = Array.from({ length: SPARE_TOKENS + 1 }, () => sharedGrant.handOff(START_MS + 100, 0, UNCONTENDED, HANDOFF_LIMITS))
+  expect(tokens.slice(-2)).toEqual([FIRST_TOKEN + SPARE_TOKENS, undefined])
+})
+
+test('a token from the range of a newer grant must be confirmed, because the older grant may have been lost', () => {
+  const ranges = new TokenRanges()
+  const sharedGrant = createGrant({ mode: 'counted', limit: 2 })
+  sharedGrant.tokenRange = ranges.addGrant('a', FIRST_TOKEN)
+  const handOff = () => [sharedGrant.handOff(START_MS, 0, UNCONTENDED, HANDOFF_LIMITS), sharedGrant.isTokenUnconfirmed]
+  expect(handOff()).toEqual([FIRST_TOKEN + 1, false])
+  ranges.addGrant('a', 2 * FIRST_TOKEN)
+  expect(handOff()).toEqual([2 * FIRST_TOKEN + 1, true])
+  expect(handOff()).toEqual([undefined, true])
 })

@@ -115,3 +115,10 @@ test('a single attempt is repeated only once', async () => {
   }
   expect(entry.error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('Increase ttlMs') })
 })
+
+test('retains nothing for a name after a delayed start', async () => {
+  const { renewal } = await pushShortGrant()
+  expect(lockManager.starter).toHaveProperty('delayedStarts.size', 1)
+  await renewal.reply(heldReply())
+  expect(lockManager.starter).toHaveProperty('delayedStarts.size', 0)
+})

@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../../../src/index.js'
+import { toLockNode, WaitForGraph } from '../../../../src/locksmith/diagnostics/wait-for-graph.js'
 import type { LockStore } from '../../../../src/store/store.js'
 import { FakeClock, TestStore } from '../../../../src/testing/index.js'
 import { Random } from '../../../support/util/random.mjs'
@@ -371,4 +372,26 @@ describe('many tasks that each hold up to three locks for seconds', () => {
     expect(outcomes).toContain('done')
     expect(outcomes).toContain('LOCK_DEADLOCK')
   })
+})
+
+test('a nested claim that waits behind a local claim becomes visible to other processes', async () => {
+  const { clock, store, locksmiths } = createFixture()
+  const held = await (locksmiths[1] as Locksmith).acquire('b')
+  const done = Promise.all([locksmiths[0].using('b', () => {}), acquireNested(locksmiths[0], clock, 'a', 'b')])
+  await clock.advance(3_000)
+  expect((await store.query({ name: 'b' })).pending).toHaveLength(2)
+  await Promise.all([held.release(), done])
+})
+
+test('a writer does not defer to a newer claim of another reader, whose rejection would not end its deadlock', async () => {
+  const { clock, store, locksmiths } = createFixture(3)
+  const [writer, first, second] = locksmiths as unknown as [Locksmith, Locksmith, Locksmith]
+  const read = (locksmith: Locksmith, afterMs: number) =>
+    locksmith.readWriteLock('b').read.using(() => sleep(clock, afterMs).then(() => locksmith.using('a', () => {})))
+  const done = settleAll([read(first, 100), acquireNested(writer, clock, 'a', 'b', {}, 200), read(second, 300)])
+  await clock.advance(3_000)
+  const [a, b] = [await store.query({ name: 'a' }), await store.query({ name: 'b' })]
+  expect(new WaitForGraph([a, b].map(toLockNode)).findCycle(b.pending[0]?.id as string)).toMatchObject({ newerWaiters: 0 })
+  await clock.advance(20_000)
+  expect((await done)[1]).toBe('LOCK_DEADLOCK')
 })

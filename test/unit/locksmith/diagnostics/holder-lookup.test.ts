@@ -1,5 +1,5 @@
 import { expect, test, vi } from 'vitest'
-import { createLocksmith } from '../../../../src/index.js'
+import halocksmith, { createLocksmith } from '../../../../src/index.js'
 import { encodeClaimInfo, type LockInfo } from '../../../../src/locks/lock-info.js'
 import { HolderLookup } from '../../../../src/locksmith/diagnostics/holder-lookup.js'
 import type { HolderRecord } from '../../../../src/store/store.js'
@@ -90,4 +90,12 @@ test('sends no second request while one that timed out is still pending', async 
     expect(await holders).toEqual([])
   }
   expect(query).toHaveBeenCalledTimes(1)
+})
+
+test('a single attempt of the v2 API does not query the holders, because its error does not name them', async () => {
+  const { store, holder } = createFixture()
+  await using _held = await holder.acquire('a')
+  const query = vi.spyOn(store, 'query')
+  expect(await getRejection(halocksmith({ store, retries: 0 })('a'))).toMatchObject({ code: 'LOCK_TIMEOUT' })
+  expect(query).not.toHaveBeenCalled()
 })

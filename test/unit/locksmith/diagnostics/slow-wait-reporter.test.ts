@@ -60,7 +60,20 @@ test('warns once about a nested claim that waits for the lock of its enclosing s
       /^Failed to acquire lock "a" within 20000 ms: "a" is held by this process for 20 s\. A request inside/,
     )
   })
-  expect(messages).toMatchObject([{ name: 'a', code: 'NESTED', message: expect.stringContaining('is held by this process') }])
+  expect(messages).toMatchObject([{ name: 'a', code: 'NESTED' }])
+  expect(messages[0]?.message).toMatch(/^Still waiting for lock "a" after [56] s\. It is held by this process/)
+})
+
+test('does not warn about a nested claim that waits for the same name in another store', async () => {
+  const { clock, locksmith, another } = createFixture()
+  const outer = createLocksmith({ store: new TestStore({ clock }) })
+  const messages = await collectEvents('halocksmith:warning', async () => {
+    await using _held = await another.acquire('a')
+    const nested = outer.using('a', () => getRejection(locksmith.acquire('a', { waitMs: 20_000 })))
+    await clock.advance(21_000)
+    expect(await nested).toMatchObject({ code: 'LOCK_TIMEOUT' })
+  })
+  expect(messages).toEqual([])
 })
 
 describe('a claim without a timeout', () => {
@@ -110,6 +123,17 @@ describe('a claim without a timeout', () => {
       'the holder is waiting for "a", which this process holds. Acquire "b" and "a" in one call',
       'the holder is waiting for "b", which this process holds. Acquire "a" and "b" in one call',
     ])
+  })
+
+  test('warns without a deadlock hint if this process holds more than five locks', async () => {
+    const { clock, locksmith, another } = createFixture()
+    const messages = await collectEvents('halocksmith:warning', async () => {
+      const held = [await locksmith.acquire([...'abcdef']), await another.acquire('z')]
+      const claims = [locksmith.acquire('z'), another.acquire('a')]
+      await clock.advance(60_000)
+      await releaseAll([...held, ...claims])
+    })
+    expect(messages.find(({ name }) => name === 'z')?.message).toMatch(/unless renewed\)$/)
   })
 
   test('warns without a deadlock hint if the query for the hint fails', async () => {

@@ -25,3 +25,8 @@ test('gives an error without a name the default name', () => {
   const { name, stack } = roundTrip(error) as Error
   expect([name, stack]).toEqual(['Error', 'Error: failed'])
 })
+
+test.each([BigInt64Array, BigUint64Array, DataView, Float64Array])('preserves the view %o', (View) => {
+  const view = Reflect.construct(View, [BigInt64Array.of(-5n).buffer])
+  expect(roundTrip(view)).toStrictEqual(view)
+})

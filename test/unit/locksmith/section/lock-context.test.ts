@@ -46,3 +46,8 @@ test('does not retain released locks when each section starts inside the previou
   expect(names(context)).toEqual(['99'])
   expect(lockRefs.filter((lock) => lock.deref() !== undefined).length).toBeLessThan(5)
 })
+
+test('omits the locks of a reentrant section whose locksmith does not detect deadlocks', () => {
+  const inner = () => runWithLock({ name: 'b', state: 'held' }, names)
+  expect(runWithHeldLocks([{ name: 'a', state: 'held' } as SingleHeldLock], undefined, inner)).toEqual(['b'])
+})

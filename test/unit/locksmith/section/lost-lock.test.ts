@@ -157,3 +157,16 @@ describe('lead()', () => {
     await expect(locksmith.lead('a', { throwIfLost: true }, vi.fn().mockImplementationOnce(lose))).rejects.toMatchObject(LOSS_ERROR)
   })
 })
+
+test('a callback that throws while it holds the lock causes no warning', async () => {
+  await expect(locksmith.using('a', () => Promise.reject(new Error('failed')))).rejects.toThrow('failed')
+  expect(emitted).not.toHaveBeenCalled()
+})
+
+test('a callback that outlasts close() causes no warning if assertHeld() has told it', async () => {
+  await locksmith.using('a', async (lock) => {
+    await Promise.all([locksmith.close(), clock.advance(3_000)])
+    expect(() => lock.assertHeld()).toThrow(expect.objectContaining({ code: 'LOCK_LOST' }))
+  })
+  expect(emitted).not.toHaveBeenCalled()
+})

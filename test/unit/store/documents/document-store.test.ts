@@ -370,3 +370,54 @@ describe('concurrent operations on one lock', () => {
     expect(waiter.changed.mock.calls).toEqual([['b.1']])
   })
 })
+
+test("the first process to detect a holder's exit grants the lock to the next waiter", async () => {
+  const [holder, waiter] = [await subscribe('a'), await subscribe('b')]
+  await documents.store.acquire(claim('a.1'))
+  await documents.store.acquire(claim('b.1'))
+  await holder.end()
+  expect(waiter.granted).toHaveBeenCalledExactlyOnceWith('b.1', expect.anything())
+})
+
+test('a waiter that polls after the lease has expired gets the lock in the reply, without a notification', async () => {
+  const waiter = await subscribe('b')
+  await documents.store.acquire(claim('a.1', { ttlMs: 100 }))
+  await documents.store.acquire(claim('b.1'))
+  await documents.clock.advance(100)
+  expect((await documents.store.acquire(claim('b.1'))).status).toBe('granted')
+  expect(waiter.granted).not.toHaveBeenCalled()
+})
+
+test('with a monotonic clock, deletes a document only when its lock is free', async () => {
+  documents.backend.hasMonotonicClock = true
+  await documents.store.acquire(claim('a.1'))
+  expect(documents.backend.documents.size).toBe(1)
+  await documents.clock.advance(10)
+  await documents.store.release('k', 'a.1')
+  expect(documents.backend.documents.size).toBe(0)
+})
+
+test('reports a new token to the backend whenever the holder changes, so that it can check for a guard', async () => {
+  const { store, backend } = documents
+  const hasNewToken: boolean[] = []
+  const update = backend.update.bind(backend)
+  backend.update = (name, apply) =>
+    update(name, (snapshot) => {
+      const result = apply(snapshot)
+      hasNewToken.push(result.newToken !== undefined)
+      return result
+    })
+  await subscribe('b')
+  await store.acquire(claim('a.1'))
+  await store.acquire(claim('b.1'))
+  await store.release('k', 'a.1')
+  expect(hasNewToken).toEqual([true, false, true])
+})
+
+test('rejects a canceled claim for 30 seconds, also if the clock is set back', async () => {
+  await documents.store.release('k', 'a.1', { withdraw: true })
+  documents.backend.aheadMs = -3_600_000
+  expect((await documents.store.acquire(claim('a.1'))).status).toBe('withdrawn')
+  await documents.clock.advance(30_000)
+  expect((await documents.store.acquire(claim('a.1'))).status).toBe('granted')
+})

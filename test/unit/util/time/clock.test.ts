@@ -162,3 +162,11 @@ describe('time that the monotonic clock does not count', () => {
     },
   )
 })
+
+test('the system clock keeps sampling the event loop while a timer is pending', async () => {
+  vi.useRealTimers()
+  const timer = systemClock.after(DAY_MS, () => {})
+  const startMs = systemClock.now()
+  await expect.poll(() => systemClock.turnBefore(systemClock.now())?.atMs, { timeout: 10_000 }).toBeGreaterThan(startMs)
+  timer.cancel()
+})

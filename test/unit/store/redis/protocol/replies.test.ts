@@ -242,6 +242,11 @@ describe('an inspect reply', () => {
     })
   })
 
+  test('lists a waiter for many permits of a large semaphore', () => {
+    const { pending } = inspect([], ['1700000000000001 s2.1'], ['s2.1', WAITER.replace('c 2 5', 'c 20 500')])
+    expect(pending).toMatchObject([{ permits: 20, limit: 500 }])
+  })
+
   test('lists each of several holders', () => {
     const other = COUNTED.replace('c2 50700', 'c1 50900').replace('49700000', '49900000')
     const { held } = inspect(['token', '49900000', 'mode', 'c', 'used', '3', 'limit', '5', 's1.1', COUNTED, 's1.2', other])
@@ -291,4 +296,8 @@ describe('an inspect reply', () => {
   test.each([[[0, null]], [[0, 5, 'x']], [[0, 0, 'x']]])('is rejected if truncated or malformed: %j', (fields) => {
     expect(catchFailure(() => parseInspectReply('a', createReply(...fields))).kind).toBe('refused')
   })
+})
+
+test('names the feature that needs a disabled command', () => {
+  expect(classifyServerError('ERR', "ERR unknown command 'WAIT'").message).toContain('; minReplicas requires this command')
 })

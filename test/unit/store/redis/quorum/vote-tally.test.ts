@@ -165,3 +165,14 @@ describe('the summary without a quorum grant', () => {
     })
   })
 })
+
+test('a new claim has reached no node, so there is nothing to cancel', () => {
+  expect(new VoteTally(REQUEST, 7, 2)).toMatchObject({ sent: [false, false], inDoubt: [false, false] })
+})
+
+test('a reply extends a grant that was pushed while its request was in flight', () => {
+  const tally = createTally([undefined, granted(9, 900)])
+  tally.recordPush(0, { fencingToken: 9, validUntilMs: 200 })
+  tally.recordReply(0, granted(9, 900), 0)
+  expect(tally.getQuorumGrant(NOW)?.grant.validUntilMs).toBe(900)
+})

@@ -1,0 +1,14 @@
+import { expect, test } from 'vitest'
+import { type Lease } from '../../../src/lease/lease.js'
+import { areHandoffsDisabled, prepareGuardTarget } from '../../../src/locks/transaction-guard.js'
+import { createSharedGrant } from '../../support/lease/shared-grants.js'
+import { FakeStore } from '../../support/store/fake-store.js'
+
+test('a guard can disable all handoffs of its store, but not of another', () => {
+  const createStore = () => Object.assign(new FakeStore(), { guardRow: (key: string) => ({ table: 'locks', key }) })
+  const [store, other] = [createStore(), createStore()]
+  const target = prepareGuardTarget({ terms: { name: 'a' }, sharedGrant: createSharedGrant(0) } as Lease, store)
+  expect(areHandoffsDisabled(store)).toBe(false)
+  target?.disableAllHandoffs()
+  expect([areHandoffsDisabled(store), areHandoffsDisabled(other)]).toEqual([true, false])
+})
