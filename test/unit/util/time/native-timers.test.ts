@@ -1,4 +1,4 @@
-import { afterEach, expect, test, vi } from 'vitest'
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
 
 vi.mock('node:os', () => ({ uptime: () => 12.5 }))
 
@@ -28,4 +28,14 @@ test('converts hrtime, CPU time and uptime to milliseconds', async () => {
   expect(node.hrtimeMs()).toBe(2_003.5)
   expect(node.cpuMs()).toBe(7)
   expect(node.uptimeMs()).toBe(12_500)
+})
+
+test('exports the native timers if node:timers is faked too, as by Sinon', async () => {
+  const real = { setTimeout, clearTimeout, setInterval, clearInterval, setImmediate, clearImmediate }
+  const names = Object.keys(real) as (keyof typeof real)[]
+  vi.useFakeTimers({ toFake: names })
+  const fakes = Object.fromEntries(names.map((name) => [name, globalThis[name]]))
+  vi.doMock('node:timers', () => ({ ...fakes, default: fakes }))
+  onTestFinished(() => vi.doUnmock('node:timers'))
+  expect(await import('../../../../src/util/time/native-timers.js')).toMatchObject(real)
 })
