@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { type Lease } from '../../../src/lease/lease.js'
+import type { Lease } from '../../../src/lease/lease.js'
 import { LeasesByName } from '../../../src/lease/leases-by-name.js'
 import { createSharedGrant } from '../../support/lease/shared-grants.js'
 

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { type Lease } from '../../../src/lease/lease.js'
+import type { Lease } from '../../../src/lease/lease.js'
 import { areHandoffsDisabled, prepareGuardTarget } from '../../../src/locks/transaction-guard.js'
 import { createSharedGrant } from '../../support/lease/shared-grants.js'
 import { FakeStore } from '../../support/store/fake-store.js'

@@ -1,4 +1,4 @@
-import { afterEach, expect, onTestFinished, test, vi } from 'vitest'
+import { afterEach, expect, test, vi } from 'vitest'
 
 vi.mock('node:os', () => ({ uptime: () => 12.5 }))
 
@@ -35,7 +35,6 @@ test('exports the native timers if node:timers is faked too, as by Sinon', async
   const names = Object.keys(real) as (keyof typeof real)[]
   vi.useFakeTimers({ toFake: names })
   const fakes = Object.fromEntries(names.map((name) => [name, globalThis[name]]))
-  vi.doMock('node:timers', () => ({ ...fakes, default: fakes }))
-  onTestFinished(() => vi.doUnmock('node:timers'))
+  vi.spyOn(process, 'getBuiltinModule').mockReturnValueOnce(fakes as never)
   expect(await import('../../../../src/util/time/native-timers.js')).toMatchObject(real)
 })
