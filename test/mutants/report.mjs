@@ -6,6 +6,10 @@ import { dirname } from 'node:path'
 /** @typedef {import('./mutant.mjs').Result} Result */
 /** @typedef {(mutant: import('./mutant.mjs').Mutant) => string | undefined} ReasonFor */
 
+/** Measured once, when the sample is drawn: see `SAMPLE_START` in mutant.mjs. */
+const FIRST_SCORE =
+  '**Before any test was written for this sample, its score was 81.7 %:** 80 of 95 for Lua, and 223 of 276 for TypeScript.'
+
 /** @param {readonly Result[]} results a timeout counts as killed */
 export function getScore(results) {
   return results.length === 0 ? 1 : results.filter(({ outcome }) => outcome !== 'survived').length / results.length
@@ -65,15 +69,16 @@ export function reportPage(results, total, reasonFor) {
 <!-- Written by npm run test:mutants. -->
 
 A mutant is a copy of the code with one small injected bug. If no test fails, the tests would also miss that bug in a real change. Of
-${total.toLocaleString('en')} possible mutants of the Lua scripts and the TypeScript core, a fixed sample of ${results.length} is tested. The tests kill
-${results.length - survivors.length} of them (${(getScore(results) * 100).toFixed(1)} %). \`test/mutants/README.md\` explains how to run more.
+${total.toLocaleString('en')} possible mutants of the Lua scripts and the TypeScript core, a fixed sample of ${results.length} is tested, with the quick tests
+only. The database backends, the Redis clients, lock files and the command line are not mutated.
 
-That score includes tests that were written for the sample's survivors. Before them, it was 79 % for Lua and 82 % for TypeScript, which is the
-better estimate for code outside the sample.
+${FIRST_SCORE} That is the estimate for code outside the sample.
+
+With the tests that were then written for its survivors, ${results.length - survivors.length} are killed (${(getScore(results) * 100).toFixed(1)} %). \`test/mutants/README.md\` explains how to run more.
 
 ## Survivors
 
-No test fails for these. Each has a reason, from \`test/mutants/survivors.json\`.
+None of those tests fails for these. Each has a reason, from \`test/mutants/survivors.json\`.
 
 ${entries.join('\n\n')}
 `
