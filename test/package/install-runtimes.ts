@@ -18,7 +18,7 @@ declare module 'vitest' {
 }
 
 /** Runs once, before all tests. It also installs `libraries/`, which several test files would otherwise install at the same time. */
-export default async function setup(project: TestProject): Promise<void> {
+export async function installRuntimes(project: TestProject): Promise<void> {
   const [nodes, bunAndDeno] = await Promise.all([installNodes(), installBunAndDeno(), locatePackage('fastify')])
   project.provide('runtimes', { ...nodes, ...bunAndDeno } as Record<Runtime, string>)
 }

@@ -6,6 +6,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { TestProject } from 'vitest/node'
 import { projectFiles } from '../tidy/project-files.js'
+import { installRuntimes } from './install-runtimes.js'
 import { npm, run } from './run.js'
 
 declare module 'vitest' {
@@ -34,14 +35,15 @@ export default async function setup(project: TestProject): Promise<() => Promise
 }
 
 async function install(project: TestProject, dir: string): Promise<void> {
-  const [{ filename, files }] = JSON.parse(await npm(root, 'pack', '--json', '--pack-destination', dir))
-
-  const app = join(dir, 'app')
-  await installApp(app, join(dir, filename))
-
-  const tools = join(dir, 'tools')
+  const [app, tools] = [join(dir, 'app'), join(dir, 'tools')]
   await cp(join(here, 'tools'), tools, { recursive: true })
-  await npm(tools, 'ci', '--ignore-scripts')
+  const packing = npm(root, 'pack', '--json', '--pack-destination', dir).then((output) => JSON.parse(output)[0])
+  const [{ files }] = await Promise.all([
+    packing,
+    packing.then(({ filename }) => installApp(app, join(dir, filename))),
+    npm(tools, 'ci', '--ignore-scripts', '--prefer-offline'),
+    installRuntimes(project),
+  ])
   // Reuse the project's vitest instead of downloading it again.
   await symlink(join(root, 'node_modules/vitest'), join(tools, 'node_modules/vitest'), 'junction')
   const appWithTools = join(tools, 'app')

@@ -214,8 +214,8 @@ export const SETUPS: Readonly<Record<string, Setup>> = {
       ),
     ]),
   ),
-  'guard(): Drizzle on pg': drizzle('node-postgres'),
-  'guard(): Drizzle on postgres.js': drizzle('postgres-js'),
+  'guard(): Drizzle on pg': { ...drizzle('node-postgres'), matrix: true },
+  'guard(): Drizzle on postgres.js': { ...drizzle('postgres-js'), matrix: true },
   'guard(): Knex': guarded(
     ['knex'],
     `import createKnex from 'knex'
@@ -223,7 +223,7 @@ export const SETUPS: Readonly<Record<string, Setup>> = {
     export const transaction = (work) => knex.transaction(work)
     export const close = () => knex.destroy()`,
   ),
-  'guard(): TypeORM': typeOrm('(work) => source.transaction(work)'),
+  'guard(): TypeORM': { ...typeOrm('(work) => source.transaction(work)'), matrix: true },
   'guard(): a QueryRunner of TypeORM': typeOrm(`async (work) => {
       const runner = source.createQueryRunner()
       await runner.startTransaction()
@@ -260,17 +260,17 @@ export const SETUPS: Readonly<Record<string, Setup>> = {
   'redis 6': nodeRedis('redis-6', 'server'),
   'redis 6: Sentinel': nodeRedis('redis-6', 'Sentinel'),
   'redis 6: Cluster': nodeRedis('redis-6', 'Cluster'),
-  'redis 5': nodeRedis('redis-5', 'server'),
+  'redis 5': { ...nodeRedis('redis-5', 'server'), matrix: true },
   'redis 5: Sentinel': { ...nodeRedis('redis-5', 'Sentinel'), matrix: true },
   'redis 5: Cluster': { ...nodeRedis('redis-5', 'Cluster'), matrix: true },
   'redis 4': nodeRedis('redis-4', 'server'),
   'redis 4: Cluster': { ...nodeRedis('redis-4', 'Cluster'), matrix: true },
-  '@redis/client 6': nodeRedis('@redis/client', 'server'),
-  '@redis/client 5': nodeRedis('redis-client-5', 'server'),
+  '@redis/client 6': { ...nodeRedis('@redis/client', 'server'), matrix: true },
+  '@redis/client 5': { ...nodeRedis('redis-client-5', 'server'), matrix: true },
   'ioredis 6': ioredis('ioredis-6', 'server'),
   'ioredis 6: Sentinel': ioredis('ioredis-6', 'Sentinel'),
   'ioredis 6: Cluster': ioredis('ioredis-6', 'Cluster'),
-  'ioredis 5': ioredis('ioredis-5', 'server'),
+  'ioredis 5': { ...ioredis('ioredis-5', 'server'), matrix: true },
   'ioredis 5: Sentinel': { ...ioredis('ioredis-5', 'Sentinel'), matrix: true },
   'ioredis 5: Cluster': { ...ioredis('ioredis-5', 'Cluster'), matrix: true },
   'iovalkey 0.4': ioredis('iovalkey', 'server'),
@@ -279,7 +279,7 @@ export const SETUPS: Readonly<Record<string, Setup>> = {
   'GLIDE 2.5': glide('GlideClient.createClient({ addresses: [redisAddress] })'),
   'GLIDE 2.5: Cluster': glide('GlideClusterClient.createClient({ addresses: clusterNodes })'),
   'redis 3': callbackRedis('redis-3', 'redisAddress'),
-  'redis 2.8': callbackRedis('redis-2', 'redisAddress'),
+  'redis 2.8': { ...callbackRedis('redis-2', 'redisAddress'), matrix: true },
   'redis 0.7': callbackRedis('redis-07', 'redisAddress.port, redisAddress.host'),
   'haredis 0.2': callbackRedis('haredis', "[redisAddress.host + ':' + redisAddress.port], { log_level: 0 }"),
 }

@@ -12,7 +12,7 @@ export default defineConfig(({ mode }) => ({
   test: {
     include: [mode === 'matrix' ? MATRIX : 'test/package/*.test.ts'],
     exclude: mode === 'matrix' ? [] : [MATRIX],
-    globalSetup: ['./test/support/global-setup.ts', './test/package/install.ts', './test/package/install-runtimes.ts'],
+    globalSetup: ['./test/support/global-setup.ts', './test/package/install.ts'],
     pool: 'forks',
     // The tests mostly wait for other processes.
     maxWorkers: 3,

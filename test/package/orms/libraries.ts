@@ -134,7 +134,7 @@ export const LIBRARIES: Record<string, Library> = {
     root: 'knex',
     close: 'knex.destroy()',
   },
-  Kysely: { ...KYSELY, ci: true },
+  Kysely: KYSELY,
   'Kysely, with a controlled transaction': {
     ...KYSELY,
     wrap: manually(

@@ -1,0 +1,6 @@
+import { testBundlers } from './test-bundlers.js'
+
+testBundlers([
+  ['vite', 'esm'],
+  ['webpack', 'cjs'],
+])
