@@ -1,7 +1,11 @@
+import { EventEmitter } from 'node:events'
 import { afterAll, vi } from 'vitest'
 
 // Runs before each file that shares its process with others. Each gets new modules, so that state such as "warn only once" does not leak.
 vi.resetModules()
+
+// The modules of earlier files have added their own 'exit' listeners, which must not count as a leak of this file.
+process.setMaxListeners(EventEmitter.defaultMaxListeners + process.listenerCount('exit'))
 
 let hasFileEnded = false
 
