@@ -17,6 +17,8 @@ const STALLED_QUEUE_MS = 30_000
 const CONCURRENT_GRANT_MS = 1_000
 /** Claims with a `waitMs` up to this value get no warning, because their timeout error has the same information. */
 const MAX_SILENT_WAIT_MS = 60_000
+/** No caller waits for a lookup. With a short timeout, every waiter would repeat it each second while the store is overloaded. */
+const LOOKUP_TIMEOUT_MS = 30_000
 /** Limits the names that are reported. An application that waits by design, on ever-changing names, would otherwise flood the log. */
 const MAX_REPORTED_NAMES = 5
 /** If a process holds more locks than this, there is no telling which of them are related. */
@@ -65,7 +67,7 @@ export class SlowWaitReporter {
   private async reportSelfDeadlock(pending: PendingClaim, enclosing: ReadonlySet<string>): Promise<void> {
     const { name } = pending.claim
     this.hasReportedSelfDeadlock = true
-    const held = await this.holderLookup.getHolders(name)
+    const held = await this.holderLookup.getHolders(name, LOOKUP_TIMEOUT_MS)
     // The claim may be compatible with the section's lock and be waiting for other holders.
     if (pending.settled || !held.some(({ id }) => enclosing.has(id))) {
       this.hasReportedSelfDeadlock = false
@@ -78,8 +80,7 @@ export class SlowWaitReporter {
   private async reportHolders(pending: PendingClaim): Promise<void> {
     const { name } = pending.claim
     this.reportedNames.add(name)
-    // No caller waits for this lookup. With a short timeout, every waiter would repeat it each second while the store is overloaded.
-    const held = await this.holderLookup.getHolders(name, STALLED_QUEUE_MS)
+    const held = await this.holderLookup.getHolders(name, LOOKUP_TIMEOUT_MS)
     const nowMs = this.clock.now()
     const sinceGrantMs = held.reduce((newest, { ageMs }) => Math.min(newest, ageMs), nowMs - pending.startedAtMs)
     const hasMoved = nowMs - sinceGrantMs > pending.startedAtMs + CONCURRENT_GRANT_MS

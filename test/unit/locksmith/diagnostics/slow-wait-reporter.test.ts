@@ -12,6 +12,11 @@ const createFixture = () => {
   return { clock, store, locksmith: createLocksmith({ store }), another: createLocksmith({ store }) }
 }
 
+function delayQueries(store: TestStore, clock: FakeClock) {
+  const query = store.query.bind(store)
+  return vi.spyOn(store, 'query').mockImplementation((filter) => sleep(clock, 500).then(() => query(filter)))
+}
+
 /** A lock that is garbage-collected while held causes a FORGOTTEN warning, which a later test would collect. */
 const releaseAll = (locks: readonly (HeldLock | Promise<HeldLock>)[]) => Promise.all(locks.map(async (lock) => (await lock).release()))
 
@@ -64,6 +69,17 @@ test('warns once about a nested claim that waits for the lock of its enclosing s
   expect(messages[0]?.message).toMatch(/^Still waiting for lock "a" after [56] s\. It is held by this process/)
 })
 
+test('warns about a nested claim although the store is slow', async () => {
+  const { clock, store, locksmith } = createFixture()
+  delayQueries(store, clock)
+  const messages = await collectEvents('halocksmith:warning', async () => {
+    const nested = locksmith.using('a', () => getRejection(locksmith.acquire('a', { waitMs: 20_000 })))
+    await clock.advance(21_000)
+    await nested
+  })
+  expect(messages).toMatchObject([{ code: 'NESTED' }])
+})
+
 test('does not warn about a nested claim that waits for the same name in another store', async () => {
   const { clock, locksmith, another } = createFixture()
   const outer = createLocksmith({ store: new TestStore({ clock }) })
@@ -79,8 +95,7 @@ test('does not warn about a nested claim that waits for the same name in another
 describe('a claim without a timeout', () => {
   test('queries a slow store only once for the warning', async () => {
     const { clock, store, locksmith, another } = createFixture()
-    const query = store.query.bind(store)
-    const spy = vi.spyOn(store, 'query').mockImplementation((filter) => sleep(clock, 500).then(() => query(filter)))
+    const spy = delayQueries(store, clock)
     const messages = await collectEvents('halocksmith:warning', async () => {
       const held = await another.acquire('a')
       const claim = locksmith.acquire('a')
