@@ -80,13 +80,18 @@ describeEachStore((store) => {
   })
 
   describe('after the store has lost a lock', () => {
-    /** The holder subscribes and verifies its lock within this time, and the store's clock passes the reserved tokens. */
+    /** A locksmith verifies its locks when it subscribes, which would reveal the loss. `once()` subscribes before it starts. */
+    async function createSubscribed() {
+      const locksmith = create()
+      await locksmith.once('subscribe', () => {})
+      return locksmith
+    }
+    /** Tokens follow the store's clock, which must pass the reserved tokens before the loss. */
     const loseData = () => delay(200).then(async () => void (await store.loseLocks()))
 
     const title = store.polls ? 'the next local request reveals the loss' : 'a local handoff has a smaller token than the new holder'
     test(title, async () => {
-      const [stale, other] = [create(), create()]
-      await stale.once('subscribe', () => {})
+      const [stale, other] = [await createSubscribed(), create()]
       const first = await stale.acquire('mutex')
       await loseData()
       const current = await other.acquire('mutex')
@@ -104,7 +109,7 @@ describeEachStore((store) => {
     })
 
     test('a lost permit is not handed off with a token of a newer permit', async () => {
-      const [stale, other] = [create(), create()]
+      const [stale, other] = [await createSubscribed(), create()]
       const pool = stale.semaphore('pool', 2)
       const lost = await pool.acquire()
       await loseData()
@@ -124,7 +129,7 @@ describeEachStore((store) => {
       ['read', 'write'],
       ['permits', 'permits'],
     ] as const)('the holder (%s) is aborted before its locksmith starts another (%s)', async (firstMode, secondMode) => {
-      const locksmith = create()
+      const locksmith = await createSubscribed()
       const locks = { ...locksmith.readWriteLock('twice'), permits: locksmith.semaphore('twice', 1) }
       const { signal } = await locks[firstMode].acquire()
       await loseData()
