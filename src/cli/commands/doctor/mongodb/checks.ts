@@ -2,12 +2,14 @@
 
 import type { Locksmith } from '../../../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../../../options/locksmith.js'
+import { toUrlText } from '../../../../store/misplaced-options.js'
 import { MongodbBackend } from '../../../../store/mongodb/mongodb-backend.js'
 import type { MongodbSettings } from '../../../../store/mongodb/options.js'
 import { wallMs } from '../../../../util/time/native-timers.js'
 import { type Finding, note, warning } from '../finding.js'
 import { checkClockSkew } from '../latency.js'
 import { checkRecordStore } from '../record-store.js'
+import { checkMemberClocks } from './member-clocks.js'
 
 const ARBITER = warning(
   'the replica set has an arbiter',
@@ -22,18 +24,21 @@ const SHARDED = warning(
 
 export function checkMongodb(locksmith: Locksmith, settings: MongodbSettings, options: LocksmithOptions): Promise<Finding[]> {
   const backend = new MongodbBackend(settings)
-  return checkRecordStore(locksmith, options, 'docs/mongodb.md', () => checkServer(backend)).finally(() => backend.close())
+  return checkRecordStore(locksmith, options, 'docs/mongodb.md', () => checkServer(backend, toUrlText(options.url) as string)).finally(() =>
+    backend.close(),
+  )
 }
 
-async function checkServer(backend: MongodbBackend): Promise<Finding[]> {
+async function checkServer(backend: MongodbBackend, url: string): Promise<Finding[]> {
   const { version } = await backend.command({ buildInfo: 1 })
   const beforeMs = wallMs()
-  const { setName, arbiters = [], msg, localTime } = await backend.command({ hello: 1 })
+  const { setName, hosts = [], arbiters = [], msg, localTime } = await backend.command({ hello: 1 })
   const topology = setName === undefined ? 'the server is standalone, so guard() is not available' : `the replica set is ${setName}`
   return [
     note(`the store is MongoDB ${version}, collection ${backend.table}`),
     msg === 'isdbgrid' ? SHARDED : note(topology),
     ...(arbiters.length > 0 ? [ARBITER] : []),
     ...checkClockSkew('the server', Number(localTime), beforeMs),
+    ...(await checkMemberClocks(url, hosts)),
   ]
 }
