@@ -1,6 +1,6 @@
 /**
  * `guard()` on MySQL and MongoDB. The transaction first locks a guard record, and the store then marks the lock if the caller still holds
- * it. A marked lock is granted only after the store has written the guard record, which it cannot do until the transaction has ended.
+ * it. A marked lock is granted only after the store has found the guard record unlocked, and so after the transaction has ended.
  */
 
 import { readOption } from '../checks.js'

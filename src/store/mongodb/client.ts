@@ -4,7 +4,6 @@ import { AbortController } from '../../util/time/native-timers.js'
 
 interface Session {
   startTransaction(options: object): void
-  commitTransaction(): Promise<unknown>
   endSession(): Promise<unknown>
 }
 
@@ -20,7 +19,7 @@ export type Reply = Record<string, any>
 export interface Request {
   readonly command: object
   readonly options: object
-  /** The options of a transaction for this command alone. */
+  /** The options of a transaction for this command alone. It is never committed. */
   readonly transaction?: object | undefined
 }
 
@@ -70,9 +69,7 @@ export class ClientRunner implements CommandRunner {
     const session = db.client.startSession()
     try {
       session.startTransaction(transaction)
-      const reply = await db.command(command, { ...options, session })
-      if (reply.writeErrors === undefined) await session.commitTransaction()
-      return reply
+      return await db.command(command, { ...options, session })
     } finally {
       await session.endSession()
     }

@@ -4,6 +4,7 @@ import { matchesCode, TLS_CODES, TRANSIENT_TLS_CODES } from '../network-codes.js
 import { StoreFailure, type StoreFailureKind } from '../store.js'
 
 export const DUPLICATE_KEY = 11_000
+export const TIME_LIMIT_EXCEEDED = 50
 export const WRITE_CONFLICT = 112
 
 interface ErrorClass {
@@ -17,7 +18,7 @@ interface ErrorClass {
 const ERROR_CLASSES: readonly ErrorClass[] = [
   // Network errors and timeouts within the deployment, a shutdown, an interruption, and transient errors of transactions.
   {
-    codes: [6, 7, 24, 50, 89, 91, 133, 134, 246, 251, 262, 9_001, 11_600, 11_601, WRITE_CONFLICT, ...TRANSIENT_TLS_CODES],
+    codes: [6, 7, 24, 89, 91, 133, 134, 246, 251, 262, 9_001, 11_600, 11_601, TIME_LIMIT_EXCEEDED, WRITE_CONFLICT, ...TRANSIENT_TLS_CODES],
     kind: 'unreachable',
   },
   { codes: [189, 10_107, 11_602, 13_435, 13_436], kind: 'unreachable', text: 'the server is not the primary. Connect to the replica set' },

@@ -5,14 +5,15 @@ import type { BuiltInBackend, GuardBackend, RecordReservation, RecordWrite, Stor
 import { openRecordStore } from '../records/record-engine.js'
 import { type LockStore, StoreFailure } from '../store.js'
 import type { CommandRunner, Reply } from './client.js'
-import { DUPLICATE_KEY, translateMongodbError, WRITE_CONFLICT } from './failures.js'
+import { DUPLICATE_KEY, TIME_LIMIT_EXCEEDED, translateMongodbError, WRITE_CONFLICT } from './failures.js'
 import type { MongodbSettings } from './options.js'
 
 /** The timeout is shorter than the store's, so that its error has the cause. */
 const WRITE_CONCERN = { w: 'majority', j: true, wtimeout: 3_000 }
 const OPTIONS = { readPreference: 'primary', promoteValues: true, promoteLongs: true, useBigInt64: false, raw: false }
-/** A lock is granted by a later write, which also makes this one durable. */
 const PROBE_TRANSACTION = { readPreference: 'primary', readConcern: { level: 'local' }, writeConcern: { w: 1 } }
+/** How long the write of a mark waits for a transaction that has locked the guard record since the probe. */
+const MARK_WAIT_MS = 200
 /** A reply is cut off at 16 MB. One with fewer characters than this had room for another record. */
 const FULL_REPLY_LENGTH = 1_000_000
 
@@ -93,13 +94,26 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     throw new StoreFailure('refused', `${this.label} is a standalone server, which has no transactions. Use a replica set`)
   }
 
-  async isLocked(key: string, expiresAtMs: number): Promise<boolean> {
-    return !(await this.tryWriteGuard({ _id: key }, { expiresAt: expiresAtMs }))
+  async isLocked(key: string): Promise<boolean> {
+    return (await this.probeGuard({ _id: key })) === 'locked'
   }
 
-  /** Writes nothing if another process has revoked this mark, because that would conflict with the next holder's transaction. */
-  tryRevoke(key: string, mark: number, expiresAtMs: number): Promise<boolean> {
-    return this.tryWriteGuard({ _id: key, version: { $not: { $gte: mark } } }, { version: mark, expiresAt: expiresAtMs })
+  /**
+   * The probe decides, and guarded transactions expose older snapshots by their own writes. The stored mark only keeps the late probe of
+   * another process from conflicting with the next holder's transaction.
+   */
+  async tryRevoke(key: string, mark: number, expiresAtMs: number): Promise<boolean> {
+    const q = { _id: key, version: { $not: { $gte: mark } } }
+    const status = await this.probeGuard(q)
+    if (status !== 'free') return status === 'skipped'
+    // Not an upsert, which ignores `maxTimeMS` while it waits for a transaction's insert.
+    const updates = [{ q, u: { $set: { version: mark, expiresAt: expiresAtMs } } }]
+    await this.command({ update: this.collection, updates, maxTimeMS: MARK_WAIT_MS, writeConcern: { w: 1 } }).catch(
+      (error: StoreFailure) => {
+        if (error.replyCode !== `${TIME_LIMIT_EXCEEDED}`) throw error
+      },
+    )
+    return true
   }
 
   disconnect(): void {
@@ -132,13 +146,19 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     })
   }
 
-  /** In a transaction, a conflict fails at once. A plain write would wait, and one that changes nothing would not conflict. */
-  private async tryWriteGuard(q: object, fields: object): Promise<boolean> {
-    if (!this.hasTransactions) return true
-    const updates = [{ q, u: { $set: { ...fields, heldUntil: 0 }, $inc: { writes: 1 } }, upsert: true }]
-    return this.command({ update: this.collection, updates }, PROBE_TRANSACTION).then(
-      () => true,
-      (error: StoreFailure) => (error.replyCode === `${WRITE_CONFLICT}` ? false : Promise.reject(error)),
+  /**
+   * Tries to write a guard record in a transaction, where a conflict fails at once. A transaction outlives its connection, so it must not
+   * depend on a second command: the last statement always fails with a duplicate key, which makes the server abort it.
+   *
+   * @returns `skipped` if the record exists and does not match `q`, or the server has no transactions
+   */
+  private async probeGuard(q: { readonly _id: string }): Promise<'locked' | 'free' | 'skipped'> {
+    if (!this.hasTransactions) return 'skipped'
+    const write = { q, u: { $inc: { writes: 1 } }, upsert: true }
+    const abort = { ...write, q: { _id: q._id, writes: { $exists: false } } }
+    return this.command({ update: this.collection, updates: [write, abort] }, PROBE_TRANSACTION).then(
+      ({ writeErrors }) => (writeErrors[0].index === 0 ? 'skipped' : 'free'),
+      (error: StoreFailure) => (error.replyCode === `${WRITE_CONFLICT}` ? 'locked' : Promise.reject(error)),
     )
   }
 

@@ -34,7 +34,6 @@ async function run({ command, options, transaction }) {
   try {
     session?.startTransaction(transaction)
     const { $clusterTime, ...reply } = await db.command(command, { ...options, session })
-    if (reply.writeErrors === undefined) await session?.commitTransaction()
     return { reply, databaseName: db.databaseName }
   } finally {
     await session?.endSession()

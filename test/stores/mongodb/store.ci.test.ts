@@ -1,12 +1,16 @@
 import { MongoClient } from 'mongodb'
-import { beforeAll, describe } from 'vitest'
+import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { guard } from '../../../src/fence/index.js'
-import { createLocksmith } from '../../../src/index.js'
-import { useRecordServer } from '../../support/servers/record-servers.js'
+import { createLocksmith, type HeldLock } from '../../../src/index.js'
+import { ClientRunner } from '../../../src/store/mongodb/client.js'
+import { useLocksmiths } from '../../support/locksmiths.js'
+import { type MongodbServer, useRecordServer } from '../../support/servers/record-servers.js'
 import { testGuard, transactOnSession } from '../../support/store/guard-suite.js'
+import { testInterruptedGrant } from '../../support/store/interrupted-grant.js'
 import { testBasics } from '../../support/store/record-suite.js'
 
-const mongodb = useRecordServer('mongodb-replica-set')
+const mongodb = useRecordServer<MongodbServer>('mongodb-replica-set')
+const create = useLocksmiths(mongodb)
 
 describe('a replica set', () => testBasics(mongodb))
 
@@ -19,5 +23,44 @@ describe('guard()', () => {
   testGuard(() => {
     const transact = transactOnSession(client, client.db().collection('counter'))
     return { guard, create: () => createLocksmith({ client }), transact, outside: client.startSession() }
+  })
+
+  const commitGuarded = (lock: HeldLock) => client.withSession((session) => session.withTransaction(() => guard(lock, session)))
+  testInterruptedGrant(mongodb, commitGuarded)
+
+  test.each(['commit', 'abort'] as const)('a transaction that begins after the probe prevents a steal (%s)', async (end) => {
+    const lock = await create().acquire(end)
+    await using session = client.startSession()
+    session.startTransaction()
+    await guard(lock, session)
+    await session[`${end}Transaction`]()
+    const { run } = ClientRunner.prototype
+    const spy = vi.spyOn(ClientRunner.prototype, 'run').mockImplementation(async function (this: ClientRunner, request) {
+      const reply = await run.call(this, request)
+      if (request.transaction === undefined || session.inTransaction()) return reply
+      session.startTransaction()
+      await guard(lock, session)
+      return reply
+    })
+    const disconnect = vi.spyOn(ClientRunner.prototype, 'disconnect')
+    onTestFinished(() => void vi.restoreAllMocks())
+    const thief = create({ client })
+    const steal = () => thief.locks.request(end, { steal: true }, () => 'stolen')
+    await expect(steal()).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+    expect(disconnect, 'no request has timed out').not.toHaveBeenCalled()
+    spy.mockRestore()
+    await session.commitTransaction()
+    expect(await steal()).toBe('stolen')
+  })
+
+  test('the transaction of a dead holder blocks the lock until the server aborts it', async () => {
+    const setLifetime = (seconds: number) => mongodb.server.command({ setParameter: 1, transactionLifetimeLimitSeconds: seconds })
+    await setLifetime(2)
+    onTestFinished(async () => void (await setLifetime(60)))
+    await using session = client.startSession()
+    session.startTransaction()
+    await create({ client }).using('abandoned', (lock) => guard(lock, session))
+    await create({ client }).acquire('abandoned')
+    await expect(session.commitTransaction()).rejects.toMatchObject({ codeName: 'NoSuchTransaction' })
   })
 })

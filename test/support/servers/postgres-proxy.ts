@@ -19,6 +19,7 @@ export class PostgresProxy {
   #silent = false
   #repliesToLose = 0
   #delayMs = 0
+  #onReply = () => {}
   /** Total number of connections accepted. */
   acceptedCount = 0
   /** How many times the server has started to reply to a client, on all connections. */
@@ -79,9 +80,18 @@ export class PostgresProxy {
     for (const { toServer, toClient } of this.#openConnections) for (const pipe of [toServer, toClient]) pipe.hold()
   }
 
+  /** Calls {@link blackHole} just before the `count`th reply from now is forwarded, and then resolves. */
+  blackHoleAtReply(count: number): Promise<void> {
+    const lastRoundTrip = this.roundTripCount + count
+    return new Promise((resolve) => {
+      this.#onReply = () => void (this.roundTripCount === lastRoundTrip && resolve(this.blackHole()))
+    })
+  }
+
   /** Delivers the held traffic and resumes forwarding. */
   heal(): void {
     this.#silent = false
+    this.#onReply = () => {}
     for (const { toServer, toClient } of this.#openConnections) for (const pipe of [toServer, toClient]) pipe.release()
   }
 
@@ -139,6 +149,7 @@ export class PostgresProxy {
     server.on('data', (bytes) => {
       if (awaitsReply) this.roundTripCount += 1
       awaitsReply = false
+      this.#onReply()
       if (this.#repliesToLose === 0) return toClient.push(bytes)
       this.#repliesToLose -= 1
       connection.cut()
