@@ -27,14 +27,15 @@ async function main(args: readonly string[]): Promise<CliResult> {
   hideArguments(args)
   const parsed = parseCommandLine(rest, getCommandOptions(name))
   const { validate, execute } = await command.load()
-  validate(parsed)
-  const options = getStoreOptions(parsed)
   // The default listener would print the library's warnings a second time, with the process id.
   process.removeAllListeners('warning')
   // Cron would send mail for every warning about a long wait.
   if (!process.stderr.isTTY) muteWarning('WAITING')
-  // `doctor` reports warnings as findings instead.
-  const stopPrintingWarnings = name === 'doctor' ? undefined : printWarnings()
+  // `doctor` reports warnings as findings instead, and completion must not write into the line that the user is typing.
+  const stopPrintingWarnings = name === 'doctor' || name === '__names' ? undefined : printWarnings()
+  // Only the first validation of an option emits its warning.
+  validate(parsed)
+  const options = getStoreOptions(parsed)
   const locksmith = createLocksmith(options)
   const removeShutdownHandlers = installShutdownHandlers(() => locksmith.close())
   try {

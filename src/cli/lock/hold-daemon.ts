@@ -32,6 +32,8 @@ async function holdLock({ args, lease, pid, options, isVerbose, isInteractive }:
   if (!isInteractive) muteWarning('WAITING')
   const script = new CallingProcess(pid)
   const locksmith = createLocksmith(options)
+  // Not earlier, because `hold` has printed the warnings about the options.
+  printWarnings()
   if (isVerbose) printGrants()
   onLockEvent('halocksmith:waiting', () => void reportWaiting(locksmith, args.name, isInteractive))
   try {
@@ -140,5 +142,4 @@ function toFailureReply(error: unknown, args: HoldArgs): HoldReply {
 // A supervisor such as systemd sends SIGTERM to all processes at once. The script needs the lock until it has finished shutting down.
 for (const signal of FORWARDED_SIGNALS) process.on(signal, () => {})
 process.removeAllListeners('warning')
-printWarnings()
 process.once('message', (request) => void holdLock(request as HoldRequest))

@@ -4,13 +4,14 @@ import type { Locksmith } from '../../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../../options/locksmith.js'
 import { type BuiltInProvider, resolveStoreOptions } from '../../../store/factory.js'
 import { withProcessAlive } from '../../../util/process/keep-alive.js'
+import { Warnings } from '../../../warnings.js'
 import type { ParsedArgs } from '../../args/options.js'
 import { UsageError } from '../../args/usage.js'
 import { type CliResult, EXIT } from '../../output/cli-result.js'
 import { createStyler, escapeMultiline, type TextStyle, toSafeJson } from '../../output/table.js'
 import { getTerminalInfo } from '../../output/terminal.js'
 import { checkDirectory } from './file/missing-store.js'
-import type { Finding } from './finding.js'
+import { type Finding, warning } from './finding.js'
 import { checkMongodb } from './mongodb/checks.js'
 import { checkMysql } from './mysql/checks.js'
 import { checkPostgres } from './postgres/checks.js'
@@ -42,8 +43,15 @@ export function validateDoctorArgs({ positionals }: ParsedArgs): void {
 }
 
 export async function doctorCommand(locksmith: Locksmith, { values }: ParsedArgs, options: LocksmithOptions): Promise<CliResult> {
-  const { provider, settings } = resolveStoreOptions(options)
-  const findings = await withProcessAlive(() => CHECKS[provider.name as keyof typeof CHECKS](locksmith, settings as never, options))
+  const findings: Finding[] = []
+  // A new destination receives the warnings that the first validation of the options has already emitted.
+  const warnings = new Warnings(({ code, message }) =>
+    findings.push(
+      warning(message, 'The store may not be configured as you intended.', `See docs/troubleshooting.md#${code.toLowerCase()}.`),
+    ),
+  )
+  const { provider, settings } = warnings.run(() => resolveStoreOptions(options))
+  findings.push(...(await withProcessAlive(() => CHECKS[provider.name as keyof typeof CHECKS](locksmith, settings as never, options))))
   const code = Math.max(...findings.map(({ level }) => EXIT_CODES[level]))
   return { code, output: values.json ? toSafeJson(findings) : findings.map(formatFinding).join('\n') }
 }

@@ -1,0 +1,32 @@
+import { beforeEach, expect, test } from 'vitest'
+import { createTempDir } from '../support/file/temp-dir.js'
+import { useCli } from '../support/processes/cli.js'
+
+const WARNING = /contains \$STATE_DIR, which is not expanded/g
+const backend = { url: '' }
+beforeEach(() => {
+  backend.url = `file:${createTempDir()}/$STATE_DIR/locks`
+})
+const { start, call, shell } = useCli(backend)
+
+test.each(['run x -- true', 'hold x', 'ls', 'show x', 'top', 'release --yes x', 'forget x'])('%s warns once', async (command) => {
+  const { code, out, err } = await shell(`halocksmith ${command}; exit $?`).exited
+  expect(code).toBe(0)
+  expect(err.match(WARNING)).toHaveLength(1)
+  expect(out).not.toMatch(WARNING)
+})
+
+test('dashboard warns', async () => {
+  await start(['dashboard', '--port', '0']).waitForOutput(/which is not expanded/)
+})
+
+test('doctor reports the warning as a finding', async () => {
+  const { code, out, err } = await call('doctor', '--json')
+  expect({ code, err }).toEqual({ code: 1, err: '' })
+  expect(JSON.parse(out)[0]).toMatchObject({ level: 'warning', remedy: 'See docs/troubleshooting.md#directory_name.' })
+  expect(out.match(WARNING)).toHaveLength(1)
+})
+
+test('completion prints no warning', async () => {
+  expect(await start(['__names', 'fish'], { input: 'halocksmith\0show\0\0' }).exited).toMatchObject({ code: 0, err: '' })
+})
