@@ -16,6 +16,26 @@ export function normalizeDatabaseUrl(option: string, text: string, form: string)
   return url
 }
 
+export interface DatabaseUrl extends Readonly<Record<'host' | 'port' | 'user' | 'password' | 'database', string>> {
+  readonly parameters: URL['searchParams']
+}
+
+/** Splits and decodes a result of {@link normalizeDatabaseUrl}. A missing part is empty. */
+export function splitDatabaseUrl(normalized: string): DatabaseUrl {
+  const text = normalized.replaceAll(' ', '%20')
+  const isStandard = URL.canParse(text)
+  const url = new URL(isStandard ? text : text.replace('@/', '@host/'))
+  const decode = (part: string) => (isDecodable(part) ? decodeURIComponent(part) : part)
+  return {
+    host: isStandard ? decode(url.hostname.replace(/^\[|\]$/g, '')) : '',
+    port: url.port,
+    user: decode(url.username),
+    password: decode(url.password),
+    database: decode(url.pathname.slice(1)),
+    parameters: url.searchParams,
+  }
+}
+
 const AMBIGUOUS =
   'is not a valid URL, and the @ that ends the password is ambiguous. Check the host and port, percent-encode the password with encodeURIComponent(), and write any @ in a query parameter as %40'
 

@@ -1,9 +1,11 @@
 /** Validates the options of the MongoDB store. The driver parses the URL. */
 
+import { unescape as percentDecode } from 'node:querystring'
 import { checkObject, rejectUnknownOptions } from '../../checks.js'
 import { LockOptionError, REDACTED } from '../../errors.js'
 import { toUrlText } from '../misplaced-options.js'
 import type { CommonStoreOptions } from '../provider.js'
+import { checkSeparators, createConflictError } from '../url-parameters.js'
 import { ClientRunner, type CommandRunner, toDbGetter } from './client.js'
 import { ThreadRunner } from './thread-runner.js'
 
@@ -39,5 +41,14 @@ export function resolveMongodbOptions({ url, client }: CommonStoreOptions, optio
   const text = (toUrlText(url) as string).replace(/^[^:]+/, (scheme) => scheme.toLowerCase())
   const [, address] = URL_PATTERN.exec(text) ?? []
   if (address === undefined) throw new LockOptionError('url', REDACTED, INVALID_URL)
+  checkParameters(text)
   return { createRunner: () => new ThreadRunner(text), address, collection, prefix }
+}
+
+/** The driver rejects unknown parameters itself, but ignores `dbName` if the path names a database. */
+function checkParameters(url: string): void {
+  const [, tls = `${url.startsWith('mongodb+srv:')}`] = /^[^?#]*\?(?:[^#]*&)?(?:tls|ssl)=(\w+)/i.exec(url) ?? []
+  checkSeparators('url', url, tls === 'true')
+  const [, path = '', dbName = ''] = /^[^/]*\/\/[^/?]*\/([^?]+)\?(?:.*&)?dbName=([^&#]+)/i.exec(url) ?? []
+  if (percentDecode(path) !== percentDecode(dbName)) throw createConflictError('url', 'database')
 }

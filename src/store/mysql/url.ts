@@ -4,14 +4,21 @@
  */
 
 import { readFileSync } from 'node:fs'
-import { URL } from 'node:url'
 import { LockOptionError, REDACTED } from '../../errors.js'
-import { normalizeDatabaseUrl } from '../database-url.js'
+import { type DatabaseUrl, normalizeDatabaseUrl, splitDatabaseUrl } from '../database-url.js'
+import {
+  checkSeparators,
+  createConflictError,
+  getLocationPart,
+  isSameLocation,
+  reportUnsupportedLocation,
+  simplify,
+} from '../url-parameters.js'
 import type { ConnectionConfig } from './pool.js'
 
 const FORM = 'mysql://user:password@host:3306/database'
 /** The parameters of mysql2 that affect how it connects. Those that configure pools or results are dropped. */
-const TEXT_PARAMETERS = ['socketPath', 'localAddress', 'serverPublicKey', 'password2', 'password3']
+const TEXT_PARAMETERS = ['localAddress', 'serverPublicKey', 'password2', 'password3']
 const JSON_PARAMETERS = ['connectTimeout', 'compress', 'insecureAuth', 'enableCleartextPlugin', 'allowPublicKeyRetrieval']
 
 const ENCRYPT = { rejectUnauthorized: false }
@@ -24,33 +31,52 @@ const MODES = new Map<string, object | false>([
   ['verifyca', { rejectUnauthorized: true }],
 ])
 
-const simplify = (text: string): string => text.toLowerCase().replace(/[-_]/g, '')
-
 function reject(reason: string, cause?: unknown): never {
   throw new LockOptionError('url', REDACTED, reason, { cause })
 }
 
-/** @throws LockOptionError if the URL is invalid, or has a TLS parameter that cannot be honored */
+/** @throws LockOptionError if the URL is invalid, or has a parameter for TLS or the server that cannot be honored */
 export function parseMysqlUrl(text: string): ConnectionConfig {
-  const normalized = normalizeDatabaseUrl('url', text, FORM).replaceAll(' ', '%20')
-  const url = new URL(URL.canParse(normalized) ? normalized : normalized.replace('@/', '@localhost/'))
-  const parameters = url.searchParams
+  const normalized = normalizeDatabaseUrl('url', text, FORM)
+  const url = splitDatabaseUrl(normalized)
+  const { parameters } = url
+  const ssl = toSslOption([...parameters].map(([name, value]) => [simplify(name), value]))
+  checkSeparators('url', normalized, Object(ssl).verifyIdentity === true)
   const pick = (names: readonly string[], parse: (value: string) => unknown) =>
     Object.fromEntries([...parameters].filter(([name]) => names.includes(name)).map(([name, value]) => [name, parse(value)]))
   const options = {
-    host: decode(url.hostname.replace(/^\[|\]$/g, '')) || 'localhost',
-    port: Number(url.port || 3306),
-    user: decode(url.username) || parameters.get('user'),
-    password: decode(url.password) || parameters.get('password'),
-    database: decode(url.pathname.slice(1)),
-    // Prisma's names.
-    socketPath: parameters.get('socket') ?? undefined,
+    ...toLocation(url),
+    user: url.user || parameters.get('user'),
+    password: url.password || parameters.get('password'),
+    // Prisma's name.
     connectTimeout: Number(parameters.get('connect_timeout')) * 1_000 || undefined,
     ...pick(TEXT_PARAMETERS, String),
     ...pick(JSON_PARAMETERS, parseJson),
-    ssl: toSslOption([...parameters].map(([name, value]) => [simplify(name), value])),
+    ssl,
   }
   return options
+}
+
+/** Parameters supply the parts that the rest of the URL leaves out. A socket takes precedence over the host and port, as in mysql2. */
+function toLocation({ host, port, database, parameters }: DatabaseUrl): ConnectionConfig {
+  const location = { host, port, database, socket: '' }
+  const unsupported: string[] = []
+  for (const [name, value] of parameters) {
+    const named = getLocationPart(name)
+    const part = named === 'host' && value.startsWith('/') ? 'socket' : named
+    if (part === undefined || value === '') continue
+    if (part === 'indirect') unsupported.push(name)
+    else if (location[part] === '') location[part] = value
+    else if (!isSameLocation(part, location[part], value)) throw createConflictError('url', part)
+  }
+  for (const name of unsupported) reportUnsupportedLocation('url', name, location.host !== '' || location.socket !== '')
+  if (!/^\d*$/.test(location.port) || Number(location.port) > 65_535) reject('must have a port from 1 to 65535')
+  return {
+    host: location.host || 'localhost',
+    port: Number(location.port || 3306),
+    database: location.database,
+    socketPath: location.socket || undefined,
+  }
 }
 
 function toSslOption(parameters: readonly (readonly [string, string])[]): object | string | undefined {
@@ -88,13 +114,5 @@ function parseJson(value: string): unknown {
     return JSON.parse(value)
   } catch {
     return value
-  }
-}
-
-function decode(text: string): string {
-  try {
-    return decodeURIComponent(text)
-  } catch {
-    return text
   }
 }

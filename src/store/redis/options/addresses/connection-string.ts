@@ -4,6 +4,7 @@
  */
 
 import { LockOptionError, REDACTED } from '../../../../errors.js'
+import { findWrongSeparator } from '../../../url-parameters.js'
 import {
   EMPTY_VALUE_REASON,
   isUnsetPlaceholder,
@@ -150,6 +151,9 @@ function parseQueryParameters(query: string, reject: RejectAddress): ServerSetti
     if (parse === undefined) reject(`has an unknown parameter${isSafeToPrint ? ` "${name}"` : ''}. Valid parameters: ${KNOWN_PARAMETERS}`)
     const settings = parse(percentDecode(parameter.slice(equals + 1), reject))
     if (settings === undefined) reject(`has an invalid value for the parameter ${name}`)
+    // Only a user name or password can hide another parameter, because the other values are validated.
+    const mistake = findWrongSeparator(`?${parameter}`, false)
+    if (mistake !== undefined) reject(mistake)
     seen.add(name)
     return [settings]
   })
