@@ -152,3 +152,12 @@ test('sends the host name with SNI so that proxies can route the connection', as
   for (const name of ['localhost', host]) await (await connectTo(name).acquire('a')).release()
   expect(names).toEqual(['localhost', false])
 })
+
+test('does not accept a certificate for localhost in place of an IP address', async () => {
+  startWaitsAtFirstReply()
+  const server = createServer({ cert: read('named.pem'), key: read('named.key') }, (socket) => socket.on('error', () => {}))
+  await new Promise<void>((resolve) => server.listen(0, host, resolve))
+  cleanups.push(() => server.close())
+  const locksmith = open({ url: `rediss://${host}:${(server.address() as AddressInfo).port}`, redis: { socket: { ca } } })
+  expect((await getRejection(locksmith.acquire('a', { waitMs: 300 }))).message).toContain(`IP: ${host} is not in`)
+})

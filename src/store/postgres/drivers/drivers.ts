@@ -2,7 +2,6 @@
 
 import { optionalRequire } from '../../../util/process/optional-require.js'
 import { StoreFailure } from '../../store.js'
-import { CONNECT_TIMEOUT_MS } from './connect-timeout.js'
 import type { PostgresDriver } from './driver-connection.js'
 import { createPgDriver, isPgPool, type PgPool } from './pg-driver.js'
 import { createPostgresJsDriver, isPostgresJs } from './postgres-js-driver.js'
@@ -32,5 +31,5 @@ export function createDriverForUrl(url: string, option: keyof typeof MISSING_PG 
     if (loaded === undefined) throw new StoreFailure('refused', MISSING_PG[option], error)
     return { Client: loaded.Client, options }
   }
-  return createPgDriver(getPool, CONNECT_TIMEOUT_MS)
+  return createPgDriver(getPool, 'url')
 }

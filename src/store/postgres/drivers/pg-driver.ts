@@ -3,8 +3,9 @@
 import { randomUUID } from 'node:crypto'
 import { isIPv6 } from 'node:net'
 import { StoreFailure } from '../../store.js'
+import { setTlsIdentity } from '../../tls-identity.js'
 import { toLoginFailure } from '../failures.js'
-import { type ConnectAttempt, withConnectTimeout } from './connect-timeout.js'
+import { CONNECT_TIMEOUT_MS, type ConnectAttempt, withConnectTimeout } from './connect-timeout.js'
 import {
   BACKEND_PID_SQL,
   type DriverConnection,
@@ -59,13 +60,16 @@ export function isPgPool(client: unknown): client is PgPool {
 
 /**
  * @param getPool called for each connection, because applications rotate passwords by changing the pool's options
- * @param defaultTimeoutMs applies if the settings have no connection timeout
+ * @param source the option that supplied the settings
  */
-export function createPgDriver(getPool: () => PgPool, defaultTimeoutMs = POOL_TIMEOUT_MS): PostgresDriver {
+export function createPgDriver(getPool: () => PgPool, source: 'client' | 'url' = 'client'): PostgresDriver {
+  const defaultTimeoutMs = source === 'url' ? CONNECT_TIMEOUT_MS : POOL_TIMEOUT_MS
   const attempt = async (withHooks: boolean, ...[events, signal]: Parameters<ConnectAttempt>): ReturnType<ConnectAttempt> => {
     const pool = getPool()
     const client = createClient(pool, driver.address)
     if (client.host !== undefined) driver.address = `${isIPv6(client.host) ? `[${client.host}]` : client.host}:${client.port}`
+    // For older versions of `pg`. A pool has no option that asks for this check, so it accepts what the application's connections do.
+    if (source === 'url') setTlsIdentity(client.connection?.stream, client.host)
     client.on('error', events.onClosed)
     client.on('end', () => events.onClosed(new Error('the connection was closed')))
     client.on('notification', ({ channel, payload = '' }: { channel: string; payload?: string }) => events.onNotification(channel, payload))

@@ -1,10 +1,16 @@
+import { createRequire } from 'node:module'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { inspect } from 'node:util'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { HOST } from '../../../../scripts/postgres-server.mjs'
 import { freePort } from '../../../../scripts/redis-server.mjs'
+import { createDriverForUrl } from '../../../../src/store/postgres/drivers/drivers.js'
+import { installPinned } from '../../../support/install.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { stopPolling } from '../../../support/processes/polling.js'
 import { type TestDatabase, usePostgres } from '../../../support/servers/postgres.js'
+import { startPostgresGateway } from '../../../support/servers/postgres-gateway.js'
 import { expectNoSecret, expectPermanentError } from '../../../support/servers/postgres-locks.js'
 import { PASSWORD } from '../../../support/servers/postgres-server.js'
 import { tlsFile } from '../../../support/servers/tls.js'
@@ -38,6 +44,24 @@ describe('over TLS', () => {
     expect(new Set(await encrypted(database))).toEqual(new Set([true]))
     await settles(Promise.all([lock.release(), waiting]))
   })
+
+  test.each(['pg', 'pg-8.11'])(
+    '%s does not accept a certificate for localhost in place of an IP address',
+    { timeout: 120_000 },
+    async (name) => {
+      const modules = await installPinned(fileURLToPath(new URL('../../../support/databases', import.meta.url)))
+      const { Pool } = createRequire(import.meta.url)(join(modules, name))
+      const url = new URL(`${(await postgres.createDatabase()).url()}?sslmode=verify-full&${CA}`)
+      const gateway = await startPostgresGateway(Number(url.port))
+      onTestFinished(gateway.close)
+      url.port = `${gateway.port}`
+      const connecting = createDriverForUrl(url.href, 'url', new Pool()).connect(
+        { onClosed() {}, onNotification() {} },
+        new AbortController().signal,
+      )
+      await expect(connecting).rejects.toThrow(/IP: 127.0.0.1 is not in/)
+    },
+  )
 
   test('rejects a certificate from an untrusted authority', async () => {
     const database = await postgres.createDatabase()
