@@ -1,7 +1,8 @@
 /** The store's one connection, which is opened on demand and does not keep the process alive. It never occupies the application's pool. */
 
 import { closedFailure } from '../store.js'
-import { isConflict, translateMysqlError } from './failures.js'
+import { setTlsIdentity } from '../tls-identity.js'
+import { isConflict, READ_ONLY, translateMysqlError } from './failures.js'
 import type { MysqlSettings } from './options.js'
 import type { Pool, PoolConnection } from './pool.js'
 
@@ -16,6 +17,8 @@ const QUERY_OPTIONS = {
 }
 /** The isolation level stays as it is: with statement-based logging, READ COMMITTED cannot write. */
 const SETUP_SQL = 'SET autocommit = 1, innodb_lock_wait_timeout = 1, sql_select_limit = 1000000, sql_safe_updates = 0'
+/** The server exempts administrators from `read_only`, so the statements check it. Its value is a number or a word, by version. */
+const IS_WRITABLE_SQL = "CONCAT(@@global.read_only) IN ('0', 'OFF')"
 
 export type MysqlRow = readonly unknown[]
 
@@ -30,21 +33,32 @@ export class MysqlConnection {
   }
 
   /** @throws StoreFailure */
-  async query<Result = MysqlRow[]>(sql: string): Promise<Result> {
-    if (this.isClosed) throw closedFailure()
-    let session: Session | undefined
-    try {
-      if (this.session === undefined || this.session.isEnded) this.session = new Session(this.settings.getPool())
-      session = this.session
-      if (!session.isReady) await session.ready
-      this.hasLoggedIn = true
-      return (await session.query(sql)) as Result
-    } catch (error) {
-      const failure = translateMysqlError(error, this.label, this.settings.table, this.hasLoggedIn)
-      // After a read-only error too: the address may lead to a new primary by now.
-      if (!session?.isReady || (failure.kind === 'unreachable' && !isConflict(failure))) session?.end(failure)
-      throw failure
-    }
+  query(sql: string): Promise<MysqlRow[]> {
+    return this.withSession((session) => session.query(sql))
+  }
+
+  /** Runs `SELECT … FOR UPDATE`, which must return a row. @throws StoreFailure also if the server is read-only */
+  selectOnPrimary(columns: string, from: string): Promise<MysqlRow[]> {
+    return this.withSession((session) => session.selectOnPrimary(columns, from))
+  }
+
+  /** @throws StoreFailure if the server is read-only */
+  async checkWritable(): Promise<void> {
+    await this.withSession((session) => session.selectOnPrimary())
+  }
+
+  /**
+   * Resolves to the number of affected rows. On a read-only server, it resolves to 0 or rejects.
+   *
+   * @param toSql returns a statement that has no effect unless the given condition, if any, is true
+   */
+  change(toSql: (isWritable?: string) => string): Promise<number> {
+    return this.withSession(async (session) => {
+      // A replica, which is read-only, would evaluate the condition of a logged statement again, and skip the change.
+      const { affectedRows } = await session.query<{ affectedRows: number }>(session.logsStatements ? toSql() : toSql(IS_WRITABLE_SQL))
+      if (session.logsStatements) await session.selectOnPrimary()
+      return Number(affectedRows)
+    })
   }
 
   /** A login in progress continues, because the driver's `connectTimeout` applies to it. */
@@ -56,6 +70,23 @@ export class MysqlConnection {
     this.isClosed = true
     this.session?.end(closedFailure())
   }
+
+  private async withSession<Result>(work: (session: Session) => Promise<Result>): Promise<Result> {
+    if (this.isClosed) throw closedFailure()
+    let session: Session | undefined
+    try {
+      if (this.session === undefined || this.session.isEnded) this.session = new Session(this.settings.getPool())
+      session = this.session
+      if (!session.isReady) await session.ready
+      this.hasLoggedIn = true
+      return await work(session)
+    } catch (error) {
+      const failure = translateMysqlError(error, this.label, this.settings.table, this.hasLoggedIn)
+      // After a read-only error too: the address may lead to a new primary by now.
+      if (!session?.isReady || (failure.kind === 'unreachable' && !isConflict(failure))) session?.end(failure)
+      throw failure
+    }
+  }
 }
 
 /** One connection, with the settings and the `connection` listeners of a pool. */
@@ -64,6 +95,8 @@ class Session {
   isLoggedIn = false
   isReady = false
   isEnded = false
+  /** With the other formats, including MIXED, a statement that reads a system variable is logged as rows. */
+  logsStatements = false
   private connection: PoolConnection | undefined
   /** The driver does not fail the statements of a connection that it has been told to destroy. */
   private readonly pending = new Set<(error: unknown) => void>()
@@ -72,8 +105,15 @@ class Session {
     this.ready = this.open(source)
   }
 
-  query(sql: string): Promise<unknown> {
-    return this.run((callback) => this.connection?.query(sql, callback))
+  query<Result = MysqlRow[]>(sql: string): Promise<Result> {
+    return this.run<unknown>((callback) => this.connection?.query(sql, callback)) as Promise<Result>
+  }
+
+  /** Proxies send a locking read to the primary. */
+  async selectOnPrimary(columns = '1', from = 'DUAL'): Promise<MysqlRow[]> {
+    const rows = await this.query(`SELECT ${columns}, ${IS_WRITABLE_SQL} FROM ${from} FOR UPDATE`)
+    if (Number(rows[0]?.at(-1)) === 1) return rows
+    throw Object.assign(new Error('read_only is set'), { code: 'ER_OPTION_PREVENTS_STATEMENT', errno: Number(READ_ONLY) })
   }
 
   end(error: unknown): void {
@@ -86,9 +126,12 @@ class Session {
   private async open(source: Pool): Promise<void> {
     const config = source.config.connectionConfig
     const connectionConfig = Object.assign(Object.create(Object.getPrototypeOf(config)), config)
+    // The driver resumes the TLS sessions of the same `ssl` object, whose certificates are not checked again.
+    if (config.ssl && typeof config.ssl === 'object') connectionConfig.ssl = { ...config.ssl }
     const pool = new (source.constructor as new (options: object) => Pool)({ config: { connectionConfig, connectionLimit: 1 } })
     const connecting = this.run<PoolConnection>((callback) => pool.getConnection(callback))
     this.adopt(pool._allConnections?.get?.(0))
+    if (!config.socketPath) setTlsIdentity(this.connection?.stream, config.host)
     const connection = await connecting
     this.adopt(connection)
     this.isLoggedIn = true
@@ -96,6 +139,7 @@ class Session {
     // After the listeners, which may rely on these options or set them.
     await this.query(SETUP_SQL)
     Object.assign(connection.config, QUERY_OPTIONS)
+    this.logsStatements = `${(await this.query("SHOW VARIABLES LIKE 'binlog_format'"))[0]?.[1]}` === 'STATEMENT'
     this.isReady = true
   }
 

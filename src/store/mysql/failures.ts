@@ -3,6 +3,7 @@
 import { StoreFailure, type StoreFailureKind } from '../store.js'
 
 export const NO_SUCH_TABLE = '1146'
+export const READ_ONLY = '1290'
 /** A deadlock or failed certification, a lock wait timeout, `NOWAIT`, and MariaDB's snapshot conflict. The statement had no effect. */
 const CONFLICTS = ['1213', '1205', '3572', '1020']
 
@@ -20,7 +21,7 @@ const ERROR_CLASSES: readonly ErrorClass[] = [
     codes: [...CONFLICTS, '1053', '1152', '1158', '1159', '1160', '1161', '1317', '1927', '1969', '3024', '3169', '4031', '1047'],
     kind: 'unreachable',
   },
-  { codes: ['1290', '1792', '1836'], kind: 'unreachable', text: 'the server is read-only. If it is a replica, connect to the primary' },
+  { codes: [READ_ONLY, '1792', '1836'], kind: 'unreachable', text: 'the server is read-only. If it is a replica, connect to the primary' },
   {
     codes: ['1040', '1203', '1226'],
     kind: 'unreachable',

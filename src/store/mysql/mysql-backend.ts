@@ -39,9 +39,9 @@ export class MysqlBackend implements BuiltInBackend, GuardBackend {
   }
 
   async read(keys: readonly string[]): Promise<{ records: StoredRecord[]; nowMs: number }> {
-    // The join returns the time even without a record. Proxies send a locking read to the primary.
+    // The join returns the time even without a record.
     const join = `(SELECT 1) AS one LEFT JOIN ${this.byName} ON name IN (${keys.map(toLiteral)})`
-    const rows = await this.query(`SELECT ${COLUMNS}, ${TIME_US_SQL} FROM ${join} FOR UPDATE`)
+    const rows = await this.withTable(() => this.connection.selectOnPrimary(`${COLUMNS}, ${TIME_US_SQL}`, join))
     return { records: rows.filter(([name]) => name !== null).map(toRecord), nowMs: Number(rows[0]?.[4]) / 1_000 }
   }
 
@@ -79,7 +79,7 @@ export class MysqlBackend implements BuiltInBackend, GuardBackend {
   /** A transaction that locked a missing row would block the inserts of other names. */
   async prepare(key: string, expiresAtMs: number): Promise<boolean> {
     const [row] = await this.query(`SELECT expires_at FROM ${this.byName} WHERE name = ${toLiteral(key)}`)
-    if (row === undefined) await this.insert([{ key, version: 0, value: '', heldUntilMs: 0, expiresAtMs }])
+    if (row === undefined) await this.checkGuardChange(this.insert([{ key, version: 0, value: '', heldUntilMs: 0, expiresAtMs }]))
     else if (Number(row[0]) < expiresAtMs - RETENTION_MS / 2 && !(await this.isLocked(key))) await this.raiseGuard(key, 0, expiresAtMs)
     // Galera certifies only writes.
     this.isGalera ??= `${(await this.query("SHOW VARIABLES LIKE 'wsrep_on'"))[0]?.[1]}` === 'ON'
@@ -111,17 +111,24 @@ export class MysqlBackend implements BuiltInBackend, GuardBackend {
   }
 
   private raiseGuard(key: string, mark: number, expiresAtMs: number): Promise<number> {
-    return this.change(
-      `UPDATE ${this.byName} SET version = GREATEST(version, ${mark}), expires_at = ${expiresAtMs} WHERE name = ${toLiteral(key)}`,
-    )
+    const assignments = `version = GREATEST(version, ${mark}), expires_at = ${expiresAtMs}`
+    return this.checkGuardChange(this.change(`UPDATE ${this.byName} SET ${assignments} WHERE name = ${toLiteral(key)}`))
+  }
+
+  /** Reports a read-only server. For other records, the `read()` that follows a change without effect does that. */
+  private async checkGuardChange(change: Promise<number>): Promise<number> {
+    const count = await change
+    if (count === 0) await this.connection.checkWritable()
+    return count
   }
 
   /** `IGNORE` would also truncate, but the store has checked the lengths. */
   private insert(records: readonly Omit<RecordWrite, 'expectedVersion'>[]): Promise<number> {
-    const rows = records.map(
-      (row) => `(${toLiteral(row.key)}, ${row.version}, ${toLiteral(row.value)}, ${row.heldUntilMs}, ${row.expiresAtMs})`,
+    const rows = records.map((row) => [toLiteral(row.key), row.version, toLiteral(row.value), row.heldUntilMs, row.expiresAtMs])
+    const start = `INSERT IGNORE INTO ${this.table} (name, version, value, held_until, expires_at)`
+    return this.countChanges((isWritable) =>
+      isWritable === undefined ? `${start} VALUES (${rows.join('), (')})` : `${start} ${buildSelectSql(rows)} WHERE ${isWritable}`,
     )
-    return this.change(`INSERT IGNORE INTO ${this.table} (name, version, value, held_until, expires_at) VALUES ${rows}`)
   }
 
   private update(records: readonly RecordWrite[]): Promise<number> {
@@ -136,22 +143,34 @@ export class MysqlBackend implements BuiltInBackend, GuardBackend {
     return this.change(`UPDATE ${this.byName} SET version = ${select('version')}, value = ${select('value')}, ${times} WHERE ${condition}`)
   }
 
-  /** Resolves to the number of affected rows. */
+  /** Resolves to the number of affected rows. @param sql ends with its `WHERE` clause */
   private change(sql: string): Promise<number> {
-    return this.query<{ affectedRows: number }>(sql).then(
-      ({ affectedRows }) => Number(affectedRows),
-      (error) => (isConflict(error) ? 0 : Promise.reject(error)),
-    )
+    return this.countChanges((isWritable) => (isWritable === undefined ? sql : `${sql} AND ${isWritable}`))
+  }
+
+  private countChanges(toSql: (isWritable?: string) => string): Promise<number> {
+    return this.withTable(() => this.connection.change(toSql)).catch((error) => (isConflict(error) ? 0 : Promise.reject(error)))
+  }
+
+  private query(sql: string): Promise<MysqlRow[]> {
+    return this.withTable(() => this.connection.query(sql))
   }
 
   /** Creates the table only when it is missing, because a restricted user may not even run `CREATE TABLE IF NOT EXISTS`. */
-  private query<Result = MysqlRow[]>(sql: string): Promise<Result> {
-    return this.connection.query<Result>(sql).catch(async (error: StoreFailure) => {
+  private withTable<Result>(request: () => Promise<Result>): Promise<Result> {
+    return request().catch(async (error: StoreFailure) => {
       if (error.replyCode !== NO_SUCH_TABLE) throw error
+      await this.connection.checkWritable()
       await this.connection.query(buildCreateSql(this.table))
-      return this.connection.query<Result>(sql)
+      return request()
     })
   }
+}
+
+/** Selects rows of literals. Only their positions are in the `UNION`, in which MariaDB would truncate a long literal. */
+function buildSelectSql(rows: readonly (readonly (string | number)[])[]): string {
+  const columns = rows[0]?.map((_, column) => `CASE i ${rows.map((row, i) => `WHEN ${i} THEN ${row[column]}`).join(' ')} END`)
+  return `SELECT ${columns} FROM (${rows.map((_, i) => `SELECT ${i} AS i`).join(' UNION ALL ')}) AS positions`
 }
 
 function toRecord([name, version, value, reservedUntil]: MysqlRow): StoredRecord {

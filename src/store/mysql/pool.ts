@@ -5,6 +5,7 @@ export interface ConnectionConfig {
   readonly port?: number
   readonly socketPath?: string
   readonly database?: string
+  readonly ssl?: object | string | false
 }
 
 export interface PoolConnection {

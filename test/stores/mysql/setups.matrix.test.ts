@@ -1,4 +1,5 @@
 import { execFileSync } from 'node:child_process'
+import { readFileSync } from 'node:fs'
 import { createPool as createCallbackPool } from 'mysql2'
 import { createPool } from 'mysql2/promise'
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
@@ -114,6 +115,13 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
     expect(() => create({ client: connection })).toThrow(/createPool\(\)/)
   })
 
+  test('locks on the server that the parameters name', async () => {
+    const { password, dir, port } = target.server
+    await create().acquire('k')
+    for (const parameters of [`unix_socket=${dir}/socket`, `host=127.0.0.1&port=${port}`])
+      expect(await create({ url: `mysql://root:${password}@/?database=app&${parameters}` }).tryAcquire('k')).toBeNull()
+  })
+
   test('reconnects after wait_timeout', async () => {
     await setGlobal('wait_timeout', 1, 28_800)
     const locksmith = create()
@@ -171,6 +179,22 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
     await setGlobal('innodb_flush_log_at_trx_commit', 2, 1)
     await query('ALTER TABLE halocksmith MODIFY name VARCHAR(200)')
     expect(await call('doctor')).toMatchObject({ code: 2, out: expect.stringMatching(/trx_commit is 2.*binary names/s) })
+  })
+})
+
+describe('VERIFY_IDENTITY', () => {
+  const create = useLocksmiths()
+
+  test('does not accept a certificate for localhost in place of an IP address', async () => {
+    const server = await startServer([`--ssl-cert=${tlsFile('named.pem')}`, `--ssl-key=${tlsFile('named.key')}`])
+    const url = `${server.url()}&ssl-mode=VERIFY_IDENTITY&ssl-ca=${tlsFile('authority.pem')}`
+    const client = createPool({ uri: server.url(), ssl: { ca: readFileSync(tlsFile('authority.pem')), verifyIdentity: true } })
+    onTestFinished(() => client.end())
+    // Leaves a TLS session that could be resumed.
+    await client.query('DO 0')
+    for (const options of [{ url }, { client }]) await expectPermanentError(() => create(options).acquire('k'), /IP: 127.0.0.1 is not in/)
+    for (const valid of [url.replace('127.0.0.1', 'localhost'), url.replace('IDENTITY', 'CA')])
+      await create({ url: valid }).using('k', () => {})
   })
 })
 

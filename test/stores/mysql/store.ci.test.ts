@@ -4,6 +4,7 @@ import { guard } from '../../../src/fence/index.js'
 import { createLocksmith } from '../../../src/index.js'
 import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
 import { CREATE_COUNTER, testGuard, transactOnPool } from '../../support/store/guard-suite.js'
+import { testReadOnly } from '../../support/store/read-only-suite.js'
 import { testBasics } from '../../support/store/record-suite.js'
 
 const mariadb = useRecordServer<MysqlServer>('mysql-mariadb')
@@ -21,3 +22,5 @@ describe('guard()', () => {
   })
   testGuard(() => ({ guard, create: () => createLocksmith({ client }), transact: transactOnPool(client), outside }))
 })
+
+describe('a read-only server', () => testReadOnly(mariadb))
