@@ -1,16 +1,12 @@
 /** The fixture that each case of the store suite receives: the store under test, sessions, control over time, and shared assertions. */
 
 import assert from 'node:assert/strict'
-import { setTimeout as delay } from 'node:timers/promises'
 import type { HolderRecord, LockStore, WaiterRecord } from '../../../memory.js'
 import { monotonicMs, setImmediate } from '../../../util/time/native-timers.js'
+import { CLOCK_ERROR_MS, delay, MAX_CLOCK_DRIFT } from '../time.js'
 import type { StoreHarness, StoreUnderTest } from './harness.js'
 import { type GrantedReply, type SentClaim, TestSession, TooSlowError, WAIT_TIMEOUT_MS } from './session.js'
 
-/** The fraction by which the server's clock may run fast. Holders keep a safety margin for this drift. */
-const MAX_CLOCK_DRIFT = 0.01
-/** Allows for a store that rounds or estimates the server's time. */
-const CLOCK_ERROR_MS = 20
 /** With a fake clock, the number of event loop ticks after which an expected event counts as missing. */
 const MAX_WAIT_TICKS = 50
 
@@ -41,6 +37,11 @@ export class StoreFixture {
   /** A second store for the same locks, which simulates another process. */
   get peer(): LockStore {
     return this.underTest.peer ?? this.underTest.store
+  }
+
+  /** A slow store is configured with a longer claim window, and gets more time. */
+  private get waitTimeoutMs(): number {
+    return Math.max(WAIT_TIMEOUT_MS, 12 * this.store.claimWindowMs)
   }
 
   now(): number {
@@ -144,18 +145,18 @@ export class StoreFixture {
 
   /** Advances the clock in steps until `check` returns a value other than `undefined` or `false`. */
   async pollUntil<T>(description: string, check: () => Promise<T | undefined | false> | T | undefined | false, stepMs = 5): Promise<T> {
-    const deadlineMs = this.now() + WAIT_TIMEOUT_MS
+    const deadlineMs = this.now() + this.waitTimeoutMs
     for (;;) {
       const result = await check()
       if (result !== undefined && result !== false) return result
-      assert.ok(this.now() < deadlineMs, `timed out after ${WAIT_TIMEOUT_MS} ms waiting for ${description}`)
+      assert.ok(this.now() < deadlineMs, `timed out after ${this.waitTimeoutMs} ms waiting for ${description}`)
       await this.advance(stepMs)
     }
   }
 
   /** Waits for an event that does not depend on the store's clock advancing. */
   async waitFor<T>(description: string, check: () => T | undefined): Promise<T> {
-    const deadlineMs = monotonicMs() + WAIT_TIMEOUT_MS
+    const deadlineMs = monotonicMs() + this.waitTimeoutMs
     for (let tick = 0; ; tick++) {
       const result = check()
       if (result !== undefined) return result

@@ -20,7 +20,8 @@ export interface StoreUnderTest {
 
 /**
  * Opens the store under test and declares its capabilities. Cases for undeclared capabilities are skipped. For a fast run, configure the
- * store with a `claimWindowMs` of a few hundred and a `waiterLifeMs` of 1,000 to 2,000.
+ * store with a `claimWindowMs` of a few hundred and a `waiterLifeMs` of 1,000 to 2,000. They must last at least 8 and 50 round
+ * trips.
  */
 export interface StoreHarness {
   /** Opens an empty store. Called for every case. */

@@ -4,6 +4,7 @@
  */
 
 import type { ConformanceCase } from '../case.js'
+import { batchCases } from './cases/batches.js'
 import { cachedResultCases } from './cases/cached-results.js'
 import { claimCases } from './cases/claims.js'
 import { clockSkewCases } from './cases/clock-skew.js'
@@ -19,6 +20,7 @@ import { queryCases } from './cases/query.js'
 import { queueCases } from './cases/queue.js'
 import { releaseCases } from './cases/releases.js'
 import { requestCases } from './cases/requests.js'
+import { sizeCases } from './cases/sizes.js'
 import { stealCases } from './cases/steals.js'
 import { stressCases } from './cases/stress.js'
 import { tokenCases } from './cases/tokens.js'
@@ -44,6 +46,8 @@ const GROUPS = {
   'handing on': handoffCases,
   overview: queryCases,
   names: nameCases,
+  batches: batchCases,
+  sizes: sizeCases,
   traffic: stressCases,
   outcomes: cachedResultCases,
   steals: stealCases,
@@ -89,6 +93,7 @@ async function runCase(storeCase: StoreCase, harness: StoreHarness, leaseScale =
     // A cleanup error must not hide the original error.
     await fixture.close().catch(() => undefined)
     if (shouldRetry) return runCase(storeCase, harness, 2 * leaseScale)
+    if (error instanceof TooSlowError) error.message += ". Increase the store's claimWindowMs and waiterLifeMs"
     throw error
   }
   await fixture.close()

@@ -27,7 +27,8 @@ export const nameCases: StoreCase[] = [
     async run(fixture) {
       const session = await fixture.openSession()
       const claims = new Map<string, string>()
-      for (const name of SPECIAL_NAMES) claims.set(name, (await session.claimGranted(name)).id)
+      // The leases must outlast about a thousand round trips.
+      for (const name of SPECIAL_NAMES) claims.set(name, (await session.claimGranted(name, { ttlMs: 10 * LONG_LEASE_MS })).id)
       assert.equal(claims.size, SPECIAL_NAMES.length)
       for (const [name, id] of claims) {
         const holders = (await fixture.getHolders(name)).map((record) => [record.name, record.id])

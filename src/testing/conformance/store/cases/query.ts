@@ -53,8 +53,10 @@ export const queryCases: StoreCase[] = [
       const session = await fixture.openSession()
       const names = ['app:a', 'app:b', 'app', 'ap', 'other', '*', 'app:?', 'app:[ab]', 'app\\:a', '{app:a}']
       for (const name of names) await session.claimGranted(name)
-      for (const name of names) await session.claimQueued(name)
+      const waiters = await Promise.all(names.map((name) => session.claimQueued(name)))
       const queryNames = async (filter: { name?: string; prefix?: string }) => {
+        // On a slow store, the queries outlast a waiter that does not poll.
+        await Promise.all(waiters.map((waiter) => session.resend(waiter)))
         const { held, pending } = await fixture.peer.query(filter)
         const heldNames = held.map((record) => record.name).sort()
         assert.deepEqual(pending.map((record) => record.name).sort(), heldNames)

@@ -129,8 +129,9 @@ export const releaseCases: StoreCase[] = [
     async run(fixture) {
       const session = await fixture.openSession()
       const { id } = await session.claimGranted('kept', { ttlMs: 60_000 })
-      const keptUntilMs = fixture.now() + 1_000
-      await fixture.store.release('kept', id, { keepMs: 1_000 })
+      const keepMs = fixture.scaleLeaseMs(500)
+      const keptUntilMs = fixture.now() + keepMs
+      await fixture.store.release('kept', id, { keepMs })
       assert.deepEqual(await fixture.store.renew('kept', id, 60_000), { status: 'lost' })
       assert.deepEqual(await fixture.store.release('kept', id), { status: 'absent' })
       await fixture.runBefore(keptUntilMs, () => fixture.assertHeld('kept'))
