@@ -41,7 +41,7 @@ export default defineConfig({
   test: {
     projects: [
       project('unit', 'unit/**/*', { ...SHARED, exclude: [] }),
-      project('integration', '**/*', { ...FAST, ...on('memory|sqlite|redis') }),
+      project('integration', '**/*', { ...FAST, ...on('memory|records|sqlite|redis') }),
       project('tidy', 'tidy/*', { exclude: [] }),
       project('ci', '**/*.ci', on('memory|sqlite|redis|postgres')),
       project('ci-api', 'api/**/*', { ...FAST, ...on('postgres') }),

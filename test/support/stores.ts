@@ -2,11 +2,13 @@
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { beforeEach, describe, expect, inject, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, inject, vi } from 'vitest'
 import type { LockStore, Locksmith, LocksmithOptions } from '../../src/index.js'
 import { DocumentStore } from '../../src/store/documents/document-store.js'
 import { openDatabase } from '../../src/store/file/sqlite.js'
+import { createRecordStore } from '../../src/store/index.js'
 import { TestStore } from '../../src/testing/index.js'
+import { MemoryDatabase, openMemoryBackend } from '../stores/records/memory-records.js'
 import { useLockDir } from './file/temp-dir.js'
 import { useLocksmiths } from './locksmiths.js'
 import { usePostgres } from './servers/postgres.js'
@@ -56,6 +58,25 @@ const STORES: readonly StoreEntry[] = [
         async loseLocks(name) {
           for (const holder of (await store.query(name === undefined ? {} : { name })).held) await store.release(holder.name, holder.id)
         },
+      }
+    },
+  },
+  {
+    name: 'records',
+    scope: 'process',
+    polls: true,
+    use() {
+      const database = new MemoryDatabase()
+      const stores: LockStore[] = []
+      afterEach(async () => void (await Promise.all(stores.splice(0).map((store) => store.close()))))
+      return {
+        // Each locksmith has its own store, as in separate processes. Frequent checks shorten the tests of forced releases.
+        getOptions() {
+          const store = createRecordStore(openMemoryBackend(database), { checkEveryMs: 250 })
+          stores.push(store)
+          return { store }
+        },
+        loseLocks: async (name) => (name === undefined ? database.records.clear() : database.records.delete(name)),
       }
     },
   },
@@ -124,7 +145,7 @@ function ignoreCode(code: string) {
 }
 
 export interface StoreFixture extends Backend, Omit<StoreEntry, 'use'> {
-  /** For child processes. The memory store has none. */
+  /** For child processes. Stores in memory have none. */
   readonly url: string
   /** Creates a locksmith, which acts as a separate process and is closed after the test. */
   create(options?: LocksmithOptions): Locksmith
@@ -158,7 +179,8 @@ function useStore({ use, ...entry }: StoreEntry): StoreFixture {
     create,
     uniqueName: () => `resource ${nameCount++}`,
     async countRequests(work) {
-      if (redis === undefined) return countCalls(getOptions().store ?? DocumentStore.prototype, work)
+      if (redis === undefined)
+        return countCalls(entry.name === 'memory' ? (getOptions().store as LockStore) : DocumentStore.prototype, work)
       const { result, calls } = await redis.countCommands(work)
       return { result, total: (calls.evalsha ?? 0) + (calls.eval ?? 0) }
     },
