@@ -50,15 +50,27 @@ export interface RecordReservation {
  * reject with a `StoreFailure`, and any other error counts as `unreachable`. The store sets timeouts, and keeps the process alive.
  */
 export interface RecordBackend {
-  /** Returns those of the records that exist, as last committed on the primary. With `withTime`, also reads the server's clock. */
+  /**
+   * Returns all existing records for up to 500 keys, in any order, as last committed on the primary. With `withTime`, also reads the
+   * server's clock during the call, even if no record exists.
+   */
   read(keys: readonly string[], withTime: boolean): Promise<{ records: readonly StoredRecord[]; nowMs?: number | undefined }>
-  /** Durably writes each record that has its expected version, and ends its reservation. Resolves to their number. Keys are sorted. */
+  /**
+   * Durably writes each of up to 128 records that has its expected version, and ends its reservation. Resolves to their exact number: a
+   * larger one gives a lock two holders. Keys are distinct and sorted. The batch need not be atomic.
+   */
   write(records: readonly RecordWrite[]): Promise<number>
   /** Reserves a record if it exists, and resolves to whether it did. */
   reserve(key: string, reservation: RecordReservation): Promise<boolean>
-  /** Returns the first `limit` records in key order whose key is at least `fromKey`, and whose `heldUntilMs` is later than `nowMs`. */
+  /**
+   * Returns the first `limit` records in key order whose key is at least `fromKey`, and whose `heldUntilMs` is later than `nowMs`. `limit`
+   * is at most 501. Fewer records mean that no more follow.
+   */
   scan(fromKey: string, nowMs: number, limit: number): Promise<readonly StoredRecord[]>
-  /** Deletes about `limit` records that expired before `nowMs`, and resolves to their number. Absent if the server does that. */
+  /**
+   * Deletes about `limit` records that expired before `nowMs`, and resolves to their number. Each record is checked and deleted in one
+   * atomic step. Absent if the server deletes expired records.
+   */
   prune?(nowMs: number, limit: number): Promise<number>
   /** Called when a request has timed out. The next request should use a new connection. */
   disconnect?(): void
