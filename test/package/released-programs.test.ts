@@ -5,16 +5,26 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { beforeAll, describe, expect, inject, test } from 'vitest'
 import { RELEASES, unpackReleaseWithTypes } from '../support/released.js'
+import { useRecordServer } from '../support/servers/record-servers.js'
 import { createProject, locatePackage } from './project.js'
 import { requirePostgres, requireRedis } from './required-servers.js'
 import { run, runWithEnv } from './run.js'
 
 const PROGRAMS = fileURLToPath(new URL('../released/programs', import.meta.url))
-const PACKAGES = ['@photostructure/sqlite', '@redis/client', '@types/node', '@types/pg', 'ioredis-mock', 'pg']
+const PACKAGES = ['@photostructure/sqlite', '@redis/client', '@types/node', '@types/pg', 'ioredis-mock', 'mongodb', 'mysql2', 'pg']
 const compilerOptions = { strict: true, module: 'nodenext', target: 'es2022', types: ['node'], skipLibCheck: true, rootDir: '.' }
 
 const redis = requireRedis()
 const postgres = requirePostgres()
+const mysql = useRecordServer('mysql-mariadb')
+const mongodb = useRecordServer('mongodb-replica-set')
+
+/** The name of a program selects its server. */
+async function getEnv(program: string): Promise<NodeJS.ProcessEnv> {
+  if (program.includes('postgres')) return { DATABASE_URL: (await postgres.createDatabase()).url() }
+  if (program.includes('mysql')) return { DATABASE_URL: mysql.url }
+  return program.includes('mongodb') ? { DATABASE_URL: mongodb.url } : { REDIS_URL: redis.url }
+}
 
 describe.each([
   ...RELEASES.map((release) => ({ target: release.commit, release, commits: [release.commit] })),
@@ -38,7 +48,6 @@ describe.each([
   test('the programs compile in strict mode', () => expect(typeErrors).toBe(''))
 
   test.each(programs.filter((program) => !program.endsWith('database.mts')))('%s runs', async (program) => {
-    const env = program.includes('postgres') ? { DATABASE_URL: (await postgres.createDatabase()).url() } : { REDIS_URL: redis.url }
-    expect(await runWithEnv(env, project, process.execPath, program.replace(/ts$/, 'js'))).toBe('ok\n')
+    expect(await runWithEnv(await getEnv(program), project, process.execPath, program.replace(/ts$/, 'js'))).toBe('ok\n')
   })
 })

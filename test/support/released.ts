@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Keys, Step } from '../released/operations.mjs'
@@ -27,15 +28,19 @@ const SECOND = load('b351d6e')
 export const THIRD_RELEASE = load('28a67e6')
 /** Added SQLite's mutex file, clock tables and linked sockets, and PostgreSQL's schema `halocksmith`. */
 const FOURTH = load('4ea823e')
+/** 3.1.0. Added the records and guard records of MySQL, MongoDB and custom backends, lock files, and PostgreSQL's reservations. */
+const FIFTH = load('a99f9cb')
 
 /** The versions whose processes may share locks with the current version. */
-export const RELEASES: readonly ReleasedVersion[] = [FIRST_RELEASE, SECOND, THIRD_RELEASE, FOURTH]
+export const RELEASES: readonly ReleasedVersion[] = [FIRST_RELEASE, SECOND, THIRD_RELEASE, FOURTH, FIFTH]
 /** The versions that reject a semaphore request while other processes use a different limit. */
 export const WITH_FIXED_LIMITS = [FIRST_RELEASE, SECOND]
 /** The versions whose `once` reads results as plain JSON. */
 export const WITH_PLAIN_RESULTS = [SECOND]
 /** The versions that have the SQLite and PostgreSQL stores. */
-export const ON_ALL_STORES = [THIRD_RELEASE, FOURTH]
+export const ON_ALL_STORES = [THIRD_RELEASE, FOURTH, FIFTH]
+/** The versions that have the formats that 3.1.0 added. */
+export const SINCE_3_1 = [FIFTH]
 
 const unpacked = new Map<string, string>()
 
@@ -51,4 +56,17 @@ export function unpackReleaseWithTypes({ commit }: ReleasedVersion, parentDir: s
   const dir = join(unpack(file(`${commit}.package.br`), parentDir), '../..')
   extract(file(`${commit}.types.br`), dir)
   return dir
+}
+
+interface Subpaths {
+  '.': typeof import('../../src/index.js')
+  fence: typeof import('../../src/fence/index.js')
+  lockfile: typeof import('../../src/lockfile/index.js')
+  store: typeof import('../../src/store/index.js')
+  testing: typeof import('../../src/testing/index.js')
+}
+
+/** Loads a subpath of a version's package into this process, with the current types. */
+export function requireRelease<Subpath extends keyof Subpaths>(release: ReleasedVersion, subpath: Subpath): Subpaths[Subpath] {
+  return createRequire(unpackRelease(release))(subpath === '.' ? 'halocksmith' : `halocksmith/${subpath}`)
 }

@@ -2,7 +2,8 @@ import { describe, expect, test } from 'vitest'
 import { getRejection } from '../../support/locksmiths.js'
 import { testHandoff, testSharedFeatures, testStoredData, useMixedFleet } from '../../support/mixed-fleet.js'
 import { useObserver } from '../../support/observer.js'
-import { ON_ALL_STORES, THIRD_RELEASE } from '../../support/released.js'
+import { testRecordedData } from '../../support/recorded-data.js'
+import { ON_ALL_STORES, requireRelease, SINCE_3_1, THIRD_RELEASE } from '../../support/released.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 
 /** Processes of a released version and of the current version share one lock table. */
@@ -33,5 +34,38 @@ describe.each(ON_ALL_STORES)('$commit and the current version', (release) => {
       expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringMatching(/format 99.*[Uu]pdate/s) })
     }
     expect(await database.query(`SELECT * FROM ${table}`)).toEqual(before)
+  })
+})
+
+describe.each(SINCE_3_1)('after $commit', (release) => {
+  const table = 'halocksmith.halocksmith'
+  testRecordedData<object[]>(release, 'postgres', async () => {
+    const database = await postgres.createDatabase()
+    const options = { url: database.url() }
+    return {
+      getOptions: () => options,
+      async transact(work) {
+        const client = await database.connect()
+        try {
+          await client.query('BEGIN')
+          await work(client)
+          await client.query('COMMIT')
+        } finally {
+          await client.end()
+        }
+      },
+      loseWrites: () =>
+        database.query(`CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+          CREATE TRIGGER lose BEFORE UPDATE ON ${table} FOR EACH ROW WHEN (NEW.state NOT LIKE '%"reserved":%') EXECUTE FUNCTION skip()`),
+      async dump() {
+        const rows = await database.query(`SELECT * FROM ${table} ORDER BY name, part`)
+        return rows.some(({ state }) => state?.includes('"reserved":')) ? rows : undefined
+      },
+      async load(rows) {
+        await using creator = requireRelease(release, '.').createLocksmith(options)
+        await creator.using('creates the table', () => {})
+        await database.query(`INSERT INTO ${table} SELECT * FROM json_populate_recordset(NULL::${table}, $1)`, [JSON.stringify(rows)])
+      },
+    }
   })
 })

@@ -1,0 +1,41 @@
+import { type Document, MongoClient } from 'mongodb'
+import { beforeAll, describe } from 'vitest'
+import { testRecordFleet } from '../../support/record-fleet.js'
+import { testRecordedData } from '../../support/recorded-data.js'
+import { SINCE_3_1 } from '../../support/released.js'
+import { useRecordServer } from '../../support/servers/record-servers.js'
+import { transactOnSession } from '../../support/store/guard-suite.js'
+
+/** Processes of a released version and of the current version share one collection. */
+
+const target = useRecordServer('mongodb-replica-set')
+let client: MongoClient
+let databaseCount = 0
+beforeAll(() => {
+  client = new MongoClient(target.url)
+  return () => client.close()
+})
+
+describe.each(SINCE_3_1)('$commit and the current version', (release) => {
+  testRecordFleet(
+    release,
+    target,
+    async () => target.server.url({ database: `app${databaseCount++}` }),
+    () => ({ transact: transactOnSession(client, client.db().collection('counter')), outside: client.startSession() }),
+  )
+
+  testRecordedData<Document[]>(release, 'mongodb', async () => {
+    const db = client.db(`app${databaseCount++}`)
+    const collection = db.collection('halocksmith')
+    return {
+      getOptions: () => ({ client: db }),
+      transact: (work) => client.withSession((session) => session.withTransaction(work)),
+      async loseWrites() {
+        const run = db.command.bind(db)
+        db.command = async (command, options) => (command.updates?.[0].u.value === undefined ? run(command, options) : { n: 0 })
+      },
+      dump: async () => ((await collection.findOne({ reservedUntil: { $gt: 0 } })) ? collection.find().toArray() : undefined),
+      load: (documents) => collection.insertMany(documents),
+    }
+  })
+})

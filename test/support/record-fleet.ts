@@ -1,0 +1,39 @@
+/** Tests a mixed fleet on MySQL or MongoDB. */
+
+import { describe } from 'vitest'
+import { guard } from '../../src/fence/index.js'
+import { testContention, testHandoff, testProcessExit, testSharedFeatures, testStoredData, useMixedFleet } from './mixed-fleet.js'
+import { useObserver } from './observer.js'
+import { type ReleasedVersion, requireRelease } from './released.js'
+import type { TestServer } from './servers/record-servers.js'
+import { type GuardSubject, testGuard } from './store/guard-suite.js'
+
+/** @param createStore resolves to the URL of an unused database */
+export function testRecordFleet(
+  release: ReleasedVersion,
+  target: TestServer,
+  createStore: () => Promise<string>,
+  getLibrary: () => Pick<GuardSubject, 'transact' | 'outside'>,
+): void {
+  const observer = useObserver(target)
+  const getVersions = useMixedFleet(release, target)
+  testHandoff(getVersions, observer)
+  testSharedFeatures(getVersions, observer)
+  testStoredData(getVersions, createStore)
+  testContention(getVersions, observer, true)
+  testProcessExit(getVersions, observer, false)
+
+  // Each `guard()` also receives the locks of the other version.
+  describe.each([
+    ['older', 'older', 'newer'],
+    ['older', 'newer', 'older'],
+    ['newer', 'older', 'newer'],
+    ['newer', 'newer', 'older'],
+  ] as const)('the %s guard(), with the %s version before the %s one', (guardVersion, first, second) => {
+    testGuard(() => {
+      let count = 0
+      const create = () => getVersions()[count++ === 0 ? first : second].createLocksmith()
+      return { ...getLibrary(), create, guard: guardVersion === 'older' ? requireRelease(release, 'fence').guard : guard }
+    })
+  })
+}
