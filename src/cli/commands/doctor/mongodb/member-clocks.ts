@@ -3,6 +3,7 @@
  * replies to the driver's monitoring, which reaches every member with the URL's settings.
  */
 
+import type { Reply } from '../../../../store/mongodb/client.js'
 import { waitAtMost } from '../../../../util/async/timeout.js'
 import { optionalRequire } from '../../../../util/process/optional-require.js'
 import { systemClock } from '../../../../util/time/clock.js'
@@ -13,6 +14,14 @@ const MAX_SKEW_MS = 1_000
 const WAIT_MS = 3_000
 const RISK = 'If a member whose clock is ahead is elected, leases expire early, and a lock can have two holders.'
 const UNREACHED_REMEDY = 'Run doctor where it can reach every member, with a URL that does not set directConnection.'
+
+interface Client {
+  readonly options: { readonly directConnection: boolean }
+  on(event: 'serverHeartbeatStarted', listener: (event: { connectionId: string }) => void): void
+  on(event: 'serverHeartbeatSucceeded', listener: (event: { connectionId: string; reply: Reply }) => void): void
+  connect(): Promise<unknown>
+  close(): Promise<void>
+}
 
 /** How far a member's clock is ahead of the local monotonic clock. The bounds are one request apart. */
 interface ClockOffset {
@@ -41,7 +50,7 @@ function compare(offsets: readonly ClockOffset[]): Finding[] {
 }
 
 async function readOffsets(url: string, hosts: readonly string[]): Promise<Map<string, ClockOffset>> {
-  const { loaded: driver, error } = optionalRequire<typeof import('mongodb')>('mongodb')
+  const { loaded: driver, error } = optionalRequire<{ MongoClient: new (url: string) => Client }>('mongodb')
   if (driver === undefined) throw error
   // The driver accepts the scheme only in lowercase.
   const client = new driver.MongoClient(url.replace(/^[^:]+/, (scheme) => scheme.toLowerCase()))
