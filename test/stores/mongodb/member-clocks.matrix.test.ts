@@ -23,17 +23,19 @@ test("doctor compares the members' clocks, and names the members that it cannot 
   // The third member joins after the election, so that it is not the primary.
   const { config } = await primary.command({ replSetGetConfig: 1 })
   const members = [...config.members, { _id: 2, host: `127.0.0.1:${secondary.port}` }]
-  // Otherwise, the jump of its clock would start an election.
-  const settings = { ...config.settings, electionTimeoutMillis: 600_000 }
+  // The faked clock also stalls its timed waits, so it must neither start an election nor be needed for a majority.
+  const settings = { ...config.settings, electionTimeoutMillis: 600_000, chainingAllowed: false }
   await primary.command({ replSetReconfig: { ...config, version: config.version + 1, members, settings }, force: true })
   await until(async () => (await secondary.command({ hello: 1 })).secondary, { timeoutMs: 60_000, intervalMs: 200 })
+  await primary.command({ insert: 'replicated', documents: [{}], writeConcern: { w: 3 } }, 'app')
   // The driver has to discover the other members.
   target.url = toReplicaSetUrl([primary])
   const member = `the clock of member 127.0.0.1:${secondary.port}`
   expect((await call('doctor')).out).toContain('the clocks of 3 members agree')
 
   clocks.set({ wall: 40_000 })
-  expect(await call('doctor')).toMatchObject({ code: 1, out: expect.stringMatching(`${member} is [34]\\d.* ahead of`) })
+  const skewed = await call('doctor')
+  expect(skewed, skewed.out).toMatchObject({ code: 1, out: expect.stringMatching(`${member} is [34]\\d.* ahead of`) })
   expect((await call('doctor', '--url', primary.url())).out).toContain(`could not check ${member}`)
 
   await secondary.stop()
