@@ -1,0 +1,85 @@
+/** What the simulated databases share: the clock, and the application's transactions with their row locks. */
+
+import type { LockStore } from '../../../src/store/store.js'
+import type { Link, Steps } from '../world/network.js'
+import type { Package } from '../world/package.js'
+import { EPOCH_MS, type World } from '../world/world.js'
+
+/** A transaction at REPEATABLE READ. */
+export interface Transaction {
+  /** The guard rows as of its beginning. */
+  readonly snapshot: ReadonlyMap<string, number>
+  readonly rowLocks: Map<string, 'shared' | 'exclusive'>
+  readonly writes: Map<string, number>
+}
+
+/** Runs a statement of a transaction. */
+export type Execute = <T>(steps: Steps<T>) => Promise<T>
+
+export abstract class Database {
+  clockOffsetMs = EPOCH_MS
+  readonly transactions = new Set<Transaction>()
+  /** The version or token in each guard row. */
+  protected readonly guardRows = new Map<string, number>()
+  protected abstract readonly rows: Map<string, unknown>
+
+  constructor(protected readonly world: World) {}
+
+  abstract openStore(halocksmith: Package, link: Link): LockStore
+
+  /** Returns the driver's object that the application passes to `guard()`. */
+  abstract toDriverTransaction(transaction: Transaction, execute: Execute): object
+
+  begin(): Transaction {
+    const transaction = { snapshot: new Map(this.guardRows), rowLocks: new Map(), writes: new Map() }
+    this.transactions.add(transaction)
+    return transaction
+  }
+
+  /** Returns whether the transaction was committed. It may have been rolled back already. */
+  end(transaction: Transaction, commits: boolean): boolean {
+    if (!this.transactions.delete(transaction) || !commits) return false
+    for (const [key, value] of transaction.writes) this.guardRows.set(key, value)
+    return true
+  }
+
+  deleteData(): void {
+    this.transactions.clear()
+    this.rows.clear()
+    this.guardRows.clear()
+  }
+
+  protected get nowMs(): number {
+    return this.world.nowMs + this.clockOffsetMs
+  }
+
+  /** Whether a request for a row lock would have to wait. */
+  protected isLocked(key: string, mode = 'exclusive', requester?: Transaction): boolean {
+    for (const transaction of this.transactions) {
+      const held = transaction === requester ? undefined : transaction.rowLocks.get(key)
+      if (held !== undefined && (held === 'exclusive' || mode === 'exclusive')) return true
+    }
+    return false
+  }
+
+  protected logWrite({ process }: Link, key: string, document: string | undefined): void {
+    this.world.log?.(
+      'db',
+      `  ${process.name} ${document === undefined ? `fails to write ${key}` : `writes ${key}: ${this.describe(document)}`}`,
+    )
+  }
+
+  /** Shows times relative to the server's clock, and each request as its process and number. */
+  private describe(document: string): string {
+    const [state = '', queue] = document.slice(document.indexOf(' ') + 1).split('\n')
+    const { held = [], outcome, guard } = JSON.parse(state)
+    const inMs = (timeMs: number) => `${(timeMs - this.nowMs).toFixed(0)} ms`
+    const toLabel = (id: string, info: string) => `${/"(p\d+)"/.exec(info)?.[1]}.${id.split('.')[1]}`
+    const holders = held.map(
+      ([, , endMs, isRetained, , id, info]: any[]) => `${toLabel(id, info)}${isRetained ? ' retained' : ''} for ${inMs(endMs)}`,
+    )
+    const waiters = JSON.parse(queue || '[]').map(([, , , id, info]: any[]) => toLabel(id, info))
+    const extras = `${outcome ? `, result for ${inMs(outcome.untilMs)}` : ''}${guard ? ', guarded' : ''}`
+    return `held [${holders.join(', ')}], waiting [${waiters.join(', ')}]${extras}, timestamp ${inMs(Number.parseFloat(document))}`
+  }
+}

@@ -1,0 +1,218 @@
+/**
+ * A server for the PostgreSQL store, whose waiters are notified. It replaces the driver and the SQL: each statement of `LockTable` is a
+ * name here, and a method that has the same effect.
+ */
+
+import type { ReservationRequest } from '../../../src/store/optimistic/contention.js'
+import type { PostgresSettings } from '../../../src/store/postgres/connection/store-connections.js'
+import type {
+  ConnectFunction,
+  DriverConnectionEvents,
+  PostgresRow,
+  SqlParameters,
+} from '../../../src/store/postgres/drivers/driver-connection.js'
+import type { LockStore } from '../../../src/store/store.js'
+import { atomically, Connection, type Link } from '../world/network.js'
+import type { Package } from '../world/package.js'
+import { Database, type Execute, type Transaction } from './database.js'
+
+const CONNECT_TIMEOUT_MS = 5_000
+const RESERVATION_HORIZON_MS = 4_000
+
+const TABLE = {
+  locateSql: '',
+  prepare: async () => {},
+  current: {
+    qualifiedName: 'locks',
+    readAndCheckSql: 'read',
+    reserveAndCheckSql: 'reserve',
+    writeSql: { batch: 'batch', grant: 'grant', regrant: 'regrant', update: 'update' },
+    isGuardedSql: 'isGuarded',
+    listOneSql: 'listOne',
+    listPageSql: 'listPage',
+    pageCountSql: 'prune',
+    buildPruneSql: () => 'prune',
+  },
+} as unknown as PostgresSettings['table']
+
+interface Row {
+  readonly version: number
+  readonly state: string
+  readonly queue: string | null
+  readonly endsMs: number
+  readonly reservation?: readonly [untilMs: number, yieldsBeforeMs: number, owner: number]
+}
+
+/** An element of the parameter of the batch statement. */
+interface Write {
+  readonly name: string
+  readonly number: number
+  readonly state: string
+  readonly queue?: string | null
+  readonly ends_ms: number | string
+  readonly until_ms: number | string
+  readonly is_new?: boolean
+  readonly free_ms?: number
+  readonly token?: number
+  readonly messages?: readonly [channel: string, payload: string][]
+}
+
+interface Session {
+  readonly connection: Connection
+  readonly events: DriverConnectionEvents
+  readonly channels: Set<string>
+}
+
+export class PostgresDatabase extends Database {
+  protected readonly rows = new Map<string, Row>()
+  /** By the key of their advisory lock. */
+  private readonly sessions = new Map<string, Session>()
+
+  openStore({ openPostgresStore }: Package, link: Link): LockStore {
+    const connect: ConnectFunction = async (events, signal) => {
+      const connection = new Connection(link, events.onClosed)
+      const session = { connection, events, channels: new Set<string>() }
+      const close = () => connection.close()
+      const timer = link.process.setTimer(close, CONNECT_TIMEOUT_MS).unref()
+      signal?.addEventListener('abort', close)
+      await connection
+        .request(
+          'login',
+          atomically(() => {}),
+        )
+        .finally(() => {
+          timer.clear()
+          signal?.removeEventListener('abort', close)
+        })
+      const query = (sql: string, parameters: SqlParameters) =>
+        connection.request(
+          sql.split(' ', 1)[0] as string,
+          atomically(() => this.execute(session, sql, parameters)),
+        )
+      return { isDirect: true, query, close }
+    }
+    return openPostgresStore({ driver: { connect, address: 'db:5432' }, listenDriver: undefined, table: TABLE, create: false, prefix: '' })
+  }
+
+  toDriverTransaction(transaction: Transaction, execute: Execute): object {
+    return {
+      query: (sql: string, values: string[]) =>
+        execute(atomically(() => this.lockGuardRows(transaction, sql.includes('FOR SHARE') ? values : []))),
+    }
+  }
+
+  private execute(session: Session, sql: string, parameters: any): PostgresRow[] {
+    const { link } = session.connection
+    const [statement, argument = ''] = sql.split(/[ ;]/, 2)
+    const time = { number: `${this.nowMs}`, state: `${this.nowMs}` }
+    switch (statement) {
+      case 'read':
+        return [time, ...JSON.parse(parameters).flatMap(([name, lines]: string[]) => this.read(name as string, lines === 'all'))]
+      case 'reserve':
+        return [
+          time,
+          ...JSON.parse(parameters).flatMap((request: any) => this.reserve(link, request.name, !request.firstLineOnly, request)),
+        ]
+      case 'batch':
+        return this.writeBatch(link, JSON.parse(parameters[0]), Number(parameters[1]))
+      case 'grant':
+      case 'regrant':
+      case 'update':
+        return this.writeOne(link, statement, parameters)
+      case 'isGuarded':
+        return this.isLocked(parameters) ? [{}] : []
+      case 'listOne':
+        return [time, ...this.read(parameters[1], true)]
+      case 'listPage':
+        return [time, ...[...this.rows.keys()].sort().flatMap((name) => this.read(name, true))]
+      case 'WITH': {
+        const key = /-\d{15}/.exec(sql)?.[0] as string
+        this.sessions.set(key, session)
+        return [{ key }]
+      }
+      case 'LISTEN':
+      case 'UNLISTEN':
+        session.channels[statement === 'LISTEN' ? 'add' : 'delete'](JSON.parse(argument))
+        return []
+      case 'SELECT':
+      case 'prune':
+        return []
+      default:
+        throw new Error(`the simulated PostgreSQL server does not know this statement: ${sql}`)
+    }
+  }
+
+  private read(name: string, withQueue: boolean): PostgresRow[] {
+    const row = this.rows.get(name)
+    if (row === undefined) return []
+    const state = row.reservation ? `${row.state.slice(0, -1)},"reserved":[${row.reservation}]}` : row.state
+    const queue = withQueue ? row.queue : null
+    const checks = queue?.match(/-\d{15}(?=])/g)?.map((key) => `"${key}":${this.sessions.get(key)?.connection.isOpenOnServer}`)
+    return [{ name, number: `${row.version}`, state, queue, checked: checks ? `{${checks}}` : null }]
+  }
+
+  private reserve({ process }: Link, name: string, withQueue: boolean, request: ReservationRequest): PostgresRow[] {
+    const row = this.rows.get(name)
+    if (row === undefined) return []
+    const [endMs = 0, yieldsBeforeMs = 0, owner] = row.reservation ?? []
+    const isActive = endMs >= this.nowMs && endMs <= this.nowMs + RESERVATION_HORIZON_MS
+    if (isActive && owner !== request.owner && request.rankMs >= yieldsBeforeMs) return [{ name, number: null }]
+    const untilMs = Math.round(this.nowMs) + request.durationMs
+    const reservation = [untilMs, request.yieldsBeforeMs, request.owner] as const
+    this.world.log?.('db', `  ${process.name} reserves ${name} for ${request.durationMs} ms`)
+    this.rows.set(name, { ...row, version: row.version + 1, endsMs: Math.max(row.endsMs, untilMs), reservation })
+    return this.read(name, withQueue)
+  }
+
+  private writeBatch(link: Link, writes: readonly Write[], step: number): PostgresRow[] {
+    const outcomes = writes.map((write) => [write.name, this.write(link, write, step)])
+    const written = outcomes.filter(([, outcome]) => typeof outcome === 'number')
+    const guarded = outcomes.filter(([, outcome]) => outcome === 'guarded').map(([name]) => name)
+    return [{ written: JSON.stringify(written), guarded: JSON.stringify(guarded), now: `${this.nowMs}` }]
+  }
+
+  private writeOne(link: Link, statement: string, [name, step, state, queue, ends_ms, until_ms, ...rest]: any[]): PostgresRow[] {
+    const [first, token, number] = [Number(rest[0]), Number(rest[1]), Number(rest[2])]
+    // A grant compares no version. It has one only for a new row.
+    const grant = { free_ms: first, token, is_new: statement === 'grant', number: this.rows.has(name) ? Number.NaN : number }
+    const outcome = this.write(
+      link,
+      { name, state, queue, ends_ms, until_ms, ...(statement === 'update' ? { number: first } : grant) },
+      Number(step),
+    )
+    return typeof outcome === 'number' ? [{ result: `${outcome} ${this.nowMs}` }] : []
+  }
+
+  /** Returns the new version if the row was written. */
+  private write(link: Link, write: Write, step: number): number | 'guarded' | 'skipped' {
+    const { name, state, token, free_ms: freeMs = Number.NEGATIVE_INFINITY } = write
+    const row = this.rows.get(name)
+    const isInTime = this.nowMs < Number(write.until_ms) && freeMs <= this.nowMs
+    const matches = isInTime && (row === undefined ? write.is_new : row.version === write.number || row.endsMs < freeMs)
+    if (!matches || (token !== undefined && this.isLocked(name))) {
+      this.logWrite(link, name, undefined)
+      return matches ? 'guarded' : 'skipped'
+    }
+    const kept = write.queue === '' ? row : undefined
+    const queue = kept?.queue ?? (write.queue || null)
+    const version = row === undefined ? write.number : row.version + step
+    this.rows.set(name, { version, state, queue, endsMs: Math.max(kept?.endsMs ?? 0, Number(write.ends_ms)) })
+    this.logWrite(link, name, `${state}\n${queue ?? ''}`)
+    if (token !== undefined) this.guardRows.set(name, token)
+    for (const [channel, payload] of write.messages ?? []) {
+      for (const { connection, channels, events } of this.sessions.values()) {
+        if (connection.isOpenOnServer && channels.has(channel)) connection.notify(() => events.onNotification(channel, payload))
+      }
+    }
+    return version
+  }
+
+  /** @param values the name and the token of each lock */
+  private lockGuardRows({ snapshot, rowLocks }: Transaction, values: readonly string[]): { rows: object[] } | Error {
+    const names = values.filter((name, i) => i % 2 === 0 && Number(snapshot.get(name)) <= Number(values[i + 1]))
+    if (names.some((name) => snapshot.get(name) !== this.guardRows.get(name)))
+      return Object.assign(new Error('could not serialize'), { code: '40001' })
+    for (const name of names) rowLocks.set(name, 'shared')
+    return { rows: names.map(() => ({ xid: '1', isolation: 'repeatable read' })) }
+  }
+}

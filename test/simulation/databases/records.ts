@@ -1,0 +1,151 @@
+/** A database behind a `RecordBackend`, whose waiters poll. As `mysql`, a store has one connection. As `mongodb`, it has a pool. */
+
+import type { BuiltInBackend, GuardBackend, RecordReservation, RecordWrite } from '../../../src/store/records/backend.js'
+import type { LockStore } from '../../../src/store/store.js'
+import { atomically, Connection, type Link, type Steps } from '../world/network.js'
+import type { Package } from '../world/package.js'
+import type { World } from '../world/world.js'
+import { Database, type Execute, type Transaction } from './database.js'
+
+type Row = RecordWrite & { readonly reservedUntilMs: number; readonly reservation?: RecordReservation }
+type Send = <T>(label: string, steps: Steps<T>) => Promise<T>
+
+const ROW_LOCK_POLL_MS = 20
+
+export class RecordDatabase extends Database {
+  protected readonly rows = new Map<string, Row>()
+
+  constructor(
+    world: World,
+    private readonly dialect: GuardBackend['dialect'],
+  ) {
+    super(world)
+  }
+
+  openStore({ createRecordStore }: Package, link: Link): LockStore {
+    let pool: Connection[] = []
+    const send: Send = (label, steps) => {
+      pool = pool.filter(({ isClosed }) => !isClosed)
+      const connection = pool.find(({ isIdle }) => isIdle || this.dialect === 'mysql') ?? new Connection(link)
+      if (!pool.includes(connection)) pool.push(connection)
+      return connection.request(label, steps)
+    }
+    const disconnect = () => pool.forEach((connection) => connection.close())
+    const backend: BuiltInBackend = {
+      read: (keys, withTime) => send(withTime ? 'a read' : 'a poll', this.read(keys, withTime)),
+      write: (records) => send('a write', this.write(link, records)),
+      reserve: (key, reservation) =>
+        send(
+          'a reservation',
+          atomically(() => this.reserve(link, key, reservation)),
+        ),
+      scan: (fromKey, nowMs, limit) =>
+        send(
+          'a scan',
+          atomically(() => this.scan(fromKey, nowMs).slice(0, limit)),
+        ),
+      guard: this.createGuardBackend(send),
+      disconnect,
+      close: async () => disconnect(),
+    }
+    return createRecordStore(backend)
+  }
+
+  toDriverTransaction(transaction: Transaction, execute: Execute): object {
+    if (this.dialect === 'mysql') return { query: (sql: string) => execute(this.runSql(transaction, sql)) }
+    const updateOne = ({ _id }: { _id: string }) => execute(atomically(() => this.updateDocument(transaction, _id)))
+    return { inTransaction: () => true, client: { db: () => ({ collection: () => ({ updateOne }) }) } }
+  }
+
+  /** The clock is read before or after the records. */
+  private *read(keys: readonly string[], withTime: boolean): Steps<{ records: Row[]; nowMs?: number }> {
+    const find = () => keys.map((key) => this.rows.get(key)).filter((row) => row !== undefined)
+    if (!withTime) return { records: find() }
+    const [records, nowMs] = [find(), Math.floor(this.nowMs)]
+    yield
+    return this.world.dice.chance(0.5) ? { records: find(), nowMs } : { records, nowMs: Math.floor(this.nowMs) }
+  }
+
+  private *write(link: Link, records: readonly RecordWrite[]): Steps<number> {
+    let count = 0
+    for (const record of records) {
+      if (record !== records[0]) yield
+      const { key, value, expectedVersion } = record
+      const matches = (this.rows.get(key)?.version ?? 0) === expectedVersion
+      this.logWrite(link, key, matches ? value.slice(value.indexOf('\n') + 1) : undefined)
+      if (!matches) continue
+      this.rows.set(key, { reservedUntilMs: 0, ...record })
+      count += 1
+    }
+    return count
+  }
+
+  private reserve({ process }: Link, key: string, reservation: RecordReservation): boolean {
+    const row = this.rows.get(key)
+    const { owner, nowMs, horizonMs, rankMs, version, untilMs } = reservation
+    const other = row?.reservation
+    const isRefused =
+      other && other.owner !== owner && other.untilMs >= nowMs && other.untilMs <= horizonMs && other.yieldsBeforeMs <= rankMs
+    if (row === undefined || isRefused) return false
+    this.world.log?.('db', `  ${process.name} reserves ${key} for ${untilMs - nowMs} ms`)
+    this.rows.set(key, { ...row, version, reservedUntilMs: untilMs, reservation })
+    return true
+  }
+
+  private scan(fromKey: string, nowMs: number): Row[] {
+    return [...this.rows.values()]
+      .filter(({ key, heldUntilMs }) => key >= fromKey && heldUntilMs > nowMs)
+      .sort((a, b) => (a.key < b.key ? -1 : 1))
+  }
+
+  private createGuardBackend(send: Send): GuardBackend {
+    const raise = (key: string, mark: number) => {
+      if (this.isLocked(key)) return false
+      this.guardRows.set(key, Math.max(mark, this.guardRows.get(key) ?? 0))
+      return true
+    }
+    return {
+      dialect: this.dialect,
+      table: 'app.locks',
+      prepare: async (key) => {
+        if (this.dialect === 'mysql')
+          await send(
+            'the creation of a guard',
+            atomically(() => raise(key, 0)),
+          )
+        return false
+      },
+      isLocked: (key) =>
+        send(
+          'the check of a guard',
+          atomically(() => this.isLocked(key)),
+        ),
+      tryRevoke: (key, mark) =>
+        send(
+          'the revocation of a guard',
+          atomically(() => raise(key, mark)),
+        ),
+    }
+  }
+
+  /** As in InnoDB, a locking read waits for the row and returns its newest version, and a plain read returns the snapshot. */
+  private *runSql(transaction: Transaction, sql: string): Steps<{ rows: object[] }> {
+    const key = Buffer.from(/x'(\w+)'/.exec(sql)?.[1] ?? '', 'hex').toString()
+    const mode = sql.includes('UPDATE') ? 'exclusive' : sql.includes('SHARE MODE') ? 'shared' : undefined
+    if (mode !== undefined) {
+      while (this.isLocked(key, mode, transaction)) yield ROW_LOCK_POLL_MS
+      transaction.rowLocks.set(key, mode)
+    }
+    const version = transaction.writes.get(key) ?? (mode === undefined ? transaction.snapshot : this.guardRows).get(key)
+    if (version !== undefined && sql.startsWith('UPDATE')) transaction.writes.set(key, version + 1)
+    return { rows: version === undefined ? [] : [{ version: `v${version}` }] }
+  }
+
+  private updateDocument(transaction: Transaction, key: string): Error | undefined {
+    const version = this.guardRows.get(key)
+    if (this.isLocked(key, 'exclusive', transaction) || version !== transaction.snapshot.get(key)) return new Error('write conflict')
+    transaction.rowLocks.set(key, 'exclusive')
+    transaction.writes.set(key, (version ?? 0) + 1)
+    return undefined
+  }
+}

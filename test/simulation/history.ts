@@ -1,0 +1,94 @@
+/** What the applications have observed. Times are true times, and `NEVER` until the event has happened. */
+
+import type { OnceOptions } from '../../src/index.js'
+import type { Scenario } from './scenario.js'
+import type { Link } from './world/network.js'
+import type { SimulatedProcess } from './world/process.js'
+import type { Period } from './world/world.js'
+
+export const NEVER = Number.POSITIVE_INFINITY
+
+/** A process with one locksmith. */
+export interface Participant {
+  readonly process: SimulatedProcess
+  readonly link: Link
+  readonly closedAtMs: number
+  readonly warnings: readonly { readonly code: string; readonly atMs: number }[]
+}
+
+/** One call of a method of the package. */
+export interface Call {
+  readonly label: string
+  readonly method: string
+  readonly caller: Participant
+  readonly names: readonly string[]
+  readonly calledAtMs: number
+  settledAtMs: number
+  result?: unknown
+  error?: Error & { code?: unknown }
+  /** The documented time limit of a call that is not a lock request. */
+  limitMs?: number
+}
+
+/** The share of a lock that a holder has. Holders conflict if their shares add up to more than 1, or one of them is exclusive. */
+export type Share = number | 'exclusive'
+
+export interface LockRequest extends Call {
+  readonly share: Share
+  readonly options: OnceOptions & { readonly ttlMs: number; readonly waitMs: number }
+  abortedAtMs: number
+  /** Only a leader has several. */
+  readonly holds: Hold[]
+}
+
+export interface Hold {
+  readonly request: LockRequest
+  /** The first hold of a lock that was transferred with `serialize()`. */
+  readonly origin: Hold | undefined
+  readonly token: number
+  readonly startMs: number
+  /** The first `remainingMs`, plus any pause between the package's check and the holder's. Undefined for a Web Lock, which has none. */
+  readonly initialMs: number | undefined
+  /** When the holder last read `remainingMs`, and the latest time that any reading promised. */
+  checkedAtMs: number
+  guaranteedUntilMs: number
+  longestLeaseMs: number
+  /** When the holder stopped working, or its signal aborted. */
+  endMs: number
+  /** When the callback returned, or the holder called `release()`. */
+  releasedAtMs: number
+  /** When the package reported the lock as lost, and why. */
+  lostAtMs: number
+  lossReason?: string
+  downgradedAtMs: number
+  isExtended?: boolean
+  isTransferred?: boolean
+  /** The store has confirmed the release, and with it the result of a job. */
+  isReleased?: boolean
+  hasFailed?: boolean
+}
+
+export interface GuardedTransaction {
+  readonly hold: Hold
+  readonly calledAtMs: number
+  guardedAtMs: number
+  endMs: number
+  isCommitted?: boolean
+  /** It has committed after another guarded transaction that its snapshot did not include. */
+  hasLostUpdate?: boolean
+}
+
+export class History {
+  readonly participants: Participant[] = []
+  readonly calls: Call[] = []
+  readonly requests: LockRequest[] = []
+  readonly holds: Hold[] = []
+  readonly transactions: GuardedTransaction[] = []
+  readonly outages: Period[] = []
+  readonly clockChanges: { readonly atMs: number; readonly byMs: number }[] = []
+  readonly deletionsMs: number[] = []
+  /** Unhandled rejections, uncaught exceptions and failed assertions of the workload. */
+  readonly crashes: unknown[] = []
+
+  constructor(readonly scenario: Scenario) {}
+}

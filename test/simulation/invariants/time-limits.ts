@@ -1,0 +1,116 @@
+/** The documented time limits. Time during which a process is stalled does not count. */
+
+import { type Call, NEVER } from '../history.js'
+import {
+  formatMs,
+  getRoundTripMs,
+  getRunningMs,
+  getWaitEndMs,
+  hasLostData,
+  type Invariant,
+  isUndisturbed,
+  sharesName,
+  TOLERANCE_MS,
+} from './conditions.js'
+
+/** How long a request waits for the first response about a name, for the list of holders, and for each step after a grant. */
+const FIRST_RESPONSE_MS = 250
+const HOLDER_LOOKUP_MS = 100
+const STEP_MS = 1_000
+/** A single attempt ends after this long without a response, if the connection was in use. */
+const SILENCE_LIMIT_MS = 2_000
+const IN_USE_MS = 9_000
+/** The package checks for a system suspend at this interval. */
+const SUSPEND_NOTICE_MS = 1_000
+const FORCE_RELEASE_NOTICE_MS = 2_000
+/** Two seconds, measured in steps, from the first request that fails. */
+const UNREACHABLE_WARNING_MS = 2_500
+
+export const TIME_LIMITS: Record<string, Invariant> = {
+  *waitMs({ requests }) {
+    for (const request of requests) {
+      const { caller, calledAtMs, label, error, options } = request
+      const endMs = getWaitEndMs(request)
+      const isLate = options.waitMs > 0 && getRunningMs(caller, calledAtMs, endMs) > options.waitMs + getOverrunMs(request) + TOLERANCE_MS
+      const isEarly =
+        error?.code === 'LOCK_TIMEOUT' && endMs - calledAtMs < 0.99 * options.waitMs - TOLERANCE_MS * caller.process.stalls.length
+      if (isLate || isEarly) yield [endMs, `${label} waits ${formatMs(endMs - calledAtMs)} with a waitMs of ${options.waitMs}`]
+    }
+  },
+
+  *signal({ requests }) {
+    for (const request of requests) {
+      const endMs = getWaitEndMs(request)
+      // A request that has already timed out looks up the holders.
+      const limitMs = TOLERANCE_MS + getRollbackMs(request) + (request.options.waitMs < NEVER ? HOLDER_LOOKUP_MS : 0)
+      if (getRunningMs(request.caller, request.abortedAtMs, endMs) > limitMs)
+        yield [endMs, `${request.label} waits ${formatMs(endMs - request.abortedAtMs)} after its signal has aborted`]
+    }
+  },
+
+  *'single attempt'({ requests }) {
+    for (const request of requests.filter(({ options, method }) => options.waitMs === 0 && method !== 'restore')) {
+      const { caller, calledAtMs, label } = request
+      const endMs = getWaitEndMs(request)
+      const wasInUse = caller.link.repliesMs.some((atMs) => atMs <= calledAtMs && atMs > calledAtMs - IN_USE_MS)
+      if (wasInUse && outlastsSilence(request, calledAtMs, endMs - getRollbackMs(request) - HOLDER_LOOKUP_MS))
+        yield [endMs, `${label} waits ${formatMs(endMs - calledAtMs)} for a silent server`]
+    }
+  },
+
+  *'release and close'({ calls }) {
+    for (const call of calls) {
+      const { caller, calledAtMs, settledAtMs, limitMs = NEVER, label, method } = call
+      const isLate = getRunningMs(caller, calledAtMs, settledAtMs) > limitMs + TOLERANCE_MS
+      if (isLate && outlastsSilence(call, method === 'close' ? calledAtMs : calledAtMs + limitMs - SILENCE_LIMIT_MS, settledAtMs))
+        yield [settledAtMs, `${label} takes ${formatMs(settledAtMs - calledAtMs)}, with a limit of ${limitMs} ms`]
+    }
+  },
+
+  *'notice of a forced release'(history) {
+    for (const call of history.calls.filter(({ method, error }) => method === 'forceRelease' && error === undefined)) {
+      for (const { request, startMs, endMs } of history.holds) {
+        const { caller, label } = request
+        const lateMs = getRunningMs(caller, call.settledAtMs, endMs)
+        if (startMs > call.calledAtMs || !sharesName(call, request) || !isUndisturbed(history, history.participants, startMs, endMs))
+          continue
+        if (
+          !hasLostData(history, request.calledAtMs, endMs) &&
+          lateMs > FORCE_RELEASE_NOTICE_MS + 8 * getRoundTripMs(history.participants) + TOLERANCE_MS
+        )
+          yield [endMs, `${label} works for ${formatMs(lateMs)} after ${call.label}`]
+      }
+    }
+  },
+
+  *'warning of an outage'({ outages, requests }) {
+    for (const request of requests) {
+      const { caller, calledAtMs, label } = request
+      const dueMs = calledAtMs + UNREACHABLE_WARNING_MS + 4 * getRoundTripMs([caller])
+      const isInOutage = outages.some(({ fromMs, untilMs }) => fromMs < calledAtMs && dueMs < untilMs)
+      if (!isInOutage || getWaitEndMs(request) < dueMs || caller.process.disturbances.length > 0 || request.options.waitMs < NEVER) continue
+      if (!caller.warnings.some(({ code, atMs }) => code === 'UNREACHABLE' && atMs <= dueMs))
+        yield [dueMs, `${label} waits without a warning`]
+    }
+  },
+}
+
+function getRollbackMs({ names }: Call): number {
+  return names.length > 1 ? STEP_MS : 0
+}
+
+/** If the renewal before the start fails, a request makes a second attempt. In each, several names have their token confirmed. */
+function getOverrunMs(request: Call): number {
+  const attemptMs = request.names.length * FIRST_RESPONSE_MS + (request.names.length > 1 ? STEP_MS : 0)
+  return 2 * attemptMs + STEP_MS + getRollbackMs(request) + HOLDER_LOOKUP_MS
+}
+
+/** Whether the process ran for longer than the limit without a reply, and without a stall. */
+function outlastsSilence({ caller }: Call, fromMs: number, untilMs: number): boolean {
+  const eventsMs = [
+    ...caller.link.repliesMs,
+    ...caller.process.stalls.flatMap((stall) => [stall.untilMs, stall.untilMs + SUSPEND_NOTICE_MS]),
+  ].sort((a, b) => a - b)
+  const timesMs = [fromMs, ...eventsMs.filter((atMs) => atMs > fromMs && atMs < untilMs)]
+  return timesMs.some((atMs, i) => getRunningMs(caller, atMs, timesMs[i + 1] ?? untilMs) > 1.01 * SILENCE_LIMIT_MS + TOLERANCE_MS)
+}

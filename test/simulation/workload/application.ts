@@ -1,0 +1,120 @@
+/** The program of a simulated process: it owns a locksmith, and records each call in the history. */
+
+import type { Locksmith } from '../../../src/index.js'
+import type { LockStore } from '../../../src/store/store.js'
+import type { Database } from '../databases/database.js'
+import { type Call, type History, type Hold, type LockRequest, NEVER, type Participant, type Share } from '../history.js'
+import type { Feature, Scenario } from '../scenario.js'
+import type { Dice } from '../world/dice.js'
+import type { Link } from '../world/network.js'
+import type { Package } from '../world/package.js'
+import type { SimulatedProcess } from '../world/process.js'
+
+/** What all applications of a run share. */
+export interface Deployment {
+  readonly halocksmith: Package
+  readonly database: Database
+  readonly history: History
+  readonly applications: Application[]
+  /** For each lock name, how many guarded transactions have written its data. */
+  readonly commitCounts: Map<string, number>
+}
+
+/** `close()` gives callbacks two seconds, and waits for an unreachable store for 1.5 seconds. */
+const CLOSE_LIMIT_MS = 3_500
+
+export class Application implements Participant {
+  readonly process: SimulatedProcess
+  readonly scenario: Scenario
+  readonly dice: Dice
+  readonly locksmith: Locksmith
+  readonly warnings: { code: string; atMs: number }[] = []
+  closedAtMs = NEVER
+  /** Tasks that have not finished. */
+  taskCount = 0
+  private readonly store: LockStore
+
+  constructor(
+    readonly deployment: Deployment,
+    readonly link: Link,
+  ) {
+    const { halocksmith, database, history, applications } = deployment
+    this.process = link.process
+    this.scenario = history.scenario
+    this.dice = link.world.dice
+    this.store = database.openStore(halocksmith, link)
+    this.locksmith = halocksmith.createLocksmith({
+      store: this.store,
+      name: this.process.name,
+      ttlMs: this.scenario.leasesMs[0],
+      handOverLimit: this.scenario.handOverLimit,
+      onWarning: ({ code }) => void this.warnings.push({ code, atMs: this.process.nowMs }),
+    })
+    history.participants.push(this)
+    applications.push(this)
+  }
+
+  get isRunning(): boolean {
+    return this.process.isAlive && this.closedAtMs === NEVER
+  }
+
+  uses(feature: Feature, probability = 0.3): boolean {
+    return this.scenario.features.includes(feature) && this.dice.chance(probability)
+  }
+
+  log(subject: Call | Hold, text: string): void {
+    this.process.world.log?.(this.process, `${('request' in subject ? subject.request : subject).label} ${text}`)
+  }
+
+  /** Starts a task in a turn of its own. */
+  spawn(dueMs: number, task: () => Promise<unknown>): void {
+    this.taskCount += 1
+    this.process.at(dueMs, () => void task().finally(() => this.taskCount--))
+  }
+
+  /** Records a call, and resolves to its result, or to undefined if it fails. */
+  call<T>(method: string, names: readonly string[], run: () => Promise<T>, limitMs = NEVER): Promise<T | undefined> {
+    return this.record({ ...this.createCall(method, names), limitMs }, run, '')
+  }
+
+  request(
+    method: string,
+    names: readonly string[],
+    share: Share,
+    options: LockRequest['options'],
+    run: (request: LockRequest) => Promise<unknown>,
+  ) {
+    const request: LockRequest = { ...this.createCall(method, names), share, options, abortedAtMs: NEVER, holds: [] }
+    options.signal?.addEventListener('abort', () => {
+      request.abortedAtMs = this.process.nowMs
+      if (request.settledAtMs === NEVER) this.log(request, 'is aborted')
+    })
+    this.deployment.history.requests.push(request)
+    return this.record(request, () => run(request), this.process.world.log ? ` for the share ${share} with ${JSON.stringify(options)}` : '')
+  }
+
+  async close(drainMs: number): Promise<void> {
+    if (!this.isRunning) return
+    this.closedAtMs = this.process.nowMs
+    await this.call('close', [], () => this.locksmith.close({ drainMs }), drainMs + CLOSE_LIMIT_MS)
+    await this.store.close()
+  }
+
+  private createCall(method: string, names: readonly string[]): Call {
+    const label = `#${this.deployment.history.calls.length} ${method}(${names})`
+    return { label, method, caller: this, names, calledAtMs: this.process.nowMs, settledAtMs: NEVER }
+  }
+
+  private async record<T>(call: Call, run: () => Promise<T>, details: string): Promise<T | undefined> {
+    this.deployment.history.calls.push(call)
+    this.log(call, `is called${details}`)
+    try {
+      call.result = await run()
+    } catch (error) {
+      call.error = error as Error
+    }
+    call.settledAtMs = this.process.nowMs
+    this.log(call, call.error ? `rejects: ${call.error.message}` : 'resolves')
+    return call.result as T | undefined
+  }
+}

@@ -1,0 +1,224 @@
+/** The operations that applications run. Together they use every lock type and option. */
+
+import type { AcquireOptions, HeldLock, Mutex } from '../../../src/index.js'
+import { type LockRequest, NEVER, type Share } from '../history.js'
+import type { Operation } from '../scenario.js'
+import type { Application } from './application.js'
+import { APPLICATION_ERROR, Holder } from './holder.js'
+import { ApplicationTransaction } from './transaction.js'
+
+const SEMAPHORE_LIMIT = 4
+
+type Options = LockRequest['options']
+type Work = (holder: Holder) => Promise<unknown>
+
+interface Target {
+  readonly names: readonly string[]
+  readonly share: Share
+  readonly lock: Pick<Mutex, 'acquire' | 'tryAcquire' | 'using' | 'tryUsing'>
+  readonly extraOptions?: object
+}
+
+const work: Work = (holder) => holder.work()
+
+export const OPERATIONS: Record<Operation, (application: Application) => Promise<unknown>> = {
+  mutex: (application) => holdInBurst(application, selectMutex(application)),
+  severalNames: (application) => hold(application, selectNames(application)),
+  semaphore(application) {
+    const permits = application.dice.pick([1, 1, 2, 3])
+    const lock = application.locksmith.semaphore('pool', SEMAPHORE_LIMIT)
+    return holdInBurst(application, { names: ['pool'], share: permits / SEMAPHORE_LIMIT, lock, extraOptions: { permits } })
+  },
+  readWrite(application) {
+    if (application.dice.chance(0.6)) return holdInBurst(application, selectReadWrite(application, 'read'))
+    return hold(application, selectReadWrite(application, 'write'), async (holder) => {
+      await holder.work()
+      if (holder.isWorking && application.dice.chance(0.5)) await holder.downgrade().then(() => holder.work())
+    })
+  },
+  once(application) {
+    const { dice, locksmith } = application
+    if (dice.chance(0.02)) return application.call('forget', ['job'], () => locksmith.forget('job'))
+    const method = application.uses('try') ? 'tryOnce' : 'once'
+    const options = {
+      ...createOptions(application, method === 'tryOnce'),
+      [dice.pick(['keepMs', 'everyMs'])]: dice.pick([1, 500, 3_000, 9_000]),
+    }
+    return runSection(application, method, ['job'], 'exclusive', options, work, (section) =>
+      locksmith[method as 'once']('job', options, section),
+    )
+  },
+  lead(application) {
+    const options = { ...createOptions(application), waitMs: NEVER, reentrant: false }
+    let termCount = 0
+    const lead: Work = async (holder) => (++termCount < 4 ? holder.work() : undefined)
+    return runSection(application, 'lead', ['leader'], 'exclusive', options, lead, (section) =>
+      application.locksmith.lead('leader', options, section),
+    )
+  },
+  webLock: (application) => requestWebLock(application, false),
+  steal: (application) => requestWebLock(application, application.dice.chance(0.4)),
+  transfer: (application) =>
+    hold(application, application.dice.pick([selectMutex, selectNames])(application), (holder) => transfer(application, holder)),
+  async transaction(application) {
+    const { dice } = application
+    const transaction = new ApplicationTransaction(application)
+    const target = dice.chance(0.2) ? selectReadWrite(application, 'read') : dice.pick([selectMutex, selectMutex, selectNames])(application)
+    const [beginsFirst, outlivesLock] = [dice.chance(0.2), dice.chance(0.4)]
+    if (beginsFirst) await transaction.begin()
+    await hold(application, target, async (holder) => {
+      if (!beginsFirst) await transaction.begin()
+      await holder.work()
+      await transaction.guard(holder)
+      if (!outlivesLock) await transaction.finish()
+    })
+    await transaction.finish()
+  },
+  query(application) {
+    const filter = application.dice.chance(0.5) ? {} : { name: selectName(application) }
+    return application.call('query', [], () => application.locksmith.query(filter))
+  },
+  async forceRelease(application) {
+    const { dice, locksmith, deployment } = application
+    const name = dice.pick(deployment.history.holds.slice(-3))?.request.names[0] ?? 'a'
+    if (dice.chance(0.7)) return application.call('forceRelease', [name], () => locksmith.forceRelease(name))
+    const holder = (await application.call('query', [name], () => locksmith.query({ name })))?.held[0]
+    return holder && application.call('forceReleaseHolder', [name], () => locksmith.forceRelease(name, holder))
+  },
+}
+
+function selectName({ dice, scenario }: Application): string {
+  return dice.pick(scenario.names)
+}
+
+function selectMutex(application: Application): Target {
+  const name = selectName(application)
+  return { names: [name], share: 'exclusive', lock: application.locksmith.mutex(name) }
+}
+
+function selectReadWrite(application: Application, mode: 'read' | 'write'): Target {
+  const name = selectName(application)
+  return { names: [name], share: mode === 'read' ? 0 : 'exclusive', lock: application.locksmith.readWriteLock(name)[mode] }
+}
+
+function selectNames({ dice, locksmith }: Application): Target {
+  const names = dice.shuffle(['a', 'b', 'c']).slice(0, dice.intInRange([2, 3]))
+  const bind = (method: keyof Target['lock']) => (locksmith[method] as (...args: unknown[]) => any).bind(locksmith, names)
+  return {
+    names,
+    share: 'exclusive',
+    lock: { acquire: bind('acquire'), tryAcquire: bind('tryAcquire'), using: bind('using'), tryUsing: bind('tryUsing') },
+  }
+}
+
+function createOptions(application: Application, isTry = false): Options {
+  const { dice, scenario, process } = application
+  const ttlMs = dice.pick(scenario.leasesMs)
+  const options: AcquireOptions = {}
+  if (application.uses('priority')) options.priority = dice.intInRange([-1, 1])
+  if (application.uses('fixedLease')) options.autoExtend = false
+  if (application.uses('maxHoldMs')) options.maxHoldMs = Math.ceil(ttlMs * dice.between(1, 3))
+  if (application.uses('minHoldMs')) options.minHoldMs = Math.ceil(dice.between(0, Math.min(ttlMs, 3_000)))
+  if (application.uses('reentrant')) options.reentrant = true
+  if (application.uses('throwIfLost')) options.throwIfLost = true
+  if (application.uses('metadata')) options.metadata = { note: dice.pick(['"],["', '{"held"', '"guard":\n']) }
+  if (application.uses('signal')) {
+    const controller = new AbortController()
+    process.at(process.nowMs + dice.logUniform(0.1, 8_000), () => controller.abort(APPLICATION_ERROR))
+    options.signal = controller.signal
+  }
+  return { ...options, ttlMs, waitMs: isTry ? 0 : application.uses('waitMs', 0.5) ? Math.floor(dice.logUniform(0.7, 8_000)) : NEVER }
+}
+
+/** Concurrent requests with equal options share a position in the queue, and hand the lock off locally. */
+function holdInBurst(application: Application, target: Target): Promise<unknown> {
+  if (!application.uses('burst')) return hold(application, target)
+  const options = createOptions(application)
+  const briefly: Work = (holder) =>
+    application.dice.chance(0.2) ? holder.work() : application.process.sleep(application.dice.logUniform(0.01, 20))
+  return Promise.all(Array.from({ length: application.dice.intInRange([2, 6]) }, () => hold(application, target, briefly, options)))
+}
+
+async function hold(
+  application: Application,
+  target: Target,
+  doWork = work,
+  options = createOptions(application, application.uses('try')),
+): Promise<unknown> {
+  const { names, share, lock, extraOptions } = target
+  const isTry = options.waitMs === 0 && application.dice.chance(0.8)
+  const allOptions = { ...options, ...extraOptions }
+  if (application.dice.chance(0.5)) {
+    const method = isTry ? 'tryUsing' : 'using'
+    return runSection(application, method, names, share, options, doWork, (section) => lock[method as 'using'](allOptions, section))
+  }
+  const method = isTry ? 'tryAcquire' : 'acquire'
+  let holder = undefined as Holder | undefined
+  await application.request(method, names, share, options, async (request) => {
+    const held = await lock[method](allOptions)
+    if (held !== null) holder = new Holder(application, request, held)
+  })
+  if (holder !== undefined) await doWork(holder)
+  return holder?.release()
+}
+
+/** Makes a request with a callback, whose result is the label of the request. */
+function runSection(
+  application: Application,
+  method: string,
+  names: readonly string[],
+  share: Share,
+  options: Options,
+  doWork: Work,
+  call: (section: (lock: any) => Promise<any>) => Promise<unknown>,
+): Promise<unknown> {
+  return application.request(method, names, share, options, async (request) => {
+    let holder = undefined as Holder | undefined
+    const result = await call(async (lock: HeldLock | null) => {
+      if (lock === null) return undefined
+      holder = new Holder(application, request, lock)
+      await doWork(holder)
+      holder.finish()
+      holder.hold.hasFailed = application.uses('throw', 0.15)
+      if (holder.hold.hasFailed) throw APPLICATION_ERROR
+      return request.label
+    })
+    if (holder !== undefined) holder.hold.isReleased = holder.lock.state === 'released' && application.isRunning
+    return result
+  })
+}
+
+function requestWebLock(application: Application, steal: boolean): Promise<unknown> {
+  const { dice, scenario, locksmith } = application
+  const name = selectName(application)
+  const mode = steal ? 'exclusive' : dice.pick(['exclusive', 'shared'] as const)
+  const ifAvailable = !steal && application.uses('try')
+  const signal = steal || ifAvailable ? undefined : createOptions(application).signal
+  const options = { ttlMs: scenario.leasesMs[0] as number, waitMs: steal || ifAvailable ? 0 : NEVER, signal }
+  return runSection(application, steal ? 'steal' : 'webLock', [name], mode === 'shared' ? 0 : mode, options, work, (section) =>
+    locksmith.locks.request(name, { mode, ifAvailable, steal, signal }, section),
+  )
+}
+
+/** Passes the lock to any process, which may be this one, or may have exited. */
+async function transfer(application: Application, holder: Holder): Promise<void> {
+  const { dice, deployment, process } = application
+  const { names, share, options } = holder.hold.request
+  await holder.work()
+  const serialize = async () => {
+    const text = holder.lock.serialize()
+    holder.hold.isTransferred = true
+    return text
+  }
+  const serialized = holder.isWorking ? await application.call('serialize', names, serialize) : undefined
+  if (serialized === undefined) return
+  const receiver = dice.pick(deployment.applications.slice(-application.scenario.processCount))
+  receiver.spawn(process.nowMs + dice.logUniform(0.1, 1_000), async () => {
+    let next = undefined as Holder | undefined
+    await receiver.request('restore', names, share, { ...options, waitMs: 0, signal: undefined }, async (request) => {
+      next = new Holder(receiver, request, await receiver.locksmith.restore(serialized), holder.hold)
+    })
+    await next?.work()
+    await next?.release()
+  })
+}

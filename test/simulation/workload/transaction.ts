@@ -1,0 +1,79 @@
+/** An application's transaction that calls `guard()`. It ignores the lock's signal, so only the database protects its data. */
+
+import type { Transaction } from '../databases/database.js'
+import { type GuardedTransaction, NEVER } from '../history.js'
+import { atomically, Connection, type Steps } from '../world/network.js'
+import type { Application } from './application.js'
+import type { Holder } from './holder.js'
+
+/** After this time, the server rolls the transaction back and resets its connection. */
+const LIFETIME_MS = 10_000
+
+export class ApplicationTransaction {
+  private readonly connection: Connection
+  private transaction: Transaction | undefined
+  private record: GuardedTransaction | undefined
+  /** The data as the transaction has read it. */
+  private commitCounts = new Map<string, number>()
+
+  constructor(private readonly application: Application) {
+    this.connection = new Connection(application.link)
+    this.connection.isTransaction = true
+  }
+
+  async begin(): Promise<void> {
+    const { deployment, link, process } = this.application
+    link.world.at(process.nowMs + LIFETIME_MS, () => {
+      this.end(false)
+      this.connection.reset()
+    })
+    await this.send('BEGIN', () => {
+      if (!this.connection.isOpenOnServer) return
+      this.transaction = deployment.database.begin()
+      this.commitCounts = new Map(deployment.commitCounts)
+    })
+  }
+
+  async guard({ hold, lock }: Holder): Promise<void> {
+    const { application, transaction } = this
+    const { halocksmith, database, history } = application.deployment
+    if (transaction === undefined || !database.transactions.has(transaction)) return
+    const record = { hold, calledAtMs: application.process.nowMs, guardedAtMs: NEVER, endMs: NEVER }
+    this.record = record
+    history.transactions.push(record)
+    const execute = <T>(steps: Steps<T>) => this.connection.request('a statement of guard()', steps)
+    await application.call('guard', lock.names, async () => {
+      await halocksmith.guard(lock, database.toDriverTransaction(transaction, execute))
+      record.guardedAtMs = application.process.nowMs
+    })
+  }
+
+  /** Commits if `guard()` has succeeded, and rolls back otherwise. */
+  async finish(): Promise<void> {
+    const { process, dice } = this.application
+    const isGuarded = (this.record?.guardedAtMs ?? NEVER) < NEVER
+    if (isGuarded) await process.sleep(dice.logUniform(0.5, 2_000))
+    if (this.transaction !== undefined) await this.send(isGuarded ? 'COMMIT' : 'ROLLBACK', () => this.end(isGuarded))
+    this.connection.close()
+  }
+
+  /** A failed statement ends the transaction, and the application gives it up. */
+  private send(label: string, execute: () => void): Promise<void> {
+    return this.connection.request(label, atomically(execute)).catch(() => undefined)
+  }
+
+  private end(commits: boolean): void {
+    const { transaction, record } = this
+    const { deployment, link } = this.application
+    const isCommitted = transaction !== undefined && deployment.database.end(transaction, commits)
+    if (record === undefined || record.endMs < NEVER) return
+    Object.assign(record, { endMs: link.world.nowMs, isCommitted })
+    const { names, label, share } = record.hold.request
+    link.world.log?.('db', `the transaction of ${label} ${isCommitted ? 'commits' : 'is rolled back'}`)
+    if (!isCommitted || share !== 'exclusive') return
+    for (const name of names) {
+      record.hasLostUpdate ||= deployment.commitCounts.get(name) !== this.commitCounts.get(name)
+      deployment.commitCounts.set(name, (deployment.commitCounts.get(name) ?? 0) + 1)
+    }
+  }
+}

@@ -1,0 +1,103 @@
+/** Loads the built package with the clocks, timers and random numbers of the simulated process whose turn it is. */
+
+import { readFileSync } from 'node:fs'
+import { dirname, resolve } from 'node:path'
+import { compileFunction } from 'node:vm'
+import type { Clock } from '../../../src/util/time/clock.js'
+import { Dice } from './dice.js'
+import { SimulatedProcess, type SimulatedTimer } from './process.js'
+import { World } from './world.js'
+
+export type Package = Pick<typeof import('../../../src/index.js'), 'createLocksmith'> &
+  Pick<typeof import('../../../src/fence/index.js'), 'guard'> &
+  Pick<typeof import('../../../src/store/index.js'), 'createRecordStore'> &
+  typeof import('../../../src/store/postgres/open.js')
+
+const random = (): number => World.current.world.dice.next()
+const clear = (timer: SimulatedTimer | undefined): void => timer?.clear()
+const extend = (base: object, members: object): object =>
+  Object.create(Object.getPrototypeOf(base), { ...Object.getOwnPropertyDescriptors(base), ...Object.getOwnPropertyDescriptors(members) })
+
+const TIMERS = {
+  setTimeout: (fire: () => void, delayMs: number) => World.current.setTimer(fire, Math.max(1, delayMs)),
+  setInterval: (fire: () => void, delayMs: number) => World.current.setTimer(fire, delayMs, true),
+  setImmediate: (fire: () => void) => World.current.setTimer(fire, 0),
+  clearTimeout: clear,
+  clearInterval: clear,
+  clearImmediate: clear,
+}
+
+const MODULES: Record<string, object> = {
+  'node:timers': TIMERS,
+  'node:perf_hooks': { performance: { now: () => World.current.monotonicMs() } },
+  'node:os': { uptime: () => World.current.uptimeMs() / 1_000, hostname: () => 'host' },
+  'node:crypto': {
+    randomBytes: (length: number) => Buffer.from(Array.from({ length }, () => random() * 256)),
+    randomInt: (first: number, second?: number) =>
+      Math.floor(second === undefined ? random() * first : first + random() * (second - first)),
+  },
+}
+
+const GLOBALS = {
+  Math: extend(Math, { random }),
+  Date: class extends Date {
+    static override now = (): number => World.current.wallMs()
+  },
+  process: {
+    platform: 'linux',
+    env: {},
+    versions: process.versions,
+    nextTick: process.nextTick,
+    hrtime: () => [0, World.current.monotonicMs() * 1e6],
+    cpuUsage: () => ({ user: 0, system: 0 }),
+    getBuiltinModule: (id: string) =>
+      MODULES[id] ? extend(process.getBuiltinModule(id) as object, MODULES[id]) : process.getBuiltinModule(id),
+    get pid() {
+      return World.current.pid
+    },
+  },
+  // Garbage collection is not deterministic.
+  FinalizationRegistry: class {
+    register(): void {}
+    unregister(): void {}
+  },
+  WeakRef: class {
+    constructor(private readonly target: object) {}
+    deref(): object {
+      return this.target
+    }
+  },
+}
+
+/** @param transform changes the code of each file, to plant a fault */
+export function loadPackage(dist: string, transform = (code: string) => code): Package {
+  const modules = new Map<string, { exports: any }>()
+  const load = (path: string): any => {
+    if (!modules.has(path)) {
+      const module = { exports: {} }
+      modules.set(path, module)
+      const require = (id: string) => load(resolve(dirname(path), id))
+      const scope = { ...GLOBALS, module, exports: module.exports, require, __dirname: dirname(path), __filename: path }
+      compileFunction(transform(readFileSync(path, 'utf8')), Object.keys(scope), { filename: path })(...Object.values(scope))
+    }
+    return modules.get(path)?.exports
+  }
+  World.current = new SimulatedProcess(new World(new Dice(0), false), 0, 1)
+  const files = ['index.js', 'fence/index.js', 'store/index.js', 'store/postgres/open.js', 'store/records/record-engine.js']
+  const loaded = Object.assign({}, ...files.map((file) => load(resolve(dist, file))))
+  separateByProcess(loaded.openRecordStore({}, '').clock)
+  return loaded
+}
+
+/**
+ * All processes share one copy of the package, which V8 optimizes only once. The only global state that affects its behavior is
+ * `systemClock`, so that object delegates to an instance of its class for each process.
+ */
+function separateByProcess(systemClock: Required<Clock>): void {
+  const SystemClock = systemClock.constructor as new () => Clock
+  const own = () => (World.current.systemClock ??= new SystemClock()) as Required<Clock>
+  systemClock.now = () => own().now()
+  systemClock.after = (delayMs, fire, early) => own().after(delayMs, fire, early)
+  systemClock.missedMs = (sinceMs) => own().missedMs(sinceMs)
+  systemClock.turnBefore = (dueMs) => own().turnBefore(dueMs)
+}
