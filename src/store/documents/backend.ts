@@ -22,10 +22,20 @@ export interface DocumentUpdate<Result> {
   readonly newToken: number | undefined
   /** The lock changes hands after `guard()` was called. It may be written only if no transaction locks the guard record. */
   readonly guardMark?: number | undefined
+  /** The update would shorten a lease or a cached result if its time was read before the clock was set back. */
+  readonly isClockCritical?: boolean
   /** How many operations the update combines. */
   readonly operationCount: number
   /** Sent after the update has been written. */
   readonly messages: readonly SessionMessage[]
+}
+
+/** The bounds of a server's time at one moment. `ServerClock` has the rule for their use. */
+export interface TimeInterval {
+  readonly earliestMs: number
+  readonly latestMs: number
+  /** That moment on this process's clock. */
+  readonly localMs: number
 }
 
 /** The input of an update function: the stored document and the backend's time. */
@@ -33,8 +43,8 @@ export interface DocumentSnapshot {
   readonly document: string | undefined
   /** Milliseconds since the epoch on the backend's clock, which all processes share. */
   readonly nowMs: number
-  /** The maximum lag of {@link nowMs} behind the actual time. Absent: 0. */
-  readonly clockLagMs?: number
+  /** Present if the time is not known exactly. {@link nowMs} is then its earliest time. */
+  readonly interval?: TimeInterval
   /** A lower bound for new fencing tokens, because {@link nowMs} may be behind the tokens of deleted documents. Absent: 0. */
   readonly minTokenMs?: number
   isListening(session: string): boolean
@@ -103,8 +113,8 @@ export interface DocumentBackend {
   list(filter: StoreFilter, marker: string, cursor?: string): Promise<DocumentPage>
   /** Delivers the session's messages and registers it as listening for other processes. Resolves to a function that undoes both. */
   listen(session: string, listener: BackendListener): Promise<() => Promise<void>>
-  /** Converts a backend time to this process's clock. The result may be slightly early, but never late. */
-  toLocalTime(timeMs: number): number
+  /** Converts a backend time to this process's clock, never to a later time. Absent if the snapshots have an `interval`. */
+  toLocalTime?(timeMs: number): number
   /** Absent if the backend cannot detect that a session's process has exited. */
   readonly exits?: ExitDetector | undefined
   /** Makes the completed updates survive a power loss. Absent if they always do. */

@@ -25,13 +25,15 @@ import {
   StoreFailure,
   type StoreFilter,
   type StoreSnapshot,
+  VERIFY_TTL_MS,
 } from '../store.js'
 import { toTokenTimeUs } from '../token-time.js'
 import type { DocumentBackend, DocumentPage, DocumentSnapshot, DocumentUpdate, SessionExitHandler, SessionMessage } from './backend.js'
 import { getBlockerNotifications, getHolderSessions, getPredecessorSessions } from './blockers.js'
+import { LocalTimes } from './local-times.js'
 import { decodeNotification, encodeNotification, type SessionNotification } from './notification-codec.js'
 import { OperationBatcher } from './operation-batcher.js'
-import { decodeHolders, decodeState, encodeState, getListCodecs, HELD_MARKER } from './state-codec.js'
+import { decodeHolders, decodeState, encodeState, getEndTimesMs, getListCodecs, HELD_MARKER, isClockCritical } from './state-codec.js'
 
 /** See `MemoryStoreOptions`, which has the same members. */
 export interface DocumentStoreTimings {
@@ -61,6 +63,7 @@ export class DocumentStore implements LockStore {
   hasAnswered = false
   private readonly backend: DocumentBackend
   private readonly batcher: OperationBatcher<Operation<unknown>>
+  private readonly localTimes: LocalTimes
   private readonly listeners = new Map<string, SessionListener>()
   private readonly tickBudget = new TickBudget()
   /** Maps each local waiter's id to the sessions that may be ahead of it. The waiter is woken locally when one of them exits. */
@@ -74,6 +77,7 @@ export class DocumentStore implements LockStore {
   ) {
     this.backend = openBackend((sessions, isFirst) => this.onSessionsExited(sessions, isFirst))
     this.batcher = new OperationBatcher(this.backend, (name, operations, snapshot) => this.applyOperations(name, operations, snapshot))
+    this.localTimes = new LocalTimes(this.backend, clock)
     this.detectsProcessExit = this.backend.exits !== undefined
     const { guardRow, load } = this.backend
     this.guardRow = guardRow && ((name) => guardRow(name, (id) => this.update(name, (lock, nowMs) => lock.markGuarded(id, nowMs))))
@@ -117,7 +121,8 @@ export class DocumentStore implements LockStore {
     rejectMinReplicas(request.minReplicas)
     const { name, id } = request
     let holders: readonly string[] = []
-    const acquire: Operation<ClaimReply> = (lock, nowMs, state, { isListening }) => {
+    const acquire: Operation<ClaimReply> = (lock, nowMs, state, { isListening, interval }) => {
+      this.localTimes.addWaiter(id, request.queue ? interval : undefined)
       if (!this.detectsProcessExit) return lock.acquire(request, nowMs)
       // An exited waiter cannot be monitored. It is still queued if the process that detected its exit has not removed it yet.
       const exited = getPredecessorSessions(state, id).filter((session) => !isListening(session))
@@ -129,15 +134,16 @@ export class DocumentStore implements LockStore {
       else this.blockingSessions.delete(id)
       return reply
     }
-    let reply = await this.update(name, acquire)
+    let reply = await this.requestLease(name, request.ttlMs, acquire)
     // A claim that does not queue cannot be notified of a dead holder, so check now. Each round removes a holder; the bound is a safeguard.
     for (let rounds = 0; isDenied(reply) && rounds < MAX_CLAIMS && (await this.backend.exits?.check(holders)); rounds += 1) {
-      reply = await this.update(name, acquire)
+      reply = await this.requestLease(name, request.ttlMs, acquire)
     }
     if (reply.status === 'waiting') this.watchBlockers(id)
+    else this.localTimes.removeWaiter(id)
     const yielding = this.tickBudget.yieldIfExhausted()
     if (yielding !== undefined) await yielding
-    return this.toLocalTimes(reply)
+    return reply
   }
 
   async renew(
@@ -149,12 +155,13 @@ export class DocumentStore implements LockStore {
     binding?: OwnerBinding,
   ): Promise<RenewReply> {
     rejectMinReplicas(minReplicas)
-    return this.toLocalTimes(await this.update(name, (lock, nowMs) => lock.renew(id, ttlMs, nowMs, holder, binding), true))
+    return await this.requestLease(name, ttlMs, (lock, nowMs) => lock.renew(id, ttlMs, nowMs, holder, binding), true)
   }
 
   release(name: string, id: string, options: ReleaseOptions = {}): Promise<ReleaseReply> {
     const releasing = this.update(name, (lock, nowMs) => {
       this.blockingSessions.delete(id)
+      this.localTimes.removeWaiter(id)
       return lock.release(id, options, nowMs)
     })
     if ((options.outcome?.keepMs ?? 0) === 0) return releasing
@@ -243,6 +250,17 @@ export class DocumentStore implements LockStore {
     } while (cursor !== undefined)
   }
 
+  /** Runs an operation that may grant or renew a lease, and converts its reply with the time that it was applied with. */
+  private requestLease<Reply extends object>(name: string, ttlMs: number, operate: Operation<Reply>, holdersOnly = false): Promise<Reply> {
+    const convert: Operation<Reply> = (lock, nowMs, state, snapshot) => {
+      const reply = operate(lock, nowMs, state, snapshot)
+      // Forces a write even if the lease seems long enough. That fails the write of a process that saw it expire before the clock was set back.
+      if (snapshot.interval !== undefined && 'validUntilMs' in reply && ttlMs > VERIFY_TTL_MS) state.lastHeldMs = nowMs
+      return this.localTimes.convertReply(reply, snapshot.interval, ttlMs)
+    }
+    return this.update(name, convert, holdersOnly)
+  }
+
   /** @param holdersOnly the operation neither reads nor changes the queue */
   private async update<Result>(name: string, operate: Operation<Result>, holdersOnly = false): Promise<Result> {
     this.assertOpen()
@@ -252,10 +270,11 @@ export class DocumentStore implements LockStore {
   }
 
   private applyOperations(name: string, operations: readonly Operation<unknown>[], snapshot: DocumentSnapshot): DocumentUpdate<unknown[]> {
-    const { document, nowMs, minTokenMs = 0, isListening, isGuarded } = snapshot
+    const { document, nowMs, interval, minTokenMs = 0, isListening, isGuarded } = snapshot
     const messages: SessionMessage[] = []
     const codecs = getListCodecs(name, document)
-    const state = decodeState(document, nowMs, codecs)
+    const state = decodeState(document, interval?.latestMs ?? nowMs, codecs)
+    const endTimesMs = interval === undefined ? [] : getEndTimesMs(state)
     if (minTokenMs > nowMs) state.lastToken = Math.max(state.lastToken, toTokenTimeUs(minTokenMs))
     let writeDeadlineMs = Number.POSITIVE_INFINITY
     for (const { expiresAtMs } of state.holders) if (expiresAtMs > nowMs) writeDeadlineMs = Math.min(writeDeadlineMs, expiresAtMs)
@@ -279,7 +298,17 @@ export class DocumentStore implements LockStore {
     const expiresAtMs = Math.max(lock.getStateExpiryMs(nowMs), (getMaxToken(state) + 2) / 1_000)
     const encoded = this.backend.hasMonotonicClock && expiresAtMs <= nowMs ? null : encodeState(state, nowMs, document, codecs)
     const newDocument = encoded === (document ?? null) ? undefined : encoded
-    return { result, messages, expiresAtMs, writeDeadlineMs, newToken, guardMark, operationCount: operations.length, document: newDocument }
+    return {
+      result,
+      messages,
+      expiresAtMs,
+      writeDeadlineMs,
+      newToken,
+      guardMark,
+      operationCount: operations.length,
+      document: newDocument,
+      isClockCritical: isClockCritical(document ?? '', endTimesMs, state, nowMs),
+    }
   }
 
   /** Advances a queue that a transaction blocked by guarding the lock. */
@@ -288,11 +317,11 @@ export class DocumentStore implements LockStore {
   }
 
   private createContext(messages: SessionMessage[], snapshot: Partial<DocumentSnapshot> = {}): RulesContext {
-    const { isListening = () => true, isGuarded = false, connections, clockLagMs } = snapshot
+    const { isListening = () => true, isGuarded = false, connections, interval } = snapshot
     return {
       isGuarded,
       connections,
-      clockLagMs,
+      clockLagMs: interval && interval.latestMs - interval.earliestMs,
       maxClaims: MAX_CLAIMS,
       maxPollMultiplier: this.maxPollMultiplier,
       claimWindowMs: this.timings.claimWindowMs,
@@ -317,7 +346,8 @@ export class DocumentStore implements LockStore {
 
   private onNotification(notification: SessionNotification | undefined, listener: SessionListener): void {
     if (notification === undefined) return
-    if (notification.type === 'granted') listener.granted(notification.id, this.toLocalTimes(notification.grant))
+    if (notification.type === 'granted')
+      listener.granted(notification.id, this.localTimes.convertPushedGrant(notification.id, notification.grant))
     else if (notification.type === 'changed') listener.changed(notification.id)
     else if (notification.type === 'others wait') listener.othersWait(notification.id)
     else if (notification.type === 'holders') this.addBlockers(notification.id, notification.sessions)
@@ -333,14 +363,6 @@ export class DocumentStore implements LockStore {
 
   private watchBlockers(id: string, sessions = this.blockingSessions.get(id)): void {
     if (sessions !== undefined) this.backend.exits?.watch(sessions.filter((session) => !this.listeners.has(session)))
-  }
-
-  /** Converts the backend times in a reply to this process's clock. */
-  private toLocalTimes<Reply extends object>(reply: Reply): Reply {
-    const converted = { ...reply } as { validUntilMs?: number; nextEndMs?: number }
-    if (converted.validUntilMs !== undefined) converted.validUntilMs = this.backend.toLocalTime(converted.validUntilMs)
-    if (converted.nextEndMs !== undefined) converted.nextEndMs = this.backend.toLocalTime(converted.nextEndMs)
-    return converted as Reply
   }
 
   private assertOpen(): void {

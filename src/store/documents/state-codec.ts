@@ -16,7 +16,7 @@ import {
 } from '../rules/lock-state.js'
 import { EntryListCodec } from './entry-list-codec.js'
 
-/** Each process estimates the backend's time. The estimates differ by less than this. */
+/** Some timestamps are estimates, which can be ahead of the server's clock by less than this. */
 const ROLLBACK_TOLERANCE_MS = 1_000
 
 /** The numbers are keepForMs, priority, permits (0: exclusive), limit and acceptCachedResult. Trailing zeros are omitted. */
@@ -98,7 +98,8 @@ function encodeBody(state: LockState, codecs: ListCodecs): string {
   return queue.length > 0 ? `${line}\n${codecs.queue.encode(queue)}` : line
 }
 
-export function decodeState(document: string | undefined, nowMs: number, codecs = createListCodecs()): LockState {
+/** @param latestMs the latest that the backend's time can be. A state from a later time shows that the clock was set back */
+export function decodeState(document: string | undefined, latestMs: number, codecs = createListCodecs()): LockState {
   if (document === undefined) return createLockState()
   const timeLength = document.indexOf(' ')
   const lineEnd = document.indexOf('\n')
@@ -117,7 +118,7 @@ export function decodeState(document: string | undefined, nowMs: number, codecs 
     lastHeldMs: last[2],
   }
   if (guard !== undefined) state.guardMark = guard
-  adjustForClockRollback(state, Number(document.slice(0, timeLength)), nowMs)
+  adjustForClockRollback(state, Number(document.slice(0, timeLength)), latestMs)
   return state
 }
 
@@ -127,8 +128,8 @@ export function decodeHolders(document: string, nowMs: number): LockState {
 }
 
 /** If the clock was set back since the state was written, shifts all of its times by the same amount, so that leases do not get longer. */
-function adjustForClockRollback(state: LockState, writtenMs: number, nowMs: number): void {
-  const rollbackMs = writtenMs - nowMs
+function adjustForClockRollback(state: LockState, writtenMs: number, latestMs: number): void {
+  const rollbackMs = writtenMs - latestMs
   if (rollbackMs < ROLLBACK_TOLERANCE_MS) return
   const shift = (atMs: number) => (atMs < NEVER_MS ? atMs - rollbackMs : atMs)
   state.holders = state.holders.map((entry) => ({ ...entry, sinceMs: shift(entry.sinceMs), expiresAtMs: shift(entry.expiresAtMs) }))
@@ -139,6 +140,24 @@ function adjustForClockRollback(state: LockState, writtenMs: number, nowMs: numb
   if (cachedResult === undefined) return
   cachedResult.freshUntilMs = shift(cachedResult.freshUntilMs)
   cachedResult.retainUntilMs = shift(cachedResult.retainUntilMs)
+}
+
+/** Returns when the leases and the cached result of a state end. */
+export function getEndTimesMs({ holders, cachedResult }: LockState): number[] {
+  const timesMs = holders.map(({ expiresAtMs }) => expiresAtMs)
+  if (cachedResult !== undefined) timesMs.push(cachedResult.freshUntilMs)
+  return timesMs
+}
+
+/**
+ * Whether an update would cut an entry short if `nowMs` were ahead of the clock with which the document was written: it expires the entry,
+ * or keeps it under a timestamp from which the next process would infer a rollback.
+ */
+export function isClockCritical(document: string, endTimesMs: readonly number[], next: LockState, nowMs: number): boolean {
+  if (endTimesMs.length === 0) return false
+  const writtenMs = Number.parseFloat(document)
+  const keptMs = nowMs - writtenMs < ROLLBACK_TOLERANCE_MS ? [] : getEndTimesMs(next)
+  return endTimesMs.some((endMs) => endMs > writtenMs && (endMs <= nowMs || keptMs.includes(endMs)))
 }
 
 function toStoredResult(result: CachedResultEntry): StoredResult {

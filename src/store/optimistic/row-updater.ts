@@ -10,7 +10,7 @@ import { randomInt } from 'node:crypto'
 import { BoundedMap } from '../../util/collections/bounded-map.js'
 import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { systemClock } from '../../util/time/clock.js'
-import type { DocumentSnapshot, DocumentUpdate, SessionMessage } from '../documents/backend.js'
+import type { DocumentSnapshot, DocumentUpdate, SessionMessage, TimeInterval } from '../documents/backend.js'
 import { CLOCK_LAG_TOLERANCE_MS } from '../rules/lock-state-machine.js'
 import { closedFailure } from '../store.js'
 import {
@@ -33,6 +33,8 @@ const CACHE_SIZE = 10_000
 
 /** A row as this process last read or wrote it. */
 interface CachedRow extends Row {
+  /** A local time by which `state` had been computed. A sample that was requested later is not older than the clock of that state. */
+  readonly seenAtMs: number
   /** Other processes also update the row, so this copy is soon outdated. */
   readonly isContended: boolean
   /** When the whole document expires. Known only if this process wrote both lines. */
@@ -43,7 +45,7 @@ interface CachedRow extends Row {
   readonly recentUntilMs?: number | undefined
 }
 
-const MISSING_ROW: CachedRow = { version: 0, state: undefined, queue: null, isContended: false, expiresAtMs: undefined }
+const MISSING_ROW: CachedRow = { version: 0, state: undefined, queue: null, seenAtMs: 0, isContended: false, expiresAtMs: undefined }
 
 interface PlannedWrite extends RowWrite {
   readonly entry: BatchEntry
@@ -140,7 +142,7 @@ export class RowUpdater {
       const jobs = entry.isGuarded ? [] : this.batcher.takeWaiting(entry.key)
       entry.jobs = [...entry.jobs, ...jobs]
       entry.firstLineOnly &&= jobs.every((job) => job.firstLineOnly)
-      if (hasRenewal(jobs)) entry.contender.setPurpose('renewal', systemClock.now(), entry.leaseEndMs - this.serverClock.now())
+      if (hasRenewal(jobs)) entry.contender.setPurpose('renewal', systemClock.now(), entry.leaseEndMs - this.serverClock.now().latestMs)
     }
   }
 
@@ -182,7 +184,7 @@ export class RowUpdater {
     const isHandoff = newToken !== undefined && messages.length > 0
     const purpose = hasRenewal(entry.jobs) ? 'renewal' : isHandoff ? 'handoff' : 'other'
     entry.leaseEndMs = writeDeadlineMs
-    entry.contender.setPurpose(purpose, systemClock.now(), writeDeadlineMs - this.serverClock.now())
+    entry.contender.setPurpose(purpose, systemClock.now(), writeDeadlineMs - this.serverClock.now().latestMs)
   }
 
   /**
@@ -196,7 +198,7 @@ export class RowUpdater {
     const seemsFree = cached === undefined || (!this.storage.isPlain && cached.expiresAtMs !== undefined && cached.expiresAtMs < nowMs)
     if (seemsFree && !entry.firstLineOnly) {
       if (!this.serverClock.isPrecise) return undefined
-      const plan = this.plan(entry, MISSING_ROW, nowMs)
+      const plan = this.plan(entry, MISSING_ROW, { ...this.serverClock.now(), earliestMs: nowMs })
       // A single operation that grants a free lock is an acquisition. Unlike others, it may be applied again if its write is in doubt.
       if (!isWrite(plan) || plan.newToken === undefined || plan.operationCount > 1) return undefined
       // A row does not expire before the time of its last token, so the new token is greater than any that it replaces.
@@ -213,7 +215,7 @@ export class RowUpdater {
     if (!isWrite(plan) || entry.needsCheckedKeys) return undefined
     if (!this.storage.isPlain) return plan
     // The server checks no deadline, and a guard is revoked before the version is checked.
-    const isNearDeadline = this.serverClock.getMaxLagMs(plan.writeDeadlineMs) > -CLOCK_LAG_TOLERANCE_MS
+    const isNearDeadline = plan.writeDeadlineMs - this.serverClock.now().latestMs < CLOCK_LAG_TOLERANCE_MS
     return isNearDeadline || plan.guardMark !== undefined ? undefined : plan
   }
 
@@ -236,8 +238,10 @@ export class RowUpdater {
         if (reserves) entry.contender.recordReservation()
         // Nothing but this reservation has changed the row.
         if (reserves && entry.guardedAtVersion === version - 1) entry.guardedAtVersion = version
-        const isContended = isReserved || (this.cache.get(entry.key)?.version ?? version) !== version
-        const cached = { version, state, queue, history, isContended, expiresAtMs: undefined, isReserved }
+        const previous = this.cache.get(entry.key)
+        const seenAtMs = previous !== undefined && previous.state === state ? previous.seenAtMs : systemClock.now()
+        const isContended = isReserved || (previous?.version ?? version) !== version
+        const cached = { version, state, queue, history, seenAtMs, isContended, expiresAtMs: undefined, isReserved }
         this.cache.set(entry.key, cached)
         served.push([entry, cached])
       }
@@ -245,19 +249,22 @@ export class RowUpdater {
     return served
   }
 
-  private createSnapshot(entry: BatchEntry, document: string | undefined, nowMs: number): DocumentSnapshot {
-    const clockLagMs = this.serverClock.getMaxLagMs(nowMs)
+  private createSnapshot(entry: BatchEntry, document: string | undefined, interval: TimeInterval): DocumentSnapshot {
+    const nowMs = interval.earliestMs
     const estimateMs = document === undefined ? this.serverClock.estimate() : 0
     // While the reply to the read was waiting to be processed, the name may have been granted and its rows deleted.
     const minTokenMs = estimateMs - nowMs < CLOCK_LAG_TOLERANCE_MS ? 0 : estimateMs
     const connections = this.storage.getConnections?.(entry.checkedKeys, () => {
       entry.needsCheckedKeys = true
     })
-    return { document, nowMs, clockLagMs, minTokenMs, isListening: () => true, isGuarded: entry.isGuarded, connections }
+    return { document, nowMs, interval, minTokenMs, isListening: () => true, isGuarded: entry.isGuarded, connections }
   }
 
-  /** Applies the entry's jobs to the row's document. If one throws, rejects all of them and returns undefined. */
-  private plan(entry: BatchEntry, base: CachedRow, nowMs = this.serverClock.now()): Plan | undefined {
+  /** Applies the entry's jobs to the row's document. Returns undefined if the clock has to be read again, or a job has thrown. */
+  private plan(entry: BatchEntry, base: CachedRow, interval = this.serverClock.now()): Plan | undefined {
+    if (this.serverClock.hasGap) return undefined
+    // A plain storage may read its clock before the row. In between, the clock may have been set back and the row written.
+    const mayBeAhead = this.storage.isPlain && this.serverClock.requestedAtMs < base.seenAtMs
     const messages: SessionMessage[] = []
     const results: unknown[] = []
     const original = base.state === undefined ? undefined : joinDocument(base.state, entry.firstLineOnly ? null : base.queue)
@@ -270,7 +277,8 @@ export class RowUpdater {
     try {
       for (const { apply } of entry.jobs) {
         const current = document === undefined ? original : (document ?? undefined)
-        const update = apply(this.createSnapshot(entry, current, nowMs))
+        const update = apply(this.createSnapshot(entry, current, interval))
+        if (mayBeAhead && update.isClockCritical && update.document !== undefined) return undefined
         results.push(update.result)
         messages.push(...update.messages)
         if (update.document !== undefined) document = update.document
@@ -379,7 +387,15 @@ function toCachedRow(
 ): CachedRow {
   const { isContended } = base
   const recentUntilMs = isContended ? systemClock.now() + Math.max(RECENT_WRITE_MS, systemClock.now() - sentMs) : undefined
-  if (queue === undefined)
-    return { version, history, state: state ?? undefined, queue: base.queue, isContended, expiresAtMs: undefined, recentUntilMs }
-  return { version, history, state: state ?? undefined, queue, isContended, expiresAtMs, recentUntilMs }
+  const hasQueue = queue !== undefined
+  return {
+    version,
+    history,
+    state: state ?? undefined,
+    queue: hasQueue ? queue : base.queue,
+    seenAtMs: sentMs,
+    isContended,
+    expiresAtMs: hasQueue ? expiresAtMs : undefined,
+    recentUntilMs,
+  }
 }

@@ -78,10 +78,6 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
     return { table: table.current.qualifiedName, key, isLocked }
   }
 
-  toLocalTime(timeMs: number): number {
-    return this.serverClock.toLocalTime(timeMs)
-  }
-
   update<Result>(
     name: string,
     apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>,

@@ -87,12 +87,12 @@ export interface BuiltInBackend extends RecordBackend {
   load?(): Promise<void> | undefined
 }
 
-/** Accesses guard records. No method waits for a transaction. */
+/** Accesses guard records. No method waits for a transaction for more than a second. */
 export interface GuardBackend {
   readonly dialect: GuardRecord['dialect']
   readonly table: string
   prepare(key: string, expiresAtMs: number): Promise<boolean>
   isLocked(key: string, expiresAtMs: number): Promise<boolean>
-  /** Raises the record's version to the mark, which exposes older snapshots. Resolves to false if a transaction has locked it. */
+  /** Raises the record's version to the mark, which exposes older snapshots on MySQL. Resolves to false if a transaction has locked it. */
   tryRevoke(key: string, mark: number, expiresAtMs: number): Promise<boolean>
 }

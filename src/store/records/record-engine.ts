@@ -91,10 +91,6 @@ class RecordEngine implements DocumentBackend, RowStorage {
     return this.caller.lastReplyAtMs
   }
 
-  toLocalTime(timeMs: number): number {
-    return this.serverClock.toLocalTime(timeMs)
-  }
-
   update<Result>(
     name: string,
     apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>,
@@ -117,7 +113,7 @@ class RecordEngine implements DocumentBackend, RowStorage {
       const { state, queue } = decodeRecord(record)
       return state === undefined ? [] : { name: fromKey(record.key).slice(this.prefix.length), document: joinDocument(state, queue) }
     })
-    return { nowMs: Math.max(nowMs, this.serverClock.now()), entries, nextCursor: page[PAGE_SIZE]?.key }
+    return { nowMs: Math.max(nowMs, this.serverClock.now().earliestMs), entries, nextCursor: page[PAGE_SIZE]?.key }
   }
 
   async listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
@@ -202,7 +198,7 @@ class RecordEngine implements DocumentBackend, RowStorage {
     })
     if (typeof nowMs !== 'number' || !(nowMs > 0)) throw new StoreFailure('refused', "the backend's read() must return the time as nowMs")
     // The server may have truncated its time to milliseconds.
-    this.serverClock.recordSample(nowMs, sentMs - 1)
+    this.serverClock.recordSample(nowMs, sentMs, 1)
     // The first sample includes the time to connect, by which the first lease would be too long.
     return isFirst && !this.serverClock.isPrecise ? this.readWithTime(keys) : { records, nowMs }
   }
@@ -226,7 +222,7 @@ class RecordEngine implements DocumentBackend, RowStorage {
   }
 
   private get nowMs(): number {
-    return Math.floor(this.serverClock.now())
+    return Math.floor(this.serverClock.now().earliestMs)
   }
 
   private get guardExpiryMs(): number {

@@ -25,6 +25,7 @@ import {
   SPARE_TOKENS,
   StoreFailure,
   type StoreSnapshot,
+  VERIFY_TTL_MS,
 } from '../store.js'
 import {
   type ClaimParams,
@@ -49,7 +50,7 @@ export const GUARD_POLL_MS = 20
 /** A waiter's request counts as recent for this fraction of the claim window. */
 const RECENT_REQUEST_FRACTION = 1 / 20
 
-/** A smaller lag of the store's time is not added to leases, so that they normally do not exceed `ttlMs`. */
+/** A lag of the store's time below this, and below a tenth of a lease, is not added to it, so that it normally does not exceed `ttlMs`. */
 export const CLOCK_LAG_TOLERANCE_MS = 100
 
 /** The services that a store provides to the state machine. Times are milliseconds on the store's clock. */
@@ -163,7 +164,7 @@ export class LockStateMachine {
 
   private getLeaseEndMs(nowMs: number, leaseMs: number): number {
     const { clockLagMs = 0 } = this.context
-    return nowMs + leaseMs + (clockLagMs < CLOCK_LAG_TOLERANCE_MS ? 0 : clockLagMs)
+    return nowMs + leaseMs + (clockLagMs < Math.min(CLOCK_LAG_TOLERANCE_MS, leaseMs / 10) || leaseMs <= VERIFY_TTL_MS ? 0 : clockLagMs)
   }
 
   /** Unlike the end of a lease, this time is not reported to the caller, so it must never be early. */

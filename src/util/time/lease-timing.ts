@@ -6,7 +6,7 @@
  * Locks with Redis").
  */
 
-const DRIFT = 0.01
+export const DRIFT = 0.01
 const BASE_MARGIN_MS = 10
 const MAX_MARGIN_MS = 1_000
 

@@ -67,7 +67,7 @@ function toReleasedEngine(backend: DocumentBackend): object {
     isSteady: backend.hasMonotonicClock,
     canWake: backend.canNotify,
     behindMs: 0,
-    momentOf: (timeMs: number) => backend.toLocalTime(timeMs),
+    momentOf: (timeMs: number) => backend.toLocalTime?.(timeMs),
     watch: (sessions: readonly string[]) => backend.exits?.watch(sessions),
     haveEnded: async (sessions: readonly string[]) => backend.exits?.check(sessions) ?? false,
     close: () => backend.close(),

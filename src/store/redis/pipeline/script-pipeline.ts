@@ -8,6 +8,7 @@ import { LinkedList } from '../../../util/collections/linked-list.js'
 import { atExit } from '../../../util/process/at-exit.js'
 import { KeepAlive } from '../../../util/process/keep-alive.js'
 import { type Clock, STALL_THRESHOLD_MS, type Timer } from '../../../util/time/clock.js'
+import { DRIFT } from '../../../util/time/lease-timing.js'
 import { nextTick } from '../../../util/time/native-timers.js'
 import { withNativeTimers } from '../../../util/time/with-native-timers.js'
 import { closedFailure, StoreFailure } from '../../store.js'
@@ -43,10 +44,15 @@ function isScriptMissing([command]: readonly string[], error: unknown): boolean 
   return command === 'EVALSHA' && error instanceof ClientError && error.replyCode === 'NOSCRIPT'
 }
 
+/** The safety margin of a lease covers a smaller change of the server's clock. */
+const ROLLBACK_TOLERANCE_MS = 10
+
 export class ScriptPipeline {
   /** For the last reply on this connection: the local time of its request, and the server time that it reported. NaN before the first. */
   private lastSentAtMs = Number.NaN
   private lastServerNowMs = Number.NaN
+  /** After the server's clock was set back, it shows the times up to this one for a second time. */
+  private repeatedUntilMs = 0
   private readonly timeout = new AdaptiveTimeout()
   /** Incremented on each disconnect. The next connection may reach another server with another clock. */
   private connectionId = 0
@@ -133,10 +139,10 @@ export class ScriptPipeline {
 
   /**
    * Converts a server time to a lower bound on the local clock. The reference is the last reply: when its request was sent, the server's
-   * clock showed at most the time in that reply. Returns NaN before the first reply on this connection.
+   * clock showed at most the time in that reply. Returns NaN before the first reply on this connection, and for an ambiguous time.
    */
   toLocalTimeLowerBound(serverMs: number): number {
-    return this.lastSentAtMs + (serverMs - this.lastServerNowMs)
+    return serverMs <= this.repeatedUntilMs ? Number.NaN : this.lastSentAtMs + (serverMs - this.lastServerNowMs)
   }
 
   /**
@@ -282,6 +288,9 @@ export class ScriptPipeline {
     if (batch.replicaAck === undefined) this.timeout.recordRoundTrip(receivedAtMs - batch.sentAtMs)
     else this.ackQueue.markScriptLoaded(operations)
     if (batch.connectionId === this.connectionId) {
+      const minElapsedMs = (1 - DRIFT) * (batch.sentAtMs - (this.lastReplyAtMs ?? receivedAtMs)) - ROLLBACK_TOLERANCE_MS
+      const latestMs = this.lastServerNowMs + (1 + DRIFT) * (receivedAtMs - this.lastSentAtMs)
+      if (serverNowMs < this.lastServerNowMs + minElapsedMs) this.repeatedUntilMs = Math.max(this.repeatedUntilMs, latestMs)
       this.lastSentAtMs = batch.sentAtMs
       this.lastServerNowMs = serverNowMs
     }

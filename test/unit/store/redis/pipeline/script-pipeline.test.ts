@@ -186,6 +186,17 @@ describe("the server's clock", () => {
     expect(pipeline.toLocalTimeLowerBound(49_000)).toBe(sentAtMs - 1_000)
   })
 
+  test('does not date a notification that may have been sent before the clock was set back', async () => {
+    for (const serverUs of [50_000_000, 51_000_000]) {
+      await clock.advance(4_000)
+      send()
+      await flushPromises()
+      await client.take('EVALSHA').reply(`${serverUs}\n1`)
+    }
+    expect(pipeline.toLocalTimeLowerBound(50_500)).toBeNaN()
+    expect(pipeline.toLocalTimeLowerBound(55_000)).toBe(clock.now() + 4_000)
+  })
+
   test('is reset on disconnect, because another server may reply next', async () => {
     send()
     await flushPromises()

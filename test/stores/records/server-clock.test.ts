@@ -1,0 +1,138 @@
+import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
+import { createRecordStore, type RecordBackend, type RecordWrite } from '../../../src/store/index.js'
+import { systemClock } from '../../../src/util/time/clock.js'
+import { expectGrant } from '../../support/store/claims.js'
+
+// Late requests and changes of the server's clock. Time passes only when a test says so.
+
+const TTL_MS = 4_000
+const READER = { ttlMs: TTL_MS, mode: 'counted', limit: 0 } as const
+
+let records: Map<string, RecordWrite & { reservedUntilMs: number }>
+let localMs: number
+let offsetMs: number
+
+beforeEach(() => {
+  ;[records, localMs, offsetMs] = [new Map(), systemClock.now(), Date.now()]
+  vi.spyOn(systemClock, 'now').mockImplementation(() => (localMs += 0.001))
+  onTestFinished(() => void vi.restoreAllMocks())
+})
+
+const find = (keys: readonly string[]) => keys.flatMap((key) => records.get(key) ?? [])
+
+async function write(writes: readonly RecordWrite[]): Promise<number> {
+  const matching = writes.filter(({ key, expectedVersion }) => (records.get(key)?.version ?? 0) === expectedVersion)
+  for (const record of matching) records.set(record.key, { ...record, reservedUntilMs: 0 })
+  return matching.length
+}
+
+/** Opens a store that has been used before, and has to read the clock again. */
+async function open() {
+  const backend = {
+    read: vi.fn<RecordBackend['read']>(async (keys) => ({ records: find(keys), nowMs: localMs + offsetMs })),
+    write: vi.fn(write),
+    reserve: async () => true,
+    scan: async () => [],
+    close: async () => {},
+  }
+  const store = createRecordStore(backend)
+  onTestFinished(() => store.close())
+  await store.query({})
+  localMs += 1_001
+  return {
+    store,
+    backend,
+    request: async (id: string, queue = false) =>
+      (
+        await store.acquire({
+          name: 'k',
+          id,
+          mode: 'exclusive',
+          permits: 1,
+          limit: 1,
+          ttlMs: TTL_MS,
+          priority: 0,
+          ticket: 0,
+          queue,
+          info: '',
+        })
+      ).status,
+    /** Runs a step after the next read has taken the time, and before it takes the records. */
+    interruptRead: (step: () => Promise<unknown>) =>
+      backend.read.mockImplementationOnce(async (keys) => {
+        const nowMs = localMs + offsetMs
+        await step()
+        return { records: find(keys), nowMs }
+      }),
+  }
+}
+
+test.each([
+  ['is late', () => (localMs += TTL_MS)],
+  ['spans a rollback of more than a lease', () => (offsetMs -= 60_000)],
+  ['spans a rollback of less than a lease', () => (offsetMs -= 3_000)],
+])('a read that %s does not shorten the lease of another process', async (_, change) => {
+  const [holder, waiter, third] = [await open(), await open(), await open()]
+  waiter.interruptRead(() => {
+    change()
+    return expectGrant(holder.store, 'a.1', { ttlMs: TTL_MS })
+  })
+  expect(await waiter.request('b.1', true)).toBe('waiting')
+  expect(await third.request('c.1', true)).toBe('waiting')
+  localMs += TTL_MS - 10
+  expect((await third.store.query({ name: 'k' })).held).toMatchObject([{ id: 'a.1' }])
+})
+
+test('a late read does not shorten a cached result', async () => {
+  const [runner, other] = [await open(), await open()]
+  other.interruptRead(async () => {
+    localMs += TTL_MS
+    await expectGrant(runner.store, 'a.1')
+    await runner.store.release('k', 'a.1', { outcome: { text: 'done', keepMs: 5_000 } })
+  })
+  await expectGrant(other.store, 'b.1', READER)
+  expect(await runner.store.getResultTtlMs?.('k')).toBeGreaterThan(4_990)
+})
+
+test('a lease is not longer if the clock is set back during its renewal', async () => {
+  const { store, backend } = await open()
+  await expectGrant(store, 'a.1', { ttlMs: TTL_MS })
+  localMs += 500
+  backend.write.mockImplementationOnce(async (writes) => {
+    offsetMs -= 60_000
+    await store.query({})
+    return write(writes)
+  })
+  expect(await store.renew('k', 'a.1', TTL_MS)).toEqual({ status: 'held', validUntilMs: expect.closeTo(localMs + TTL_MS, -2) })
+})
+
+test('a renewal after a rollback fails the late write of a process that saw the lease expire', async () => {
+  const [holder, other] = [await open(), await open()]
+  await expectGrant(holder.store, 'a.1', { ttlMs: TTL_MS })
+  localMs += TTL_MS + 100
+  other.backend.write.mockImplementationOnce(async (writes) => {
+    offsetMs -= TTL_MS + 600
+    expect((await holder.store.renew('k', 'a.1', TTL_MS)).status).toBe('held')
+    return write(writes)
+  })
+  expect(await other.request('b.1')).toBe('busy')
+})
+
+test.each([
+  [1_200, 3_000],
+  [90, 150],
+])('after a request that took %i ms to arrive, a grant has nearly all of its %i ms', async (delayMs, ttlMs) => {
+  const { store, backend } = await open()
+  backend.read.mockImplementationOnce(async () => ({ records: [], nowMs: (localMs += delayMs) + offsetMs }))
+  expect((await expectGrant(store, 'a.1', { ttlMs })).validUntilMs - localMs).toBeGreaterThan(0.89 * ttlMs)
+})
+
+test('the clock is read again after a virtual machine was paused', async () => {
+  const [other, { store }] = [await open(), await open()]
+  await store.query({})
+  const pausedAtMs = localMs
+  offsetMs += 60_000
+  vi.spyOn(systemClock, 'missedMs').mockImplementation((sinceMs) => (sinceMs < pausedAtMs ? 60_000 : 0))
+  await expectGrant(store, 'a.1', { ttlMs: TTL_MS })
+  expect(await other.request('b.1')).toBe('busy')
+})
