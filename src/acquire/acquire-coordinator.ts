@@ -70,7 +70,7 @@ export class AcquireCoordinator {
       if (signal !== undefined)
         pending.removeAbortListener = addAbortListener(signal, () => this.abort(pending, () => pending.abort(getAbortReason(signal))))
       if (waitMs > 0 && waitMs < Number.POSITIVE_INFINITY) this.timeouts.arm(pending, waitMs)
-      if (waitMs === 0) return this.assignSlot(pending, false)
+      if (waitMs === 0) return this.tryAcquire(pending)
       if (!this.context.store.hasAnswered) this.outageReporter.watch()
       const queue = this.queues.add(pending)
       if (queue === undefined) return this.assignSlot(pending, true)
@@ -160,6 +160,7 @@ export class AcquireCoordinator {
   onDisconnected(error: Error): void {
     const failure = new StoreFailure('unreachable', error.message, error)
     for (const queue of this.queues.values()) queue.lastError ??= failure
+    if (!this.queues.isEmpty) this.outageReporter.watch()
   }
 
   /** Rejects pending and future claims. Resolves when their requests have been canceled in the store. */
@@ -178,6 +179,14 @@ export class AcquireCoordinator {
     this.outageReporter.close()
     this.queues.close()
     await this.canceller.drain()
+  }
+
+  private tryAcquire(pending: PendingClaim): void {
+    const { silenceMonitor } = this.context
+    pending.timeoutTimer = silenceMonitor.watchAttempt((cause) =>
+      this.rejectClaim(pending, errors.createStoreError(pending.claim.name, cause)),
+    )
+    this.assignSlot(pending, false)
   }
 
   /** Assigns a slot to a claim if its request should be sent now. */

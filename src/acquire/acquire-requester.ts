@@ -167,7 +167,9 @@ export class AcquireRequester {
     // A renewal compares only the id, so it would confirm the pushed token even if a later grant has replaced it.
     if (pushed && slot.mayBeGrantedAgain) return this.resend(slot)
     const nowMs = this.context.clock.now()
-    if (deadlineMs(grant.validUntilMs, claim.ttlMs) <= nowMs + missedMs(this.context.clock, grant.validUntilMs - claim.ttlMs)) {
+    // A lease can be shorter than requested, but a reply is never older than its request.
+    const validFromMs = Math.max(grant.validUntilMs - claim.ttlMs, pushed ? Number.NEGATIVE_INFINITY : (slot.sentAtMs as number))
+    if (deadlineMs(grant.validUntilMs, claim.ttlMs) <= nowMs + missedMs(this.context.clock, validFromMs)) {
       // The grant is too old to use. Resending the request renews it, or puts the claim back into the queue.
       const failure = new StoreFailure('unreachable', `the grant arrived too late for its lease of ${claim.ttlMs} ms. Increase ttlMs`)
       if (pushed) this.resend(slot)
@@ -175,6 +177,7 @@ export class AcquireRequester {
       return
     }
     const sharedGrant = new SharedGrant(slot, grant, nowMs, pushed)
+    if (!pushed) sharedGrant.validFromMs = Math.max(sharedGrant.validFromMs, slot.sentAtMs as number)
     if (claim.mode === 'counted') sharedGrant.tokenRange = this.tokenRanges.addGrant(claim.name, grant.fencingToken)
     // The next waiter in the store's queue goes first, whichever process it belongs to.
     if (claim.strictOrder) sharedGrant.disableHandoff()

@@ -11,7 +11,7 @@ import { StoreFailure, VERIFY_TTL_MS } from '../store/store.js'
 import { withTimeout } from '../util/async/timeout.js'
 import { BoundedMap } from '../util/collections/bounded-map.js'
 import { CompactingMap } from '../util/collections/compacting-map.js'
-import { type Clock, missedMs } from '../util/time/clock.js'
+import { type Clock, missedMs, type Timer } from '../util/time/clock.js'
 import { DeadlineTimer } from '../util/time/deadline-timer.js'
 import { renewalDueMs, retryDelayMs } from '../util/time/lease-timing.js'
 import { isError } from '../util/time/native-timers.js'
@@ -54,6 +54,8 @@ export class LeaseManager {
   private readonly byName = new LeasesByName()
   /** Ids to verify as soon as they are tracked: a lock may be revoked at the moment it is granted. */
   private readonly earlyNotifications = new BoundedMap<string, true>(MAX_EARLY_NOTIFICATIONS)
+  private readonly polled = new Set<Lease>()
+  private pollTimer: Timer | undefined
   private tickedAtMs: number
   private onUntrack: () => void = () => {}
   private readonly support: RenewalSupport
@@ -109,6 +111,7 @@ export class LeaseManager {
     if (!this.isTracking(lease)) return
     this.byId.delete(lease.id)
     this.byName.delete(lease)
+    if (this.polled.size > 0 && this.polled.delete(lease) && this.polled.size === 0) this.stopPolling()
     this.onUntrack()
     this.worker?.untrack(lease.id)
     // The timer stays armed, even for the last lease: canceling and re-arming it would cost more than everything else here.
@@ -141,6 +144,7 @@ export class LeaseManager {
   /** Stops the timer and the worker. Resolves when the worker has exited. */
   close(): Promise<void> | undefined {
     this.timer.close()
+    this.stopPolling()
     return this.worker?.close()
   }
 
@@ -160,19 +164,33 @@ export class LeaseManager {
     for (const lease of this.byId.values()) if (!lease.isDetached || lease.state === 'unknown') this.verify(lease.id)
   }
 
-  /** Verifies the leases that conflict with a new one, so that their holders learn of a loss first. Undefined if there are none. */
-  verifyConflicting(lease: Lease): Promise<unknown> | undefined {
+  /** Verifies the leases that conflict with a new one, so that their holders learn of a loss first. */
+  verifyConflicting(lease: Lease): void {
     const conflicting = this.byName.getConflicting(lease)?.filter(({ isDetached }) => !isDetached)
-    if (conflicting === undefined) return undefined
-    return Promise.all(conflicting.map((other) => Promise.resolve(other.pendingRenewal).then(() => this.verifyNow(other))))
+    if (conflicting === undefined) return
+    const checks = conflicting.map((other) => Promise.resolve(other.pendingRenewal).then(() => this.verifyNow(other)))
+    lease.conflictCheck = Promise.all(checks).then(() => (lease.conflictCheck = undefined))
+  }
+
+  /** Verifies a restored lease regularly, because a store notifies only the session that acquired the lock. */
+  poll(lease: Lease): void {
+    this.polled.add(lease)
+    this.pollTimer ??= this.clock.after(this.context.store.checkEveryMs, () => {
+      this.pollTimer = undefined
+      for (const polled of this.polled) {
+        if (!polled.isDetached) this.verify(polled.id)
+        this.poll(polled)
+      }
+    })
   }
 
   /**
-   * Gives a lease that no caller has received yet its full length. Resolves to whether that succeeded.
+   * Gives a lease that no caller has received yet its full length, or first awaits its `conflictCheck`. Resolves to whether it is held.
    *
    * @param extraMs how long the reply is expected to take. The store keeps the lock that much longer, so that a slow process can start too
    */
   async restart(lease: Lease, extraMs: number): Promise<boolean> {
+    if (lease.conflictCheck !== undefined) return lease.conflictCheck.then(() => lease.isActive)
     while (lease.pendingRenewal !== undefined) await lease.pendingRenewal
     if (!this.isTracking(lease)) return false
     const { ttlMs } = lease.terms
@@ -202,7 +220,8 @@ export class LeaseManager {
 
   /** Applies a successful renewal and schedules the next one. */
   confirm(lease: Lease, validUntilMs: number, leaseMs: number): void {
-    lease.confirm(validUntilMs, leaseMs)
+    // The store counts a lease from when it applies the request, which may be much later than the request.
+    lease.confirm(Math.min(validUntilMs, lease.grantedAtMs + lease.terms.maxHoldMs), leaseMs)
     if (!lease.isActive || !this.isTracking(lease)) return
     this.schedule(lease, this.nextDueMs(lease))
     this.worker?.track(lease)
@@ -231,6 +250,11 @@ export class LeaseManager {
     }
     // The holder may never release a lost lock, so cancel the id here: a late in-doubt request would create a lock without an owner.
     if (!lease.sharedGrant.isFinished) this.context.releaser.finishGrant(lease, this.clock.now() + lease.terms.ttlMs)
+  }
+
+  private stopPolling(): void {
+    this.pollTimer?.cancel()
+    this.pollTimer = undefined
   }
 
   private firstDueMs(lease: Lease): number {
@@ -301,7 +325,7 @@ export class LeaseManager {
         this.handleLost(lease)
       } else {
         if (lease.holderUpdate === holderUpdate) lease.holderUpdate = undefined
-        this.confirm(lease, reply.validUntilMs, ttlMs)
+        this.confirm(lease, lease.terms.autoExtend ? reply.validUntilMs : Math.min(reply.validUntilMs, sentAtMs + ttlMs), ttlMs)
         if (lease.state === 'lost') this.untrack(lease)
         // Publish only real renewals: not a 1 ms verification, and not the confirmation of a fixed-length lease.
         else if (ttlMs > VERIFY_TTL_MS && lease.terms.autoExtend && lease.isActive) {

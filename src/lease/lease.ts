@@ -73,6 +73,8 @@ export class Lease implements HeapEntry {
   pendingRenewal: Promise<void> | undefined
   /** A notification that the lock may have been revoked arrived while a renewal was in flight, whose reply may be stale. */
   needsVerification = false
+  /** Resolves when the local holders that conflict with this lease have been verified. Its own holder does not start before that. */
+  conflictCheck: Promise<void> | undefined
   renewalSupport: RenewalSupport | undefined
   /**
    * The caller's lock object, and the function that registers its finalizer. Registration is expensive, so it is deferred until the first
@@ -175,7 +177,7 @@ export class Lease implements HeapEntry {
 
   /** Whether a holder can start without a renewal. Unlike `remainingMs`, does not mark an expired lease as lost. */
   get canStart(): boolean {
-    if (!this.isActive || this.sharedGrant.isTokenUnconfirmed) return false
+    if (!this.isActive || this.sharedGrant.isTokenUnconfirmed || this.conflictCheck !== undefined) return false
     return this.deadlineMs - this.getLatestPossibleNowMs(this.clock.now()) >= minStartingLeaseMs(this.terms.ttlMs)
   }
 

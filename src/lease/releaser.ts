@@ -6,13 +6,14 @@
  * retried and thus arrive last.
  */
 
-import { releaseWithRetry } from '../store/release-with-retry.js'
+import { type ReleaseRetryResult, releaseWithRetry } from '../store/release-with-retry.js'
 import { type CachedResult, type LockStore, type ReleaseOptions, StoreFailure } from '../store/store.js'
 import { CompactingMap } from '../util/collections/compacting-map.js'
-import { type Clock, missedMs } from '../util/time/clock.js'
+import { type Clock, missedMs, type Timer } from '../util/time/clock.js'
 import { currentWarnings } from '../warnings.js'
 import type { Lease } from './lease.js'
 import type { SharedGrant } from './shared-grant.js'
+import type { SilenceMonitor } from './silence-monitor.js'
 import { toUnavailableError } from './store-errors.js'
 
 /** How long `release()` waits for an unresponsive store. */
@@ -31,6 +32,7 @@ export class Releaser {
   constructor(
     private readonly store: LockStore,
     private readonly clock: Clock,
+    private readonly silenceMonitor: SilenceMonitor,
   ) {}
 
   /** Releases a held lock. See {@link ReleaseOptions} for `keepMs` and `outcome`. */
@@ -40,8 +42,14 @@ export class Releaser {
     const { name } = terms
     const options = buildReleaseOptions(sharedGrant, keepMs, outcome)
     const endMs = lease.isDetached ? Number.POSITIVE_INFINITY : lease.deadlineMs
-    const releasing = releaseWithRetry(store, clock, name, id, Math.min(endMs, nowMs + RELEASE_TIMEOUT_MS), options, true).then(
+    let timer: Timer | undefined
+    const releasing = new Promise<ReleaseRetryResult>((resolve, reject) => {
+      const untilMs = nowMs + RELEASE_TIMEOUT_MS
+      timer = this.silenceMonitor.watch(untilMs, () => resolve({ status: 'unanswered', isInDoubt: true }))
+      releaseWithRetry(store, clock, name, id, Math.min(endMs, untilMs), options, true).then(resolve, reject)
+    }).then(
       ({ status, isInDoubt, resultFailure }) => {
+        timer?.cancel()
         this.warnIfNotCached(name, resultFailure)
         this.releases.delete(lease)
         if (status === 'unanswered') void this.send(name, id, lease.deadlineMs, options)
@@ -50,6 +58,7 @@ export class Releaser {
         return lease.finishRelease(wasReleased ? 'released' : status)
       },
       (error) => {
+        timer?.cancel()
         this.releases.delete(lease)
         // The lock's key contains other data, so the lock no longer exists.
         if (error instanceof StoreFailure && error.kind === 'conflict') return lease.finishRelease('absent')

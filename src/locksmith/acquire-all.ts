@@ -1,18 +1,23 @@
 /** Acquires several names as one lock, all or nothing. Used for acquire calls with multiple names or with the `reentrant` option. */
 
+import { createStoreError } from '../acquire/acquire-errors.js'
 import type { WaitOptions } from '../acquire/claim.js'
+import { isResponding } from '../acquire/wait-timeouts.js'
 import { LockUnavailableError } from '../errors.js'
+import type { SessionContext } from '../lease/session-context.js'
 import type { ManagedLock, ReleaseOutcome } from '../locks/held-lock.js'
 import { acquisitionOrder, combineLocks } from '../locks/multi-held-lock.js'
 import { StoreFailure } from '../store/store.js'
-import { raceWithSignal } from '../util/async/abort.js'
 import { backoff } from '../util/async/backoff.js'
-import { sleep } from '../util/async/timeout.js'
+import { sleep, waitAtMost } from '../util/async/timeout.js'
 import { withProcessAlive } from '../util/process/keep-alive.js'
 import type { Clock } from '../util/time/clock.js'
+import { MIN_CONFIRMATION_MS, waitForConfirmation } from './confirmation.js'
 import { getLockParts, isReleasedOrLost } from './section/lock-context.js'
 
 const getRetryDelayMs = backoff({ baseMs: 25, maxMs: 500, jitter: [0.5, 1] })
+/** Releases that take longer continue in the background. */
+const ROLLBACK_WAIT_MS = 1_000
 
 /** The lock on a single name. */
 export interface LockPart extends ManagedLock {
@@ -46,34 +51,43 @@ interface Wait {
  */
 export async function acquireAll(
   names: readonly string[],
-  { waitMs, signal }: WaitOptions,
-  clock: Clock,
+  options: WaitOptions,
+  context: SessionContext,
   steps: AcquireSteps,
 ): Promise<ManagedLock | null> {
+  const { waitMs, signal } = options
+  const { store, clock } = context
   const deadlineMs = clock.now() + waitMs
   const remainingMs = () => (waitMs === 0 ? 0 : Math.max(0, Math.ceil(deadlineMs - clock.now())))
+  // A single attempt would have no deadline.
+  const nextWaitMs = () => Math.max(Math.min(1, waitMs), remainingMs())
   const parts: LockPart[] = []
   const deferred: string[] = []
-  const rollBack = () => Promise.allSettled(parts.map((part) => part.releaseUnused()))
+  const rollBack = () => waitAtMost(ROLLBACK_WAIT_MS, clock, Promise.allSettled(parts.map((part) => part.releaseUnused())))
   try {
     for (const name of acquisitionOrder(names)) {
-      const part = await steps.acquireOne(name, remainingMs(), parts)
+      const part = await steps.acquireOne(name, nextWaitMs(), parts)
       if (part === null) return rollBack().then(() => steps.onBusy(name))
       if (part === undefined) deferred.push(name)
       else parts.push(part)
     }
     if (steps.acquireRest !== undefined && deferred.length > 0) {
-      const rest = await steps.acquireRest(deferred, remainingMs())
+      const rest = await steps.acquireRest(deferred, nextWaitMs())
       if (rest === null) return rollBack().then(() => null)
       if (parts.length === 0) return rest
       parts.push(...(getLockParts(rest) as LockPart[]))
     }
     const fencingToken = Math.max(...parts.map((part) => part.fencingToken))
     const locks = [...parts, ...(steps.getLinkedLocks?.() ?? [])]
-    await raceWithSignal(raiseTokens(locks, fencingToken, { clock, signal, remainingMs }), signal).finally(steps.assertOpen)
+    const raising = raiseTokens(locks, fencingToken, { clock, signal, remainingMs }).then(() => true)
+    const [key, untilMs] = [names.join(', '), Math.max(deadlineMs, clock.now() + MIN_CONFIRMATION_MS)]
+    if (!(await waitForConfirmation(raising, key, untilMs, options, context).finally(steps.assertOpen))) {
+      if (!isResponding(store, clock.now())) throw createStoreError(key, store.lastError)
+      return rollBack().then(() => steps.onBusy(names[0] as string))
+    }
     const lost = parts.find(isReleasedOrLost)
     if (lost === undefined) return combineLocks(parts)
-    const message = `Failed to acquire lock ${JSON.stringify(names.join(', '))}: ${JSON.stringify(lost.name)} was lost while waiting for the other names`
+    const message = `Failed to acquire lock ${JSON.stringify(key)}: ${JSON.stringify(lost.name)} was lost while waiting for the other names`
     throw new LockUnavailableError(message, { key: lost.name, cause: lost.signal.reason })
   } catch (error) {
     await rollBack()

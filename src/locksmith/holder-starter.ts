@@ -8,14 +8,10 @@ import type { WaitOptions } from '../acquire/claim.js'
 import { LockUnavailableError } from '../errors.js'
 import { SingleHeldLock } from '../locks/held-lock.js'
 import { MultiHeldLock } from '../locks/multi-held-lock.js'
-import { raceWithSignal } from '../util/async/abort.js'
-import { withProcessAlive } from '../util/process/keep-alive.js'
-import type { Clock, Timer } from '../util/time/clock.js'
 import type { LockPart } from './acquire-all.js'
+import { type ConfirmationContext, MIN_CONFIRMATION_MS, waitForConfirmation } from './confirmation.js'
 import { getLockParts } from './section/lock-context.js'
 
-/** A lock that was granted within `waitMs` has at least this long for its renewal. */
-const MIN_RENEWAL_WAIT_MS = 1_000
 /** A renewal is repeated only if it was slow, or another callback blocked the event loop. The limit guards against a faulty store. */
 const MAX_RENEWALS = 100
 
@@ -26,42 +22,51 @@ export class HolderStarter {
   private readonly delayedStarts = new Map<string, Promise<void>>()
 
   constructor(
-    private readonly clock: Clock,
+    private readonly context: ConfirmationContext,
     private readonly isClosed: () => boolean = () => false,
   ) {}
 
   /**
    * Calls `start` with the result of `acquire`. If that is a lock with a short lease, renews it first. If the renewal fails, releases the
    * lock and calls `acquire` again with the rest of `waitMs`.
+   *
+   * @param lastUntilMs set for the last attempt, which gets no further time for a renewal
    */
   run<Options extends WaitOptions, Result, T>(
     options: Options,
     acquire: (options: Options) => Promise<Result>,
     start: (result: Result) => T | Promise<T>,
-    isLastAttempt = false,
+    lastUntilMs?: number,
   ): Promise<T> {
-    const { waitMs, signal } = options
-    const deadlineMs = waitMs === Number.POSITIVE_INFINITY ? waitMs : this.clock.now() + waitMs
+    const { waitMs } = options
+    const { clock } = this.context
+    const deadlineMs = waitMs === Number.POSITIVE_INFINITY ? waitMs : clock.now() + waitMs
     return acquire(options).then((result) => {
       if (!isLock(result) || (canStart(result) && !this.delayedStarts.has(result.name))) return start(result)
+      const untilMs = lastUntilMs ?? Math.max(deadlineMs, clock.now() + MIN_CONFIRMATION_MS)
       const retry = () => {
-        if (isLastAttempt) throw createRenewalError(result)
-        const remainingMs = Math.ceil(deadlineMs - this.clock.now())
-        return this.run({ ...options, waitMs: waitMs === 0 ? 0 : Math.max(1, remainingMs) }, acquire, start, remainingMs <= 0)
+        if (lastUntilMs !== undefined) throw createRenewalError(result)
+        const remainingMs = Math.ceil(deadlineMs - clock.now())
+        return this.run(
+          { ...options, waitMs: waitMs === 0 ? 0 : Math.max(1, remainingMs) },
+          acquire,
+          start,
+          remainingMs <= 0 ? untilMs : undefined,
+        )
       }
-      // A single attempt is bounded only by the store's timeout.
-      return this.startAfterRenewal(result, waitMs === 0 ? Number.POSITIVE_INFINITY : deadlineMs, signal, () => start(result), retry)
+      return this.startAfterRenewal(result, untilMs, options, () => start(result), retry)
     })
   }
 
   private async startAfterRenewal<T>(
     lock: Lock,
-    deadlineMs: number,
-    signal: AbortSignal | undefined,
+    untilMs: number,
+    options: WaitOptions,
     start: () => T | Promise<T>,
     retry: () => Promise<T>,
   ): Promise<T> {
-    const { clock, delayedStarts } = this
+    const { context, delayedStarts } = this
+    const { clock } = context
     const predecessor = delayedStarts.get(lock.name)
     let markStarted = () => {}
     const started = new Promise<void>((resolve) => {
@@ -77,7 +82,8 @@ export class HolderStarter {
         if (++renewalCount > MAX_RENEWALS) throw createRenewalError(lock)
         const sentAtMs = clock.now()
         const renewals = Promise.all(canStart(lock) ? [] : getNewParts(lock).map((part) => part.renewBeforeStart(extraMs)))
-        isHeld = (await this.waitForRenewals(renewals, predecessor, deadlineMs, signal)) && !this.isClosed()
+        const succeeded = Promise.all([renewals, predecessor]).then(([results]) => results.every(Boolean))
+        isHeld = (await waitForConfirmation(succeeded, lock.name, untilMs, options, context)) && !this.isClosed()
         extraMs = Math.ceil(clock.now() - sentAtMs)
       } while (isHeld && !canStart(lock))
     } catch (error) {
@@ -90,22 +96,6 @@ export class HolderStarter {
     if (isHeld) return start()
     releaseUnused(lock)
     return retry()
-  }
-
-  /** Resolves to whether all renewals succeeded in time. */
-  private waitForRenewals(
-    renewals: Promise<boolean[]>,
-    predecessor: Promise<void> | undefined,
-    deadlineMs: number,
-    signal: AbortSignal | undefined,
-  ): Promise<boolean> {
-    const timeoutMs = Math.max(MIN_RENEWAL_WAIT_MS, deadlineMs - this.clock.now())
-    const succeeded = Promise.all([renewals, predecessor]).then(([results]) => results.every(Boolean))
-    let timer: Timer | undefined
-    const timedOut = new Promise<boolean>((resolve) => {
-      if (timeoutMs < Number.POSITIVE_INFINITY) timer = this.clock.after(timeoutMs, () => resolve(false))
-    })
-    return withProcessAlive(() => raceWithSignal(Promise.race([succeeded, timedOut]), signal)).finally(() => timer?.cancel())
   }
 }
 

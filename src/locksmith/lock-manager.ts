@@ -11,6 +11,7 @@ import { LeaseManager } from '../lease/lease-manager.js'
 import { Releaser } from '../lease/releaser.js'
 import type { RenewalWorkerClient } from '../lease/renewal-worker-client.js'
 import type { SharedGrant } from '../lease/shared-grant.js'
+import { SilenceMonitor } from '../lease/silence-monitor.js'
 import { type HeldLock, type LockServices, type ManagedLock, SingleHeldLock } from '../locks/held-lock.js'
 import type { ClaimRunner, CriticalSection, LockMode } from '../locks/lock-definition.js'
 import {
@@ -93,10 +94,11 @@ export class LockManager implements ClaimRunner {
     const { store, clock, defaults, identity, handoffLimits, createWorker, stallHint, assertSameRequest } = options
     // 128 random bits. The session must stay secret, because it allows releasing this locksmith's locks.
     const session = randomBytes(16).toString('base64url')
-    const context = { store, clock, session, releaser: new Releaser(store, clock), warnings: this.warnings }
+    const silenceMonitor = new SilenceMonitor(store, clock)
+    const context = { store, clock, session, silenceMonitor, releaser: new Releaser(store, clock, silenceMonitor), warnings: this.warnings }
     this.store = store
     this.clock = clock
-    this.starter = new HolderStarter(clock, () => this.isClosed)
+    this.starter = new HolderStarter(context, () => this.isClosed)
     this.defaultInfo = encodeClaimInfo(identity)
     this.sectionDefaults = Object.freeze({ ...defaults, isSection: true })
     this.leaseManager = new LeaseManager(context, { worker: createWorker?.(session), stallHint })
@@ -183,7 +185,9 @@ export class LockManager implements ClaimRunner {
     const { services, defaultInfo: info, subscription } = this
     const grants = await restoreGrants(serialized, { ...services, info, subscription, isClosed: () => this.isClosed })
     if (this.isClosed) throw new LockClosedError('Failed to restore the lock: the locksmith was closed')
-    return combineLocks(grants.map(([terms, grant]) => this.createLock(new Lease(terms, grant, this.clock))))
+    const leases = grants.map(([terms, grant]) => new Lease(terms, grant, this.clock))
+    for (const lease of leases) this.leaseManager.poll(lease)
+    return combineLocks(leases.map((lease) => this.createLock(lease)))
   }
 
   /** Whether there are no pending claims, held locks or releases in flight. */
@@ -251,7 +255,7 @@ export class LockManager implements ClaimRunner {
     return this.whenLoaded(lockMode, options, (): Promise<ManagedLock | null> => {
       if (typeof names === 'string') return this.claimOne(names, lockMode, options, options, onBusy)
       if (names.length === 1) return this.claimOne(names[0] as string, lockMode, options, options, onBusy)
-      return acquireAll(names, options, this.clock, {
+      return acquireAll(names, options, this.services, {
         acquireOne: (name, waitMs, acquired) => {
           const claimPart = () => this.claimOne(name, lockMode, options, { waitMs, signal: options.signal }, returnNull)
           return this.options.detectDeadlocks ? runWithHeldLocks([...acquired], this.getStoreId, claimPart) : claimPart()
@@ -290,7 +294,7 @@ export class LockManager implements ClaimRunner {
     // Claims that are made together are siblings, so all of them must have their sequence numbers before one is granted.
     await undefined
     // Awaited, so that the stack trace of an immediate error includes the caller.
-    return await acquireAll(names, options, this.clock, {
+    return await acquireAll(names, options, this.services, {
       acquireOne: (name, waitMs) => shareEnclosingLock(name, claim, waitMs),
       acquireRest: (rest, waitMs) => this.claim(rest, lockMode, { ...options, waitMs, reentrant: false }, onBusy),
       getLinkedLocks: () => getLinkedLocks(this, names),
@@ -343,8 +347,8 @@ export class LockManager implements ClaimRunner {
     const lease = new Lease(terms, granted, this.clock)
     const lock = this.createLock(lease)
     this.subscription.scheduleSubscribe()
-    const verifying = this.leaseManager.verifyConflicting(lease)
-    return verifying === undefined ? this.rejectIfClosed(lock) : withProcessAlive(() => verifying).then(() => this.rejectIfClosed(lock))
+    this.leaseManager.verifyConflicting(lease)
+    return this.rejectIfClosed(lock)
   }
 
   /** Releases a lock that was granted while the locksmith was being closed. */

@@ -33,7 +33,8 @@ export async function shutDown(drainMs: number, services: LockServices, coordina
   do {
     previousCount = releases.size
     await waitAtMost(RELEASE_TIMEOUT_MS, clock, allReleased)
-    // Keep waiting while releases make progress: a very large number of locks takes longer.
-  } while (releases.size > 0 && releases.size < previousCount)
+    // Keep waiting while releases make progress: a very large number of locks takes longer. One that times out is no progress.
+  } while (releases.size > 0 && releases.size < previousCount && services.store.lastError === undefined)
+  services.silenceMonitor.close()
   await waitAtMost(DISCONNECT_TIMEOUT_MS, clock, Promise.all([leaseManager.close(), subscription.close()]))
 }

@@ -67,7 +67,7 @@ async function retryRelease(
     if (!(failure instanceof StoreFailure) || failure.kind !== 'unreachable') throw failure
     const remainingMs = untilMs - clock.now()
     // The last attempt may have used up the remaining time.
-    if (remainingMs > 0) await sleep(clock, retryDelayMs(remainingMs))
+    if (remainingMs > 0) await sleep(clock, Math.min(remainingMs, retryDelayMs(remainingMs)))
     if (clock.now() >= untilMs) return { status: 'unanswered', isInDoubt: true }
     try {
       const { status } = await release()

@@ -55,7 +55,7 @@ export interface LockFunction {
 /** Accepts the same input as halocksmith 2: options, `'host:port'`, a port, an array or array-like object of nodes, or `{ host, port }`. */
 export function createLockFunction(options?: V2OptionsInput): LockFunction {
   const settings = readOption('options', options, () => resolveV2Options(options))
-  const starter = new HolderStarter(systemClock)
+  const starter = new HolderStarter({ clock: systemClock })
   const lock = ((first?: string | LockCallback, second?: LockCallback): unknown => {
     const [key, callback] = typeof first === 'function' ? ['', first] : [first, second]
     if (callback === undefined) return acquireForPromise(settings, key)

@@ -44,11 +44,13 @@ export class BackendCaller {
     if (!isBackground) this.keepAlive.set(++this.awaitedCount > 0)
     // The retry is for a connection that was dropped unnoticed. During a known outage, it would only delay the error.
     const mayRetry = this.failure === undefined
+    const startedMs = systemClock.now()
     try {
       return await this.attempt(task)
     } catch (error) {
       const first = error as StoreFailure
-      if (first.kind !== 'unreachable' || !mayRetry) throw first
+      const hasNeverResponded = this.lastReplyAtMs === undefined && this.disconnectedAtMs > startedMs
+      if (first.kind !== 'unreachable' || !mayRetry || hasNeverResponded) throw first
       onRetry?.(first)
       // A refusal would tell the caller that the task had no effect.
       return await this.attempt(task).catch((second: StoreFailure) => Promise.reject(second.kind === 'unreachable' ? second : first))

@@ -63,6 +63,14 @@ async function serializeAndThrow(run: (fail: (lock: HeldLock) => never) => Promi
 describeEachStore((store) => {
   const { create } = store
 
+  test('a restored lock notices a forced release long before its next renewal', async () => {
+    const lock = await create().restore((await create().acquire('job', { ttlMs: 3_600_000 })).serialize())
+    await create().forceRelease('job')
+    await skipAhead(2_000)
+    await until(() => lock.signal.aborted)
+    expect(lock.state).toBe('lost')
+  })
+
   test.each(SCOPE_EXITS)('%s keeps a serialized lock held for restore()', async (_, serializeAndExit) => {
     const [locksmith, worker, other] = [create(), create(), create()]
     const serialized = await serializeAndExit(locksmith)

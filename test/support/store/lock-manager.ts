@@ -1,5 +1,6 @@
 import { Releaser } from '../../../src/lease/releaser.js'
 import type { SessionContext } from '../../../src/lease/session-context.js'
+import { SilenceMonitor } from '../../../src/lease/silence-monitor.js'
 import { LockManager } from '../../../src/locksmith/lock-manager.js'
 import { ACQUIRE_DEFAULTS } from '../../../src/options/acquire.js'
 import type { HandoffLimits } from '../../../src/options/locksmith.js'
@@ -44,7 +45,15 @@ export function createLockManagerFixture(
 }
 
 export function createContext(store: LockStore, clock: Clock): SessionContext {
-  return { store, clock, session: 'session', releaser: new Releaser(store, clock), warnings: processWarnings }
+  const silenceMonitor = new SilenceMonitor(store, clock)
+  return {
+    store,
+    clock,
+    session: 'session',
+    silenceMonitor,
+    releaser: new Releaser(store, clock, silenceMonitor),
+    warnings: processWarnings,
+  }
 }
 
 /** Matches a claim id, which may not have been converted to a string yet. */

@@ -93,7 +93,7 @@ describe('a lock received by handoff', () => {
   })
 
   test('is not possible if the previous holder extended the lease beyond the requested duration', async () => {
-    const { first, entry } = await acquireWithWaiter({ maxHoldMs: TTL_MS })
+    const { first, entry } = await acquireWithWaiter()
     const extending = first.extend(3_600_000)
     await store.take('renew').reply(heldReply(3_600_000))
     await extending

@@ -12,7 +12,8 @@ import { createTestLockName } from './locks.js'
 const MAX_WAKEUP_MS = 500
 const WAIT_MS = 10_000
 const MAX_CLOCK_SKEW_MS = 1_000
-export const CLOCK_SKEW_RISK = 'Clock skew does not affect locking, but log timestamps and cron schedules will not match.'
+export const CLOCK_SKEW_RISK =
+  "Log timestamps and cron schedules will not match. If the servers' clocks also differ from each other, a failover can end leases early."
 const MEASUREMENTS = ['lock latency', 'handoff latency']
 
 /** Returns two findings: the latency of an uncontended acquire and release, and that of a handoff, or `slowWakeup` if that is slow. */
