@@ -5,7 +5,6 @@
 
 import { vi } from 'vitest'
 import { createRecordStore, type RecordBackend } from '../../../src/store/index.js'
-import { backendConformance } from '../../../src/testing/conformance/backend/suite.js'
 import { type ConformanceCase, storeConformance } from '../../../src/testing/index.js'
 import { ALL_CAPABILITIES, openPair, TEST_TIMINGS } from '../../support/store/store-cases.js'
 import { MemoryDatabase } from './memory-records.js'
@@ -46,9 +45,9 @@ export function virtualSuite(open: (database: MemoryDatabase) => RecordBackend, 
     ...timings,
     ...ALL_CAPABILITIES,
     hintsOnly: true,
+    openBackend,
     open: async () => openPair((prefix) => createRecordStore(openBackend(), { ...timings, prefix })),
   })
-  cases.push(...backendConformance(openBackend))
   return cases
     .filter(({ skip }) => skip === undefined)
     .map((testCase) => ({

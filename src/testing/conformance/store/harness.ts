@@ -2,6 +2,7 @@
 
 import type { LockStore } from '../../../memory.js'
 import { adaptStore, createView } from '../../../store/deprecated-names.js'
+import type { RecordBackend } from '../../../store/index.js'
 
 /** An opened store for one test case. No other code may use its locks. */
 export interface StoreUnderTest {
@@ -60,6 +61,11 @@ export interface StoreHarness {
   setClock?(aheadMs: number): Promise<void>
   /** Simulates a server that is out of memory and rejects writes that need more. Resolves to a function that ends the condition. */
   fillMemory?(): Promise<() => Promise<void>>
+  /**
+   * For a store of `createRecordStore()`: creates a backend, always on the same database. This adds the `backend` cases, which call it
+   * directly and close it. Their records have random keys, and expire within ten minutes.
+   */
+  openBackend?(): RecordBackend | Promise<RecordBackend>
 }
 
 /** Returns a view of the harness, and of the stores that it opens, that also accepts deprecated names. */

@@ -3,6 +3,7 @@
  * process would see it. No case depends on a sleep being long enough.
  */
 
+import { backendConformance } from '../backend/suite.js'
 import type { ConformanceCase } from '../case.js'
 import { batchCases } from './cases/batches.js'
 import { cachedResultCases } from './cases/cached-results.js'
@@ -72,13 +73,14 @@ const GROUPS = {
  */
 export function storeConformance(harness: StoreHarness): ConformanceCase[] {
   harness = adaptHarness(harness)
-  return Object.entries(GROUPS).flatMap(([group, cases]) =>
+  const storeCases = Object.entries(GROUPS).flatMap(([group, cases]) =>
     cases.map((storeCase) => ({
       name: `${group}: ${storeCase.name}`,
       skip: storeCase.skip?.(harness) ?? (storeCase.needsLimits ? harness.refusesLimits : undefined),
       run: () => runCase(storeCase, harness),
     })),
   )
+  return harness.openBackend ? [...backendConformance(harness.openBackend), ...storeCases] : storeCases
 }
 
 /** Leases that expire during a case are short, to save time. If the machine is too slow for them, retries with leases twice as long. */
