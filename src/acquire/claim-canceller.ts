@@ -32,10 +32,10 @@ export class ClaimCanceller {
   }
 
   /** Removes the slot's queue entry or grant from the store. */
-  cancel({ sentAtMs, inDoubt, request: { name, id, ttlMs } }: QueueSlot): void {
+  cancel({ sentAtMs, inDoubt, sharedGrant, request: { name, id, ttlMs } }: QueueSlot): void {
     if (sentAtMs === undefined) return
     this.namesById.set(id, name)
-    this.context.releaser.cancel(name, id, Math.max(ttlMs, this.context.store.claimWindowMs), inDoubt)
+    this.context.releaser.cancel(name, id, Math.max(ttlMs, this.context.store.claimWindowMs), inDoubt, sharedGrant?.releaseOptions)
   }
 
   /**

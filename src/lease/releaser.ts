@@ -67,27 +67,34 @@ export class Releaser {
       },
     )
     this.releases.set(lease, releasing)
-    this.finishGrant(lease, lease.deadlineMs)
+    this.finishGrant(lease, lease.deadlineMs, options)
     return releasing
   }
 
   /** The store may keep a lost lease for the rest of its safety margin. Releases it in the background, so that waiters are not delayed. */
   releaseLost(lease: Lease): void {
     const untilMs = this.clock.now() + RELEASE_TIMEOUT_MS
-    void this.send(lease.terms.name, lease.id, untilMs, buildReleaseOptions(lease.sharedGrant, 0))
-    this.finishGrant(lease, untilMs)
+    const options = buildReleaseOptions(lease.sharedGrant, 0)
+    void this.send(lease.terms.name, lease.id, untilMs, options)
+    this.finishGrant(lease, untilMs, options)
   }
 
-  /** Ends a grant that is being released, which counts as the first cancellation, or that the store no longer has. */
-  finishGrant({ terms, sharedGrant }: Lease, untilMs: number): void {
+  /**
+   * Ends a grant that is being released, which counts as the first cancellation, or that the store no longer has.
+   *
+   * @param options those of the release. The second cancellation may overtake it, and must not drop its result, minimum hold or token
+   */
+  finishGrant({ terms, sharedGrant }: Lease, untilMs: number, options = CANCEL): void {
     sharedGrant.finish()
-    if (sharedGrant.inDoubt) void this.send(terms.name, sharedGrant.id, untilMs, CANCEL)
+    sharedGrant.releaseOptions = options
+    if (sharedGrant.inDoubt) void this.send(terms.name, sharedGrant.id, untilMs, options)
   }
 
   /** Removes the queue entry or grant of an abandoned request. */
-  cancel(name: string, id: string, timeoutMs: number, inDoubt: boolean): void {
-    this.releaseAbandoned(name, id, timeoutMs, CANCEL)
-    if (inDoubt) this.releaseAbandoned(name, id, timeoutMs, CANCEL)
+  cancel(name: string, id: string, timeoutMs: number, inDoubt: boolean, releaseOptions?: ReleaseOptions): void {
+    const options = { ...releaseOptions, ...CANCEL }
+    this.releaseAbandoned(name, id, timeoutMs, options)
+    if (inDoubt) this.releaseAbandoned(name, id, timeoutMs, options)
   }
 
   /** Releases an id that no claim uses anymore. */

@@ -4,7 +4,7 @@
  */
 
 import type { HandoffLimits } from '../options/locksmith.js'
-import { type ClaimRequest, type Grant, HANDOFF_TOKENS, SPARE_TOKENS, VERIFY_TTL_MS } from '../store/store.js'
+import { type ClaimRequest, type Grant, HANDOFF_TOKENS, type ReleaseOptions, SPARE_TOKENS, VERIFY_TTL_MS } from '../store/store.js'
 import { deadlineMs, minStartingLeaseMs } from '../util/time/lease-timing.js'
 import { TokenRange } from './token-ranges.js'
 
@@ -30,6 +30,8 @@ export class SharedGrant {
   readonly info: string
   /** The outcome of a request with this id is unknown: it got no reply and may still reach the store. The release cancels it. */
   inDoubt: boolean
+  /** Set once the grant has ended. Every later cancellation of its id repeats them. */
+  releaseOptions: ReleaseOptions | undefined
   /** Reserved tokens, used by semaphores, readers and quorum stores. */
   tokenRange: TokenRange | undefined
   /**

@@ -1,5 +1,6 @@
 import { describe, expect, test, vi } from 'vitest'
 import type { HeldLock } from '../../../src/locks/held-lock.js'
+import { EXCLUSIVE } from '../../../src/locks/mutex.js'
 import type { AcquireOptions } from '../../../src/options/acquire.js'
 import { toPublicId } from '../../../src/util/claim-id.js'
 import {
@@ -8,6 +9,7 @@ import {
   acquireWithWaiter,
   clock,
   FIRST_TOKEN,
+  grantedReply,
   heldReply,
   lockManager,
   sharedGrantId,
@@ -238,4 +240,12 @@ describe('query()', () => {
     expect(await count({ prefix: 'ab' })).toBe(0)
     expect(await count({})).toBe(1)
   })
+})
+
+test('the cancellation of a request in doubt repeats the options of the release, which it may overtake', async () => {
+  const acquiring = lockManager.acquire('a', EXCLUSIVE, { minHoldMs: 5_000 })
+  await flushPromises()
+  await store.take('acquire').reply({ ...grantedReply(), isRepeated: true })
+  void (await acquiring).release()
+  for (let i = 0; i < 2; i++) expect(store.take('release').args[2]).toEqual({ withdraw: true, keepMs: 5_000 })
 })
