@@ -152,6 +152,10 @@ export class AcquireCoordinator {
     this.queues.getForClaim(slot.pending)?.setContended(true)
   }
 
+  onLeaseEnd(id: string, atMs: number): void {
+    this.slotsById.get(id)?.pending.queue?.pollTimer.pollAtLeaseExpiry(atMs)
+  }
+
   /** Resends all requests, because notifications may have been missed while the connection was down. */
   onReconnected(): void {
     for (const slot of this.slotsById.values()) this.requester.resend(slot)

@@ -83,6 +83,7 @@ export class Subscription implements NotificationSource {
         if (!coordinator.onChanged(id)) leaseManager.verify(id)
       },
       othersWait: (id) => coordinator.onContended(id),
+      leaseEnds: (id, atMs) => coordinator.onLeaseEnd(id, atMs),
       restored: () => {
         leaseManager.verifyAll()
         coordinator.onReconnected()

@@ -178,6 +178,8 @@ export interface SessionListener {
   changed(id: string): void
   /** A hint that this request is no longer alone in the queue: another session is waiting too. */
   othersWait(id: string): void
+  /** A hint that a lease ahead of this waiting request ends at `atMs`, which may be earlier than the `nextEndMs` of its last reply. */
+  leaseEnds?(id: string, atMs: number): void
   /**
    * The store is reachable again, or notifications may have been missed. The session verifies its locks and resends its requests.
    *

@@ -30,6 +30,7 @@ import {
 import { toTokenTimeUs } from '../token-time.js'
 import type { DocumentBackend, DocumentPage, DocumentSnapshot, DocumentUpdate, SessionExitHandler, SessionMessage } from './backend.js'
 import { getBlockerNotifications, getHolderSessions, getPredecessorSessions } from './blockers.js'
+import { getLeaseEndNotification } from './lease-end.js'
 import { LocalTimes } from './local-times.js'
 import { decodeNotification, encodeNotification, type SessionNotification } from './notification-codec.js'
 import { OperationBatcher } from './operation-batcher.js'
@@ -287,6 +288,8 @@ export class DocumentStore implements LockStore {
       const outcome = tryOperation(operate, lock, state, snapshot)
       if (this.detectsProcessExit)
         for (const notification of getBlockerNotifications(previous, state)) messages.push(toMessage(notification))
+      const leaseEnd = getLeaseEndNotification(previous, state, nowMs, this.maxPollMultiplier * this.checkEveryMs)
+      if (leaseEnd !== undefined) messages.push(toMessage(leaseEnd))
       newToken = getNewToken(previous.holders, state.holders) ?? newToken
       return outcome
     })
@@ -350,6 +353,7 @@ export class DocumentStore implements LockStore {
       listener.granted(notification.id, this.localTimes.convertPushedGrant(notification.id, notification.grant))
     else if (notification.type === 'changed') listener.changed(notification.id)
     else if (notification.type === 'others wait') listener.othersWait(notification.id)
+    else if (notification.type === 'lease end') listener.leaseEnds?.(notification.id, this.clock.now() + notification.inMs)
     else if (notification.type === 'holders') this.addBlockers(notification.id, notification.sessions)
   }
 

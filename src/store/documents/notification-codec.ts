@@ -5,6 +5,8 @@ import type { Grant } from '../store.js'
 export type SessionNotification =
   | { readonly type: 'granted'; readonly id: string; readonly grant: Grant }
   | { readonly type: 'changed' | 'others wait'; readonly id: string }
+  /** The first waiter must poll after this time. See `lease-end.ts`. */
+  | { readonly type: 'lease end'; readonly id: string; readonly inMs: number }
   /** The waiter must monitor the processes of these sessions: the holders, or the waiter ahead of it. See `blockers.ts`. */
   | { readonly type: 'holders'; readonly id: string; readonly sessions: readonly string[] }
 
@@ -12,6 +14,7 @@ export type SessionNotification =
 type StoredNotification =
   | { readonly is: 'granted'; readonly id: string; readonly grant: StoredGrant }
   | { readonly is: 'changed' | 'others wait'; readonly id: string }
+  | { readonly is: 'lease end'; readonly id: string; readonly inMs: number }
   | { readonly is: 'holders'; readonly id: string; readonly sessions: readonly string[] }
 
 interface StoredGrant {
@@ -36,6 +39,8 @@ export function decodeNotification(payload: string): SessionNotification | undef
       return { type: stored.is, id: stored.id }
     case 'holders':
       return { type: 'holders', id: stored.id, sessions: stored.sessions }
+    case 'lease end':
+      return { type: 'lease end', id: stored.id, inMs: stored.inMs }
     default:
       return undefined
   }
@@ -47,6 +52,8 @@ function toStoredNotification(notification: SessionNotification): StoredNotifica
       return { is: 'granted', id: notification.id, grant: toStoredGrant(notification.grant) }
     case 'holders':
       return { is: 'holders', id: notification.id, sessions: notification.sessions }
+    case 'lease end':
+      return { is: 'lease end', id: notification.id, inMs: notification.inMs }
     default:
       return { is: notification.type, id: notification.id }
   }

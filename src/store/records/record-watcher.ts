@@ -7,6 +7,7 @@ import { runOutsideContext } from '../../util/async/context.js'
 import { getSessionId } from '../../util/claim-id.js'
 import { systemClock, type Timer } from '../../util/time/clock.js'
 import type { BackendListener } from '../documents/backend.js'
+import { getLeaseEndNotification } from '../documents/lease-end.js'
 import { encodeNotification } from '../documents/notification-codec.js'
 import { decodeState, getListCodecs } from '../documents/state-codec.js'
 import { joinDocument } from '../optimistic/row-storage.js'
@@ -96,6 +97,8 @@ export class RecordWatcher {
     const holders = new Set(after.holders.map(({ claim }) => claim.id))
     const waiters = new Set(after.queue.map(({ claim }) => claim.id))
     for (const { claim, isRetained } of before.holders) if (!isRetained && !holders.has(claim.id)) send('changed', claim.id)
+    const leaseEnd = getLeaseEndNotification(before, after, this.context.getServerTimeMs(), Number.POSITIVE_INFINITY)
+    if (leaseEnd !== undefined) this.deliver(getSessionId(leaseEnd.id), encodeNotification(leaseEnd))
     const resultTicket = after.cachedResult?.maxTicket ?? 0
     for (const { claim, ticket } of before.queue) {
       const isForeign = (id: string) => getSessionId(id) !== getSessionId(claim.id)

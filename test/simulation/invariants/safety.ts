@@ -1,6 +1,7 @@
 /** The promises that hold in every failure. */
 
 import { type History, type Hold, NEVER } from '../history.js'
+import { getOverlapMs } from '../world/world.js'
 import {
   formatMs,
   getGrantRequestedMs,
@@ -112,7 +113,8 @@ export const SAFETY: Record<string, Invariant> = {
     for (const hold of holds) {
       const { maxHoldMs = NEVER, autoExtend, ttlMs } = hold.request.options
       const limitMs = autoExtend === false && !hold.isExtended ? ttlMs : maxHoldMs
-      const heldMs = getRelianceEndMs(hold) - hold.startMs
+      const endMs = getRelianceEndMs(hold)
+      const heldMs = endMs - hold.startMs - getOverlapMs(hold.request.caller.process.freezes, hold.startMs, endMs)
       if (MIN_RATE * heldMs > limitMs + TOLERANCE_MS)
         yield [hold.endMs, `${hold.request.label} holds for ${formatMs(heldMs)}, with a limit of ${limitMs} ms`]
     }

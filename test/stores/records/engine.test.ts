@@ -15,7 +15,7 @@ async function write(writes: readonly RecordWrite[]): Promise<number> {
   return matching.length
 }
 
-function open() {
+function open(options: object = { checkEveryMs: 50 }) {
   const backend = {
     read: vi.fn<RecordBackend['read']>(async (keys) => ({ records: keys.flatMap((key) => records.get(key) ?? []), nowMs: Date.now() })),
     write: vi.fn(write),
@@ -23,7 +23,7 @@ function open() {
     scan: async () => [...records.values()],
     close: async () => {},
   }
-  const store = createRecordStore(backend, { checkEveryMs: 50 })
+  const store = createRecordStore(backend, options)
   onTestFinished(() => store.close())
   return { backend, locksmith: createLocksmith({ store }) }
 }
@@ -126,4 +126,17 @@ test('reports a refusal and a missing clock at once, and rejects invalid argumen
   expect(() => createRecordStore({ ...backend, scan: undefined as never })).toThrow('no scan() method')
   for (const options of [{ prefix: 1 }, { ttlMs: 1 }, { checkEveryMs: 0 }])
     expect(() => createRecordStore(backend, options as object)).toThrow(Object.keys(options)[0])
+})
+
+test('a waiter that has moved to the front takes the lock when the minimum hold ahead of it ends', async () => {
+  // Regular polls would come too late.
+  const create = () => open({ checkEveryMs: 600_000, claimWindowMs: 600_000, waiterLifeMs: 9_000_000 }).locksmith
+  const [a, ttlMs] = [create(), 600_000]
+  const first = await a.acquire('k', { ttlMs })
+  const second = create().using('k', { ttlMs, minHoldMs: 100 }, () => 'second')
+  await waitForWaiters(a, 'k')
+  const third = create().using('k', { ttlMs }, () => 'third')
+  await waitForWaiters(a, 'k', 2)
+  await first.release()
+  expect(await Promise.all([second, third])).toEqual(['second', 'third'])
 })
