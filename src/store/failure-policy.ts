@@ -1,0 +1,47 @@
+/**
+ * The one policy for the errors of database servers. A store lists those that are permanent, and any other error is an outage, because no
+ * list of the temporary errors of servers and proxies is complete. During an outage, requests wait, the warning names the cause, releases
+ * are retried, and a write counts as in doubt.
+ */
+
+import { matchesCode } from './network-codes.js'
+import { StoreFailure } from './store.js'
+
+export interface ErrorClass {
+  /** Codes of the server, the driver or Node.js. A trailing `*` matches any suffix. */
+  readonly codes: readonly (string | number)[]
+  /** The request had no effect, and a retry cannot succeed: credentials, privileges, the table, the statement or the size of the data. */
+  readonly isPermanent?: boolean
+  /** The cause and the remedy. Absent if the error's own message says enough. */
+  readonly text?: string
+}
+
+interface ErrorDetails {
+  /** Names the server, without credentials. */
+  readonly label: string
+  readonly message: string
+  readonly cause: unknown
+  /** See {@link StoreFailure.replyCode}. */
+  readonly replyCode: string
+  /** Further sentences for the end of the message. */
+  readonly remedy?: string | undefined
+}
+
+/** Returns the first class that lists any of the codes. */
+export function findErrorClass<Class extends ErrorClass>(classes: readonly Class[], ...found: string[]): Class | undefined {
+  return classes.find(({ codes }) => found.some((code) => matchesCode(codes.map(String), code)))
+}
+
+/** @param errorClass undefined for an error that the store does not list */
+export function createFailure(
+  errorClass: Omit<ErrorClass, 'codes'> | undefined,
+  { label, message, cause, replyCode, remedy }: ErrorDetails,
+): StoreFailure {
+  const reason = errorClass?.text === undefined ? message : `${errorClass.text} (${message})`
+  return new StoreFailure(
+    errorClass?.isPermanent ? 'refused' : 'unreachable',
+    `${label}: ${reason}${remedy ? `. ${remedy}` : ''}`,
+    cause,
+    replyCode,
+  )
+}
