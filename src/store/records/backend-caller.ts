@@ -1,13 +1,14 @@
 /** Calls a backend with a timeout and one retry, and tracks the server's health. */
 
 import { runOutsideContext } from '../../util/async/context.js'
-import { withTimeout } from '../../util/async/timeout.js'
 import { createKeepAliveToggle, KeepAlive } from '../../util/process/keep-alive.js'
-import { systemClock } from '../../util/time/clock.js'
+import { STALL_THRESHOLD_MS, systemClock, type Timer } from '../../util/time/clock.js'
 import { closedFailure, StoreFailure } from '../store.js'
 import type { BuiltInBackend } from './backend.js'
 
+/** Counts from the reply to the previous call, behind which this one may be queued. A reply to a later call may be from another connection. */
 const TIMEOUT_MS = 5_000
+const CHECK_INTERVAL_MS = 1_000
 /** After this long without a reply, the server is reported as unresponsive. */
 const UNRESPONSIVE_MS = 500
 
@@ -18,11 +19,19 @@ interface CallOptions {
   readonly isBackground?: boolean
 }
 
+interface PendingCall {
+  readonly sentMs: number
+  reject(error: StoreFailure): void
+}
+
 export class BackendCaller {
   lastReplyAtMs: number | undefined
   private failure: StoreFailure | undefined
-  /** Rejects the calls in flight. */
-  private readonly pending = new Set<(error: StoreFailure) => void>()
+  /** Oldest first. */
+  private readonly pending = new Set<PendingCall>()
+  /** Until when the oldest call was waiting for an earlier one, or for a connection. */
+  private queuedUntilMs = 0
+  private timer: Timer | undefined
   private awaitedCount = 0
   private lastProgressMs = 0
   private disconnectedAtMs = Number.NEGATIVE_INFINITY
@@ -49,7 +58,7 @@ export class BackendCaller {
       return await this.attempt(task)
     } catch (error) {
       const first = error as StoreFailure
-      const hasNeverResponded = this.lastReplyAtMs === undefined && this.disconnectedAtMs > startedMs
+      const hasNeverResponded = this.lastReplyAtMs === undefined && systemClock.now() - startedMs > TIMEOUT_MS / 2
       if (first.kind !== 'unreachable' || !mayRetry || hasNeverResponded) throw first
       onRetry?.(first)
       // A refusal would tell the caller that the task had no effect.
@@ -62,23 +71,25 @@ export class BackendCaller {
   close(): void {
     this.isClosed = true
     this.keepAlive.close()
-    for (const reject of this.pending) reject(closedFailure())
+    this.timer?.cancel()
+    for (const { reject } of this.pending) reject(closedFailure())
   }
 
   private async attempt<T>(task: () => Promise<T>): Promise<T> {
     if (this.isClosed) throw closedFailure()
     const sentMs = systemClock.now()
     if (this.pending.size === 0) this.lastProgressMs = sentMs
-    let cancel = (_: StoreFailure) => {}
-    const running = new Promise<T>((resolve, reject) => {
-      cancel = reject
-      // A connection that the task opens must not retain the caller's context.
-      runOutsideContext(task).then(resolve, reject)
-    })
-    this.pending.add(cancel)
+    const call: PendingCall = { sentMs, reject: () => {} }
+    this.pending.add(call)
+    if (this.timer === undefined) this.scheduleCheck(CHECK_INTERVAL_MS)
     try {
-      const result = await withTimeout(TIMEOUT_MS, systemClock, running, () => this.onTimeout(sentMs))
+      const result = await new Promise<T>((resolve, reject) => {
+        call.reject = reject
+        // A connection that the task opens must not retain the caller's context.
+        runOutsideContext(task).then(resolve, reject)
+      })
       this.lastReplyAtMs = this.lastProgressMs = systemClock.now()
+      if (call === this.pending.values().next().value) this.queuedUntilMs = this.lastReplyAtMs
       this.setFailure(undefined)
       return result
     } catch (error) {
@@ -86,8 +97,24 @@ export class BackendCaller {
       if (failure.kind === 'unreachable') this.setFailure(failure)
       throw failure
     } finally {
-      this.pending.delete(cancel)
+      this.pending.delete(call)
     }
+  }
+
+  private scheduleCheck(delayMs: number): void {
+    const dueMs = systemClock.now() + delayMs
+    this.timer = systemClock.after(delayMs, () => {
+      const nowMs = systemClock.now()
+      this.timer = undefined
+      if (this.backend.isConnecting) this.queuedUntilMs = nowMs
+      // After a blocked event loop, a reply may be waiting to be read.
+      if (delayMs > 0 && nowMs > dueMs + STALL_THRESHOLD_MS) return this.scheduleCheck(0)
+      for (const { sentMs, reject } of this.pending) {
+        const remainingMs = Math.max(sentMs, this.queuedUntilMs) + TIMEOUT_MS - nowMs
+        if (remainingMs > 0) return this.scheduleCheck(Math.min(remainingMs, CHECK_INTERVAL_MS))
+        reject(this.onTimeout(sentMs))
+      }
+    })
   }
 
   private onTimeout(sentMs: number): StoreFailure {

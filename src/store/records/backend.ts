@@ -82,6 +82,8 @@ export interface RecordBackend {
 export interface BuiltInBackend extends RecordBackend {
   /** Names the server in error messages. */
   readonly label?: string
+  /** While a connection is being opened, no request times out. The backend limits that time itself. */
+  readonly isConnecting?: boolean
   readonly guard?: GuardBackend
   /** See `LockStore.load()`. */
   load?(): Promise<void> | undefined
