@@ -42,7 +42,7 @@ const ENTRIES = {
   'mysql-row-lock': { store: 'mysql', title: 'row lock, pool of 4', module: 'mysql', cannotWait: true },
   'get-lock': { store: 'mysql', title: '`GET_LOCK`, pool of 4', module: 'mysql', factory: 'connectGetLock' },
   'verrou-knex': { ...libraryEntry('@verrou/core', 'ioredis', 'knex'), store: 'mysql', module: 'verrou', factory: 'connectKnex' },
-  'document-lock': { store: 'mongodb', title: 'document lock', module: 'document-lock', cannotWait: true },
+  'document-lock': { store: 'mongodb', title: 'document lock, 1-10 ms polling', module: 'document-lock' },
   redlock: libraryEntry('redlock', 'ioredis'),
   'redis-semaphore': libraryEntry('redis-semaphore', 'ioredis'),
   'redlock-universal': libraryEntry('redlock-universal', 'ioredis'),
