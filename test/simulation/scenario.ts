@@ -76,7 +76,7 @@ export function createScenario(dice: Dice) {
     taskCount: dice.intInRange([1, 3]),
     names: ['a', 'b', 'c'].slice(0, dice.intInRange([1, 3])),
     leasesMs,
-    maxIdleMs: dice.pick([1_000, 4_000, 8_000]),
+    maxIdleMs: dice.pick([2_000, 6_000, 10_000, 15_000]),
     /** The guarantees require a round trip to take far less than a lease. */
     maxLatencyMs: Math.min(dice.pick([0.3, 2, 2, 10, 60, 400]), Math.min(...leasesMs) / 20),
     maxDrift: dice.pick([0, 0.0001, 0.004]),

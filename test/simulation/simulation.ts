@@ -17,6 +17,8 @@ import { World } from './world/world.js'
 const RECOVERY_LIMIT_MS = 600_000
 /** The package's clock stops its sampling timer at the first sample without other timers. */
 const TIMER_LINGER_MS = 3_000
+/** Many small runs find more than a few large ones, and their traces are shorter. */
+const MAX_CALLS = 150
 
 export class Simulation {
   readonly world: World
@@ -73,7 +75,7 @@ export class Simulation {
       const application = new Application(this.deployment, link)
       for (let i = 0; i < scenario.taskCount; i++) {
         application.spawn(process.nowMs, async () => {
-          while (application.isRunning && process.nowMs < scenario.durationMs) {
+          while (application.isRunning && process.nowMs < scenario.durationMs && this.history.calls.length < MAX_CALLS) {
             await OPERATIONS[dice.pick(scenario.operations)](application)
             await process.sleep(dice.chance(0.4) ? dice.logUniform(0.01, 100) : dice.between(0, scenario.maxIdleMs))
           }
