@@ -121,6 +121,8 @@ export interface DocumentBackend {
   persist?(): Promise<void>
   /** See {@link LockStore.guardRow}. @param mark implements `GuardRecord.mark()` */
   readonly guardRow?: ((name: string, mark: (id: string) => Promise<boolean>) => GuardRow) | undefined
+  /** Whether a transaction still keeps the lock from changing hands. It costs one statement. See {@link DocumentUpdate.guardMark}. */
+  isGuarded?(name: string, guardMark: number | undefined): Promise<boolean>
   readonly load?: LockStore['load']
   close(): Promise<void>
 }

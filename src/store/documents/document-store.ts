@@ -7,7 +7,7 @@ import { forEachYielding, TickBudget, yieldToEventLoop } from '../../util/async/
 import { getSessionId } from '../../util/claim-id.js'
 import type { Clock } from '../../util/time/clock.js'
 import { getMaxHandoffToken, type HolderEntry, type LockState } from '../rules/lock-state.js'
-import { GUARD_POLL_MS, LockStateMachine, type RulesContext } from '../rules/lock-state-machine.js'
+import { LockStateMachine, type RulesContext } from '../rules/lock-state-machine.js'
 import {
   ALL_CAPABILITIES,
   type ClaimReply,
@@ -30,6 +30,7 @@ import {
 import { toTokenTimeUs } from '../token-time.js'
 import type { DocumentBackend, DocumentPage, DocumentSnapshot, DocumentUpdate, SessionExitHandler, SessionMessage } from './backend.js'
 import { getBlockerNotifications, getHolderSessions, getPredecessorSessions } from './blockers.js'
+import { GuardPoller } from './guard-poller.js'
 import { getLeaseEndNotification } from './lease-end.js'
 import { LocalTimes } from './local-times.js'
 import { decodeNotification, encodeNotification, type SessionNotification } from './notification-codec.js'
@@ -65,6 +66,7 @@ export class DocumentStore implements LockStore {
   private readonly backend: DocumentBackend
   private readonly batcher: OperationBatcher<Operation<unknown>>
   private readonly localTimes: LocalTimes
+  private readonly guardPoller: GuardPoller
   private readonly listeners = new Map<string, SessionListener>()
   private readonly tickBudget = new TickBudget()
   /** Maps each local waiter's id to the sessions that may be ahead of it. The waiter is woken locally when one of them exits. */
@@ -79,6 +81,8 @@ export class DocumentStore implements LockStore {
     this.backend = openBackend((sessions, isFirst) => this.onSessionsExited(sessions, isFirst))
     this.batcher = new OperationBatcher(this.backend, (name, operations, snapshot) => this.applyOperations(name, operations, snapshot))
     this.localTimes = new LocalTimes(this.backend, clock)
+    const advanceQueue = (name: string) => this.update(name, (lock, nowMs) => lock.reapSessions(NO_SESSIONS, nowMs))
+    this.guardPoller = new GuardPoller(clock, (name, guardMark) => this.backend.isGuarded?.(name, guardMark), advanceQueue)
     this.detectsProcessExit = this.backend.exits !== undefined
     const { guardRow, load } = this.backend
     this.guardRow = guardRow && ((name) => guardRow(name, (id) => this.update(name, (lock, nowMs) => lock.markGuarded(id, nowMs))))
@@ -203,6 +207,7 @@ export class DocumentStore implements LockStore {
   async close(): Promise<void> {
     this.isClosed = true
     this.blockingSessions.clear()
+    this.guardPoller.close()
     await this.backend.close()
   }
 
@@ -295,7 +300,7 @@ export class DocumentStore implements LockStore {
     })
     const guardMark = newToken === undefined ? undefined : state.guardMark
     if (guardMark !== undefined) state.guardMark = undefined
-    if (isGuarded && state.queue.length > 0) this.clock.after(GUARD_POLL_MS, () => this.advanceQueue(name))
+    if (isGuarded && state.queue.length > 0) this.guardPoller.onBlocked(name, state.guardMark)
     // Tokens are derived from the time in microseconds. With a monotonic clock, the last token is not needed once the time has passed it.
     // The extra 2 µs allow for rounding.
     const expiresAtMs = Math.max(lock.getStateExpiryMs(nowMs), (getMaxToken(state) + 2) / 1_000)
@@ -312,11 +317,6 @@ export class DocumentStore implements LockStore {
       document: newDocument,
       isClockCritical: isClockCritical(document ?? '', endTimesMs, state, nowMs),
     }
-  }
-
-  /** Advances a queue that a transaction blocked by guarding the lock. */
-  private advanceQueue(name: string): void {
-    if (!this.isClosed) this.update(name, (lock, nowMs) => lock.reapSessions(NO_SESSIONS, nowMs)).catch(() => undefined)
   }
 
   private createContext(messages: SessionMessage[], snapshot: Partial<DocumentSnapshot> = {}): RulesContext {

@@ -32,6 +32,8 @@ export interface BatchEntry {
    * was not a concurrent update: a user's transaction is guarding the lock.
    */
   guardedAtVersion?: number | undefined
+  /** The state that the last round read, and since when it is known. The cache may have evicted it. */
+  lastRead?: { readonly state: string | undefined; readonly seenAtMs: number }
   /** What the last read found out about the waiters' connections. It is not cached, because no write verifies it. */
   checkedKeys?: string | null | undefined
   /** The outcome of the jobs depends on whether a waiter of another process is still connected. */

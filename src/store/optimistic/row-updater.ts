@@ -29,7 +29,11 @@ import type { ServerClock } from './server-clock.js'
 
 /** For one round trip after a write, and at least this long, the cached copy of a contended row is about as recent as a read would be. */
 const RECENT_WRITE_MS = 2
-const CACHE_SIZE = 10_000
+/** A row without waiters counts as contended if another process has written it this soon after it was seen. */
+const CONTENTION_MS = 1_000
+/** Enough for about 10,000 small locks. A character counts as one byte. */
+const CACHE_BYTES = 6_000_000
+const ROW_OVERHEAD_BYTES = 350
 
 /** A row as this process last read or wrote it. */
 interface CachedRow extends Row {
@@ -59,7 +63,10 @@ interface PlannedWrite extends RowWrite {
 type Plan = Omit<PlannedWrite, 'state'> & { readonly state: string | null | undefined }
 
 export class RowUpdater {
-  private cache = new BoundedMap<string, CachedRow>(CACHE_SIZE)
+  private readonly cache = new BoundedMap<string, CachedRow>(
+    CACHE_BYTES,
+    ({ state, queue }) => ROW_OVERHEAD_BYTES + (state?.length ?? 0) + (queue?.length ?? 0),
+  )
   private readonly batcher = new KeyedBatcher<UpdateJob>((batch, keepOnly) => {
     const entries = batch.map(([key, jobs]) => createEntry(key, jobs, this.storage.isPlain))
     return this.runBatch(entries, keepOnly)
@@ -150,21 +157,20 @@ export class RowUpdater {
   private async attempt(entries: readonly BatchEntry[], isFirst: boolean): Promise<void> {
     const planned: PlannedWrite[] = []
     const unread: BatchEntry[] = []
-    const mayUseCache = isFirst && this.serverClock.isSynchronized
+    const reserving: BatchEntry[] = []
     for (const entry of entries) {
-      const write = mayUseCache ? this.planWithoutRead(entry) : undefined
+      const write = isFirst ? this.planWithoutRead(entry) : undefined
       if (write !== undefined) planned.push(write)
-      else if (!entry.isSettled) unread.push(entry)
+      else if (!entry.isSettled) (entry.contender.shouldReserve ? reserving : unread).push(entry)
     }
-    if (unread.length > 0) planned.push(...(await this.planWithRead(unread)))
+    if (unread.length > 0) planned.push(...(await this.planWithRead(unread, false)))
+    if (reserving.length > 0) planned.push(...(await this.planWithRead(reserving, true)))
     if (planned.length > 0) await this.write(planned)
   }
 
   /** Settles the entries that change nothing, and omits those that have to wait for the reservation of another process. */
-  private async planWithRead(entries: readonly BatchEntry[]): Promise<PlannedWrite[]> {
+  private async planWithRead(entries: readonly BatchEntry[], reserves: boolean): Promise<PlannedWrite[]> {
     const planned: PlannedWrite[] = []
-    const contenders = entries.map(({ contender }) => contender)
-    const reserves = contenders.some((one) => one.shouldReserve) && !contenders.some((one) => one.ignoresReservations)
     for (const [entry, row] of await this.read(entries, reserves)) {
       const plan = this.plan(entry, row)
       if (plan === undefined) continue
@@ -193,6 +199,7 @@ export class RowUpdater {
    */
   private planWithoutRead(entry: BatchEntry): PlannedWrite | undefined {
     const cached = this.cache.get(entry.key)
+    if (!this.serverClock.isSynchronized) return cached && this.planFinalRelease(entry, cached)
     // The token comes from this time. If the name's rows have been deleted, nothing else makes it greater than their last token.
     const nowMs = this.serverClock.estimate()
     const seemsFree = cached === undefined || (!this.storage.isPlain && cached.expiresAtMs !== undefined && cached.expiresAtMs < nowMs)
@@ -207,6 +214,14 @@ export class RowUpdater {
       return { ...plan, isNew: cached === undefined, freeAtMs, writeDeadlineMs: plan.expiresAtMs }
     }
     return cached !== undefined && seemsCurrent(cached) ? this.planFromCache(entry, cached) : undefined
+  }
+
+  /** An update that ends a running lease, and leaves nothing that expires, needs no recent sample of the clock. */
+  private planFinalRelease(entry: BatchEntry, cached: CachedRow): PlannedWrite | undefined {
+    const nowMs = this.serverClock.now().earliestMs
+    const plan =
+      !entry.firstLineOnly && seemsCurrent(cached) && (cached.expiresAtMs ?? nowMs) >= nowMs ? this.planFromCache(entry, cached) : undefined
+    return plan !== undefined && plan.expiresAtMs < nowMs && Number.isFinite(plan.writeDeadlineMs) ? plan : undefined
   }
 
   private planFromCache(entry: BatchEntry, cached: CachedRow): PlannedWrite | undefined {
@@ -239,10 +254,13 @@ export class RowUpdater {
         // Nothing but this reservation has changed the row.
         if (reserves && entry.guardedAtVersion === version - 1) entry.guardedAtVersion = version
         const previous = this.cache.get(entry.key)
-        const seenAtMs = previous !== undefined && previous.state === state ? previous.seenAtMs : systemClock.now()
-        const isContended = isReserved || (previous?.version ?? version) !== version
+        const [known, nowMs] = [entry.lastRead ?? previous, systemClock.now()]
+        const seenAtMs = known !== undefined && known.state === state ? known.seenAtMs : nowMs
+        const hasChanged = previous !== undefined && previous.version !== version
+        const isContended = isReserved || (hasChanged && (queue !== null || nowMs - previous.seenAtMs < CONTENTION_MS))
         const cached = { version, state, queue, history, seenAtMs, isContended, expiresAtMs: undefined, isReserved }
         this.cache.set(entry.key, cached)
+        entry.lastRead = cached
         served.push([entry, cached])
       }
     }
@@ -365,7 +383,7 @@ export class RowUpdater {
 
   onConnectionLost(): void {
     // In-flight statements may have been executed, and other processes may have updated rows since.
-    this.cache = new BoundedMap(CACHE_SIZE)
+    this.cache.clear()
     // The next connection may lead to another server, with another clock.
     this.serverClock.invalidate()
   }

@@ -67,15 +67,18 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
   readonly guardRow = (name: string): GuardRow => {
     const { table, prefix } = this.settings
     const key = toKey(prefix + name)
-    const isLocked = () =>
-      this.connections
-        .query(() => table.current.isGuardedSql, key)
-        .then(
-          (rows) => rows.length > 0,
-          // The row was updated concurrently, so its state is unknown.
-          (error) => isTransactionConflict(error) || Promise.reject(error),
-        )
-    return { table: table.current.qualifiedName, key, isLocked }
+    return { table: table.current.qualifiedName, key, isLocked: () => this.isGuarded(name) }
+  }
+
+  isGuarded(name: string): Promise<boolean> {
+    const { table, prefix } = this.settings
+    return this.connections
+      .query(() => table.current.isGuardedSql, toKey(prefix + name))
+      .then(
+        (rows) => rows.length > 0,
+        // The row was updated concurrently, so its state is unknown.
+        (error) => isTransactionConflict(error) || Promise.reject(error),
+      )
   }
 
   update<Result>(

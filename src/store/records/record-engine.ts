@@ -122,6 +122,11 @@ class RecordEngine implements DocumentBackend, RowStorage {
     return async () => void (listeners.get(session) === listener && listeners.delete(session))
   }
 
+  /** Unlike `isLocked()`, a revocation cannot conflict with the transaction of a later holder. */
+  async isGuarded(name: string, guardMark: number | undefined): Promise<boolean> {
+    return guardMark !== undefined && !(await this.tryRevoke(toKey(this.prefix + name), guardMark))
+  }
+
   close(): Promise<void> {
     this.caller.close()
     this.updater.close()
@@ -211,8 +216,11 @@ class RecordEngine implements DocumentBackend, RowStorage {
   }
 
   private async revokeGuard({ key, guardMark }: RowWrite, { guarded, failures }: Outcomes): Promise<void> {
-    const revoke = async () => this.backend.guard?.tryRevoke(key + GUARD_SUFFIX, guardMark as number, this.guardExpiryMs)
-    if (!(await this.caller.call(revoke).catch((error) => failures.set(key, error)))) guarded.add(key)
+    if (!(await this.tryRevoke(key, guardMark as number).catch((error) => failures.set(key, error)))) guarded.add(key)
+  }
+
+  private tryRevoke(key: string, guardMark: number): Promise<boolean | undefined> {
+    return this.caller.call(async () => this.backend.guard?.tryRevoke(key + GUARD_SUFFIX, guardMark, this.guardExpiryMs))
   }
 
   private createGuardRow(guard: GuardBackend, name: string, mark: (id: string) => Promise<boolean>): GuardRow {

@@ -44,9 +44,6 @@ const TOKEN_RETENTION_MS = 3_600_000
 /** How long an id is rejected if it was canceled before its request arrived. */
 const TOMBSTONE_TTL_MS = 30_000
 
-/** The poll interval while a transaction guards the lock. A commit rarely takes longer. */
-export const GUARD_POLL_MS = 20
-
 /** A waiter's request counts as recent for this fraction of the claim window. */
 const RECENT_REQUEST_FRACTION = 1 / 20
 
@@ -461,7 +458,6 @@ export class LockStateMachine {
 
   private nextEndMs(nowMs: number): number {
     const { holders } = this.state
-    if (this.context.isGuarded) return nowMs + GUARD_POLL_MS
     if (holders.length === 0) return nowMs + this.context.claimWindowMs
     return toReplyExpiryMs(holders.reduce((firstMs, { expiresAtMs }) => Math.min(firstMs, expiresAtMs), NEVER_MS))
   }

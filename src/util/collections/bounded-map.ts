@@ -1,8 +1,13 @@
-/** A Map with a maximum size. When it overflows, the oldest entry is evicted (first in, first out). */
+/** A Map with a maximum size. When it overflows, the oldest entries are evicted (first in, first out). */
 export class BoundedMap<K, V> {
   private readonly map = new Map<K, V>()
+  private weight = 0
 
-  constructor(private readonly maxSize: number) {}
+  /** @param getWeight how much a value counts toward the maximum. It must not change while the value is in the map */
+  constructor(
+    private readonly maxWeight: number,
+    private readonly getWeight: (value: V) => number = () => 1,
+  ) {}
 
   get size(): number {
     return this.map.size
@@ -14,16 +19,23 @@ export class BoundedMap<K, V> {
 
   /** Overwriting an entry does not change its position in the eviction order. */
   set(key: K, value: V): void {
+    this.weight += this.getWeight(value) - this.getEntryWeight(key)
     this.map.set(key, value)
-    if (this.map.size > this.maxSize) this.map.delete(this.map.keys().next().value as K)
+    while (this.weight > this.maxWeight) this.delete(this.map.keys().next().value as K)
   }
 
   /** Returns whether the entry existed. */
   delete(key: K): boolean {
+    this.weight -= this.getEntryWeight(key)
     return this.map.delete(key)
   }
 
   clear(): void {
     this.map.clear()
+    this.weight = 0
+  }
+
+  private getEntryWeight(key: K): number {
+    return this.map.has(key) ? this.getWeight(this.map.get(key) as V) : 0
   }
 }

@@ -2,7 +2,6 @@ import { beforeEach, describe, expect, test } from 'vitest'
 import type { BackendListener, DocumentSnapshot, DocumentUpdate } from '../../../../src/store/documents/backend.js'
 import { MAX_BATCH_SIZE } from '../../../../src/store/documents/operation-batcher.js'
 import { decodeState, encodeState } from '../../../../src/store/documents/state-codec.js'
-import { GUARD_POLL_MS } from '../../../../src/store/rules/lock-state-machine.js'
 import { type ClaimRequest, StoreFailure } from '../../../../src/store/store.js'
 import { type DocumentStoreFixture, openDocumentStore, TEST_TIMINGS } from '../../../support/store/documents.js'
 import { MemoryBackend } from '../../../support/store/memory-backend.js'
@@ -205,10 +204,10 @@ describe('while a transaction guards the lock', () => {
     await documents.store.acquire(claim('b.1'))
     isGuarded = true
     await documents.store.release('k', 'a.1')
-    await documents.clock.advance(3 * GUARD_POLL_MS)
+    await documents.clock.advance(60)
     expect(waiter.granted).not.toHaveBeenCalled()
     isGuarded = false
-    await documents.clock.advance(GUARD_POLL_MS)
+    await documents.clock.advance(20)
     expect(waiter.granted).toHaveBeenCalledOnce()
   })
 
