@@ -1,44 +1,43 @@
 /** Translates the errors of MongoDB and its driver by their codes and classes: decides whether to retry, and says how to fix the cause. */
 
-import { matchesCode, TLS_CODES, TRANSIENT_TLS_CODES } from '../network-codes.js'
-import { StoreFailure, type StoreFailureKind } from '../store.js'
+import { createFailure, type ErrorClass, findErrorClass } from '../failure-policy.js'
+import { TLS_CODES, TRANSIENT_TLS_CODES } from '../network-codes.js'
+import { StoreFailure } from '../store.js'
 
 export const DUPLICATE_KEY = 11_000
 export const TIME_LIMIT_EXCEEDED = 50
 export const WRITE_CONFLICT = 112
 
-interface ErrorClass {
-  /** Codes of the server or of Node.js, or names of the driver's error classes. */
-  readonly codes: readonly (string | number)[]
-  readonly kind: StoreFailureKind
-  readonly text?: string
-}
-
-/** The first match applies. */
+/** By the codes of the server or of Node.js, or the names of the driver's error classes. The first match applies. */
 const ERROR_CLASSES: readonly ErrorClass[] = [
-  // Network errors and timeouts within the deployment, a shutdown, an interruption, and transient errors of transactions.
+  { codes: TRANSIENT_TLS_CODES },
+  { codes: [189, 10_107, 11_602, 13_435, 13_436], text: 'the server is not the primary. Connect to the replica set' },
+  { codes: [64, 'MongoWriteConcernError'], text: 'no majority confirmed the write. Check the members of the replica set' },
   {
-    codes: [6, 7, 24, 89, 91, 133, 134, 246, 251, 262, 9_001, 11_600, 11_601, TIME_LIMIT_EXCEEDED, WRITE_CONFLICT, ...TRANSIENT_TLS_CODES],
-    kind: 'unreachable',
-  },
-  { codes: [189, 10_107, 11_602, 13_435, 13_436], kind: 'unreachable', text: 'the server is not the primary. Connect to the replica set' },
-  {
-    codes: [64, 'MongoWriteConcernError'],
-    kind: 'unreachable',
-    text: 'no majority confirmed the write. Check the members of the replica set',
-  },
-  {
-    codes: [18, 'MongoMissingCredentialsError'],
-    kind: 'refused',
-    text: 'authentication failed. Check the user name, the password and authSource',
+    codes: [11, 18, 334, 'MongoMissingCredentialsError'],
+    isPermanent: true,
+    text: 'authentication failed. Check the user name and the password. For a user of the admin database, add authSource=admin to the URL',
   },
   {
     codes: [13],
-    kind: 'refused',
+    isPermanent: true,
     text: 'the user lacks the required privileges. Log in as a user with the readWrite role on the database',
   },
-  { codes: TLS_CODES, kind: 'refused', text: 'the TLS handshake failed. Check tlsCAFile and the certificates' },
-  { codes: ['MongoServerSelectionError', 'MongoNetworkError'], kind: 'unreachable' },
+  // Atlas has one code for credentials and privileges.
+  { codes: [8_000], isPermanent: true },
+  // A shard key, an invalid name, a validator, a view, a capped collection, or a database whose name differs only in case.
+  {
+    codes: [61, 66, 73, 121, 166, 10_003, 13_297],
+    isPermanent: true,
+    text: 'the collection cannot store locks. Check the name of the database, or set mongodb.collection to an unused name',
+  },
+  // An invalid or unsupported command, option or API version.
+  { codes: [2, 9, 14, 59, 72, 115, 148, 238, 263, 303, 322, 323, 352, 40_414, 40_415, 498_870], isPermanent: true },
+  // A document or a key that is too large.
+  { codes: [10_334, 17_280, 17_419, 17_420], isPermanent: true },
+  { codes: TLS_CODES, isPermanent: true, text: 'the TLS handshake failed. Check tlsCAFile and the certificates' },
+  // Their cause may be a missing socket file, which is not a wrong setting.
+  { codes: ['MongoServerSelectionError', 'MongoNetworkError'] },
   {
     codes: [
       'MongoParseError',
@@ -51,7 +50,7 @@ const ERROR_CLASSES: readonly ErrorClass[] = [
       'ENOENT',
       'EACCES',
     ],
-    kind: 'refused',
+    isPermanent: true,
     text: 'the driver rejected its settings. Check the URL',
   },
 ]
@@ -64,16 +63,16 @@ interface DriverError {
   readonly cause?: DriverError
 }
 
-export function translateMongodbError(error: unknown, label: string): StoreFailure {
+/** @param hasWritten the command had an effect, so that it must not count as refused */
+export function translateMongodbError(error: unknown, label: string, hasWritten = false): StoreFailure {
   if (error instanceof StoreFailure) return error
   const top: DriverError = Object(error)
   const chain = [top, top.cause, top.cause?.cause, top.cause?.cause?.cause]
   const found = chain.flatMap((link) => [`${link?.code}`, `${link?.name}`])
   const replyCode = typeof top.code === 'number' ? `${top.code}` : ''
-  const fallback: ErrorClass = { codes: [], kind: replyCode === '' ? 'unreachable' : 'refused' }
-  const { kind, text } = ERROR_CLASSES.find(({ codes }) => found.some((code) => matchesCode(codes.map(String), code))) ?? fallback
+  const errorClass = { ...findErrorClass(ERROR_CLASSES, ...found), ...(hasWritten && { isPermanent: false }) }
   // The server quotes a command that it denies, with the ids of the lock's holders. The driver may quote the URL.
   const message = replyCode === '13' ? 'Unauthorized' : `${top.message ?? top.errmsg}`.replace(/:\/\/\S*@/g, '://')
   const cause = Object.assign(new Error(message), { code: top.code })
-  return new StoreFailure(kind, `${label}: ${text === undefined ? message : `${text} (${message})`}`, cause, replyCode)
+  return createFailure(errorClass, { label, message, cause, replyCode })
 }

@@ -129,7 +129,7 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     try {
       const reply = await this.runner.run({ command, options: OPTIONS, transaction })
       const error = reply.writeConcernError ?? reply.writeErrors?.find(({ code }: Reply) => code !== DUPLICATE_KEY)
-      if (error !== undefined) throw error
+      if (error !== undefined) throw translateMongodbError(error, this.label, reply.n > 0)
       return reply
     } catch (error) {
       throw translateMongodbError(error, this.label)
@@ -142,7 +142,7 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     const indexes = [{ key: { expiresAt: 1 }, name: 'expiry' }]
     // Pruning also works without the index, only more slowly.
     await this.command({ createIndexes: this.collection, indexes, writeConcern: { w: 1 } }).catch((error: StoreFailure) => {
-      if (error.kind !== 'refused') throw error
+      if (error.replyCode === '') throw error
     })
   }
 

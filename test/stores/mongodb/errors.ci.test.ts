@@ -1,0 +1,49 @@
+import { MongoClient } from 'mongodb'
+import { beforeAll, expect, onTestFinished, test } from 'vitest'
+import { MongodbBackend } from '../../../src/store/mongodb/mongodb-backend.js'
+import { resolveMongodbOptions } from '../../../src/store/mongodb/options.js'
+import { useLocksmiths } from '../../support/locksmiths.js'
+import { expectPermanentError } from '../../support/servers/postgres-locks.js'
+import { type MongodbServer, useRecordServer } from '../../support/servers/record-servers.js'
+
+const target = useRecordServer<MongodbServer>('mongodb-standalone')
+const create = useLocksmiths(target)
+let client: MongoClient
+beforeAll(() => {
+  client = new MongoClient(target.url)
+  return () => client.close()
+})
+
+function write(collection: string, ...keys: string[]): Promise<number> {
+  const backend = new MongodbBackend(resolveMongodbOptions({ client }, { collection }, ''))
+  return backend.write(keys.map((key) => ({ key, version: 1, value: '', expectedVersion: 0, heldUntilMs: 0, expiresAtMs: 0 })))
+}
+
+async function failCommand(name: string, data: object): Promise<() => Promise<void>> {
+  const configure = async (mode: string) =>
+    void (await client.db('admin').command({ configureFailPoint: 'failCommand', mode, data: { failCommands: [name], ...data } }))
+  onTestFinished(() => configure('off'))
+  await configure('alwaysOn')
+  return () => configure('off')
+}
+
+test.each([117, 175, 215, 371, 462, 14_031, 16_500])('error %i is an outage', async (errorCode) => {
+  await failCommand('update', { errorCode })
+  await expect(write('outage', 'k')).rejects.toMatchObject({ kind: 'unreachable', replyCode: `${errorCode}` })
+})
+
+test.each([
+  ['view', { viewOn: 'other' }],
+  ['validator', { validator: { email: { $exists: true } } }],
+  ['timeseries', { timeseries: { timeField: 'time' } }],
+])('a collection that cannot store locks is a permanent error: %s', async (collection, options) => {
+  await client.db().createCollection(collection, options)
+  await expectPermanentError(() => create({ client, mongodb: { collection } }).acquire('k'), /cannot store locks|time-series/)
+})
+
+test('a write that had an effect is in doubt, whatever its error is', async () => {
+  await client.db().createCollection('partial', { validator: { _id: { $ne: 'b' } } })
+  await expect(write('partial', 'a', 'b')).rejects.toMatchObject({ kind: 'unreachable', replyCode: '121' })
+  await failCommand('update', { writeConcernError: { code: 2, errmsg: 'rejected' } })
+  await expect(write('partial', 'c')).rejects.toMatchObject({ kind: 'unreachable', replyCode: '2' })
+})
