@@ -3,17 +3,13 @@
  * are used, because messages are localized and contain the names of databases, roles and hosts.
  */
 
-import { matchesCode, NETWORK_CODES, TLS_CODES, TRANSIENT_TLS_CODES } from '../network-codes.js'
-import { StoreFailure, type StoreFailureKind } from '../store.js'
+import { createFailure, type ErrorClass, findErrorClass } from '../failure-policy.js'
+import { NETWORK_CODES, TLS_CODES, TRANSIENT_TLS_CODES } from '../network-codes.js'
+import { StoreFailure } from '../store.js'
 import type { LockTable } from './table/lock-table.js'
 
-export interface ErrorClass {
-  /** SQLSTATEs, or error codes of Node.js or the driver. A trailing `*` matches any suffix. */
+interface PostgresErrorClass extends ErrorClass {
   readonly codes: readonly string[]
-  /** `unreachable` errors may be transient, so the request is retried. */
-  readonly kind: StoreFailureKind
-  /** The cause and the remedy. Absent if the error's own message says enough. */
-  readonly text?: string
   /**
    * - `connection`: a new connection may succeed. This is implied for errors that the server did not report.
    * - `conflict`: the statement conflicted with another transaction, and had no effect.
@@ -28,75 +24,78 @@ export interface ErrorClass {
 const READ_ONLY = '25006'
 
 /** The first match applies. */
-export const ERROR_CLASSES: readonly ErrorClass[] = [
-  { codes: NETWORK_CODES, kind: 'unreachable' },
-  { codes: TRANSIENT_TLS_CODES, kind: 'unreachable' },
+export const ERROR_CLASSES: readonly PostgresErrorClass[] = [
+  { codes: NETWORK_CODES },
+  { codes: TRANSIENT_TLS_CODES },
   {
     codes: TLS_CODES,
-    kind: 'refused',
+    isPermanent: true,
     text: 'the TLS handshake failed. Check sslmode and the certificates in the connection settings',
   },
-  { codes: ['EACCES'], kind: 'refused', text: 'access was denied. Check the permissions of the socket and the certificate files' },
+  { codes: ['EACCES'], isPermanent: true, text: 'access was denied. Check the permissions of the socket and the certificate files' },
   // PgBouncer reports all of its own errors as protocol violations. Other proxies report theirs as internal errors.
-  { codes: ['08P01', 'XX000'], kind: 'unreachable', scope: 'pooler' },
-  { codes: ['3D000', '57P04'], kind: 'refused', text: 'the database does not exist. Create it, or correct its name' },
+  { codes: ['08P01', 'XX000'], scope: 'pooler' },
+  { codes: ['3D000', '57P04'], isPermanent: true, text: 'the database does not exist. Create it, or correct its name' },
   // A shutdown, a startup or a session timeout. 26000: a pooler has switched to a server connection without the prepared statement.
-  { codes: ['08*', '57P*', '25P03', '25P04', '26000'], kind: 'unreachable', scope: 'connection' },
+  { codes: ['08*', '57P*', '25P03', '25P04', '26000'], scope: 'connection' },
   // The address may point to a new primary by now.
   {
     codes: [READ_ONLY],
-    kind: 'unreachable',
     scope: 'connection',
     text: 'the server is read-only. If it is a standby, connect to the primary. Otherwise, check default_transaction_read_only',
   },
-  { codes: ['40001', '40P01'], kind: 'unreachable', scope: 'conflict' },
+  { codes: ['40001', '40P01'], scope: 'conflict' },
   {
     codes: ['53300'],
-    kind: 'unreachable',
     text: 'the server has no free connections. Increase max_connections, or use a connection pooler',
   },
-  { codes: ['53*', '58*'], kind: 'unreachable', text: 'the server lacks a resource. Check its disk, its memory and its log' },
-  { codes: ['57014', '55P03'], kind: 'unreachable', text: 'the server canceled a statement. Check statement_timeout and lock_timeout' },
+  { codes: ['53*', '58*'], text: 'the server lacks a resource. Check its disk, its memory and its log' },
+  { codes: ['57014', '55P03'], text: 'the server canceled a statement. Check statement_timeout and lock_timeout' },
   // The database does not accept connections during maintenance, or is in use by another command.
-  { codes: ['55000', '55006'], kind: 'unreachable' },
-  { codes: ['28*'], kind: 'refused', text: 'authentication failed. Check the user name, the password, sslmode and pg_hba.conf' },
+  { codes: ['55000', '55006'] },
+  { codes: ['28*'], isPermanent: true, text: 'authentication failed. Check the user name, the password, sslmode and pg_hba.conf' },
   {
     codes: ['22P05', '22021'],
-    kind: 'refused',
+    isPermanent: true,
     scope: 'value',
     text: "the database's encoding cannot represent the lock's name, metadata or result. Use other characters, or a UTF8 database",
   },
-  { codes: ['54000'], kind: 'refused', scope: 'value', text: "the lock's name or data is too long. Use a shorter one" },
-  { codes: ['22023', '42704'], kind: 'refused', text: 'the server does not accept a connection setting. Check the connection parameters' },
-  { codes: ['22*', '23*'], kind: 'refused', scope: 'value', text: "the server rejected a value. Check the lock's name and the table" },
-  { codes: ['3F000'], kind: 'refused', needsSetup: true, text: 'the schema does not exist' },
-  { codes: ['42501'], kind: 'refused', needsSetup: true, text: 'the role lacks the required privileges' },
+  { codes: ['54000'], isPermanent: true, scope: 'value', text: "the lock's name or data is too long. Use a shorter one" },
+  {
+    codes: ['22023', '42704'],
+    isPermanent: true,
+    text: 'the server does not accept a connection setting. Check the connection parameters',
+  },
+  { codes: ['22*', '23*'], isPermanent: true, scope: 'value', text: "the server rejected a value. Check the lock's name and the table" },
+  { codes: ['3F000'], isPermanent: true, needsSetup: true, text: 'the schema does not exist' },
+  { codes: ['42501'], isPermanent: true, needsSetup: true, text: 'the role lacks the required privileges' },
   // Every new connection creates the table.
-  { codes: ['42P01'], kind: 'refused', scope: 'connection', needsSetup: true, text: 'the lock table does not exist' },
+  { codes: ['42P01'], isPermanent: true, scope: 'connection', needsSetup: true, text: 'the lock table does not exist' },
   {
     codes: ['42P05'],
-    kind: 'refused',
+    isPermanent: true,
     text: 'a connection pooler does not support prepared statements. Set prepare: false in postgres.js',
   },
   {
     codes: ['42*'],
-    kind: 'refused',
+    isPermanent: true,
     text: 'the lock table has an unexpected definition and may belong to another application. Set postgres.table to another name',
   },
 ]
 
-const OTHER_SERVER_ERROR: ErrorClass = { codes: [], kind: 'refused', text: 'the server rejected the request. Check its log' }
+/** Permanent, as released versions document. A new code for an outage belongs to one of the SQLSTATE classes above. */
+const OTHER_SERVER_ERROR: PostgresErrorClass = { codes: [], isPermanent: true, text: 'the server rejected the request. Check its log' }
 /** `pg` has no code for a closed connection, and neither do the timeouts of this store. */
-const OTHER_CLIENT_ERROR: ErrorClass = { codes: [], kind: 'unreachable' }
+const OTHER_CLIENT_ERROR: PostgresErrorClass = { codes: [] }
 
 /** No SQLSTATE starts with `E`, unlike `EPIPE` and `EPERM`. */
 const SQLSTATE = /^(?!E)[0-9A-Z]{5}$/
 
-function classify(code: string): ErrorClass {
-  return ERROR_CLASSES.find(({ codes }) => matchesCode(codes, code)) ?? (SQLSTATE.test(code) ? OTHER_SERVER_ERROR : OTHER_CLIENT_ERROR)
+function classify(code: string): PostgresErrorClass {
+  return findErrorClass(ERROR_CLASSES, code) ?? (SQLSTATE.test(code) ? OTHER_SERVER_ERROR : OTHER_CLIENT_ERROR)
 }
 
-function getScope(error: unknown): ErrorClass['scope'] {
+function getScope(error: unknown): PostgresErrorClass['scope'] {
   if (!(error instanceof StoreFailure)) return undefined
   return error.replyCode === '' ? 'connection' : classify(error.replyCode).scope
 }
@@ -157,12 +156,11 @@ export function translatePostgresError(error: unknown, address: string, { qualif
   const code = String(fields.code ?? '')
   // The AggregateError for a host with several addresses has no message.
   const message = fields.message || code || String(error)
-  const { kind, text, needsSetup } = classify(code)
-  const reason = text === undefined ? message : `${text} (${message})`
+  const errorClass = classify(code)
   const setup = qualifiedName.includes('"""')
     ? 'The quotes in postgres.table are part of the name. Write it without them: its case is preserved'
     : `Have the database owner run:\n${createAndGrantSql}\n`
-  const remedy = needsSetup ? `. ${setup}` : ''
+  const remedy = errorClass.needsSetup ? setup : undefined
   const replyCode = SQLSTATE.test(code) ? code : ''
-  return new StoreFailure(kind, `PostgreSQL at ${address}, table ${qualifiedName}: ${reason}${remedy}`, error, replyCode)
+  return createFailure(errorClass, { label: `PostgreSQL at ${address}, table ${qualifiedName}`, message, cause: error, replyCode, remedy })
 }

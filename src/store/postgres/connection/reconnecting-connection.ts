@@ -8,7 +8,7 @@ import { closedFailure, type StoreFailure } from '../../store.js'
 import type { ConnectFunction, DriverConnection, PostgresRow, SqlParameters } from '../drivers/driver-connection.js'
 import { isPoolerError, needsNewConnection, toRejectedLogin } from '../failures.js'
 
-/** Statements take a few milliseconds. After this timeout, the connection is considered dead. */
+/** Statements take a few milliseconds. After this long without a reply, the connection is considered dead. */
 const STATEMENT_TIMEOUT_MS = 5_000
 /** The timeout for all statements that set up a new connection. */
 const SETUP_TIMEOUT_MS = 10_000
@@ -35,6 +35,8 @@ export class ReconnectingConnection {
   private current: DriverConnection | undefined
   /** Why each connection was dropped. The driver fails the remaining statements with errors that do not say so. */
   private readonly dropCauses = new WeakMap<DriverConnection, StoreFailure>()
+  /** When each connection last finished a task. Its statements run in order, so a later task was only queued until then. */
+  private readonly finishTimesMs = new WeakMap<DriverConnection, number>()
   private hasLoggedIn = false
   private firstPoolerErrorMs: number | undefined
   private inFlight = 0
@@ -121,7 +123,7 @@ export class ReconnectingConnection {
 
   private async runOn<T>(connection: DriverConnection, task: Task<T>): Promise<T> {
     try {
-      const result = await withReplyTimeout(STATEMENT_TIMEOUT_MS, task(connection))
+      const result = await this.withReplyTimeout(STATEMENT_TIMEOUT_MS, connection, task(connection))
       this.onReply()
       return result
     } catch (error) {
@@ -129,6 +131,23 @@ export class ReconnectingConnection {
       if (needsNewConnection(failure)) this.drop(connection, failure)
       throw failure.replyCode === '' ? (this.dropCauses.get(connection) ?? failure) : failure
     }
+  }
+
+  private withReplyTimeout<T>(limitMs: number, connection: DriverConnection, promise: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const check = () => {
+        const remainingMs = (this.finishTimesMs.get(connection) ?? Number.NEGATIVE_INFINITY) + limitMs - systemClock.now()
+        if (remainingMs > 0) timer = systemClock.after(remainingMs, check)
+        else reject(new ReplyTimeoutError(`no response for ${limitMs / 1_000} s`))
+      }
+      let timer = systemClock.after(limitMs, check)
+      const finish = () => {
+        timer.cancel()
+        this.finishTimesMs.set(connection, systemClock.now())
+      }
+      promise.then(finish, finish)
+      promise.then(resolve, reject)
+    })
   }
 
   private async retry<T>(task: Task<T>, firstFailure: StoreFailure): Promise<T> {
@@ -176,7 +195,7 @@ export class ReconnectingConnection {
     onAuthenticated()
     this.current = connection
     try {
-      await withReplyTimeout(SETUP_TIMEOUT_MS, this.events.onConnected(this.trackReplies(connection)))
+      await this.withReplyTimeout(SETUP_TIMEOUT_MS, connection, this.events.onConnected(this.trackReplies(connection)))
     } catch (error) {
       this.current = undefined
       connection.close()
@@ -214,8 +233,4 @@ export class ReconnectingConnection {
     this.inFlight += delta
     this.keepAlive.set(this.inFlight > 0)
   }
-}
-
-function withReplyTimeout<T>(limitMs: number, promise: Promise<T>): Promise<T> {
-  return withTimeout(limitMs, systemClock, promise, () => new ReplyTimeoutError(`no response for ${limitMs / 1_000} s`))
 }

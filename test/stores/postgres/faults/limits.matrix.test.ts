@@ -1,4 +1,6 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { StoreConnections } from '../../../../src/store/postgres/connection/store-connections.js'
+import { resolvePostgresOptions } from '../../../../src/store/postgres/options.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { stopPolling } from '../../../support/processes/polling.js'
 import { useWorkers } from '../../../support/processes/processes.js'
@@ -115,4 +117,12 @@ test('a locksmith uses two connections, regardless of the number of locks and wa
   expect((await countSessions(database)).now).toBeLessThanOrEqual(4)
   await Promise.all(locks.map((lock) => lock.release()))
   await Promise.all(waiting)
+})
+
+test('the wait behind earlier statements does not count toward the timeout', async () => {
+  const connections = new StoreConnections(resolvePostgresOptions({ url: postgres.url }, {}, ''), () => {})
+  onTestFinished(() => connections.close())
+  const sleep = () => connections.query(() => 'SELECT pg_backend_pid()::text AS pid FROM pg_sleep(1)', '')
+  const rows = await Promise.all(Array.from({ length: 6 }, sleep))
+  expect(new Set(rows.flat().map(({ pid }) => pid)).size).toBe(1)
 })
