@@ -19,6 +19,7 @@ export class PostgresProxy {
   #silent = false
   #repliesToLose = 0
   #delayMs = 0
+  #openingDelayMs = 0
   #onReply = () => {}
   /** Total number of connections accepted. */
   acceptedCount = 0
@@ -32,17 +33,22 @@ export class PostgresProxy {
 
   /** Starts a proxy that is closed when the test ends. Outside a test, call `close()`. */
   static async start(target: number): Promise<PostgresProxy> {
-    const proxy = await withReservedPort(async (port) => {
-      const candidate = new PostgresProxy(target, port)
-      await candidate.accept()
-      return candidate
-    })
+    const proxy = await PostgresProxy.listen(target)
     try {
       onTestFinished(() => proxy.close())
     } catch {
       // Not inside a test.
     }
     return proxy
+  }
+
+  /** Starts a proxy that the caller closes, as concurrent tests must. */
+  static listen(target: number): Promise<PostgresProxy> {
+    return withReservedPort(async (port) => {
+      const candidate = new PostgresProxy(target, port)
+      await candidate.accept()
+      return candidate
+    })
   }
 
   /** Number of open connections. */
@@ -120,6 +126,11 @@ export class PostgresProxy {
     this.#delayMs = delayMs
   }
 
+  /** Holds the first traffic of each new connection, like a slow name server or TLS handshake. */
+  delayOpening(delayMs: number): void {
+    this.#openingDelayMs = delayMs
+  }
+
   close(): void {
     this.refuse()
     this.resetConnections()
@@ -141,6 +152,12 @@ export class PostgresProxy {
     }
     this.#openConnections.add(connection)
     if (this.#silent) for (const pipe of [toServer, toClient]) pipe.hold()
+    else if (this.#openingDelayMs > 0) {
+      for (const pipe of [toServer, toClient]) {
+        pipe.hold()
+        setTimeout(() => this.#openConnections.has(connection) && pipe.release(), this.#openingDelayMs).unref()
+      }
+    }
     let awaitsReply = false
     client.on('data', (bytes) => {
       awaitsReply = true

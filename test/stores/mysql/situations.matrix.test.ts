@@ -1,0 +1,33 @@
+import { createPool } from 'mysql2/promise'
+import { describe } from 'vitest'
+import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
+import { testSituations, UNKNOWN_CODE } from '../../support/store/situation-suite.js'
+
+describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
+  const mysql = useRecordServer<MysqlServer>(name)
+  const query = (sql: string) => mysql.server.query(sql)
+
+  testSituations({
+    getPort: () => mysql.server.port,
+    getUrl: (port) => mysql.server.url({ port }),
+    openClient(url) {
+      const client = createPool(url)
+      return { client, query: () => client.query('SELECT 1'), close: () => client.end() }
+    },
+    async kill() {
+      await mysql.server.stop()
+      return () => mysql.server.start()
+    },
+    async makeReadOnly() {
+      await query('SET GLOBAL read_only = 1')
+      return () => query('SET GLOBAL read_only = 0')
+    },
+    readOnlyCause: /read-only/,
+    async failWrites() {
+      const signal = `SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = ${UNKNOWN_CODE}, MESSAGE_TEXT = 'error ${UNKNOWN_CODE}'`
+      for (const event of ['insert', 'update'])
+        await query(`CREATE TRIGGER fail_${event} BEFORE ${event} ON halocksmith FOR EACH ROW ${signal}`)
+      return () => query('DROP TRIGGER fail_insert; DROP TRIGGER fail_update')
+    },
+  })
+})
