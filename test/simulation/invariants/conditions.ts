@@ -36,7 +36,7 @@ export function getRelianceEndMs({ request, endMs, checkedAtMs, guaranteedUntilM
 /** The time for which a process was running, on its own clock. */
 export function getRunningMs({ process }: Participant, fromMs: number, untilMs: number): number {
   const endMs = Math.min(untilMs, process.killedAtMs)
-  return (endMs - fromMs - getOverlapMs(process.stalls, fromMs, endMs)) * process.rate
+  return (endMs - fromMs - getOverlapMs([...process.stalls, ...process.wakeUps], fromMs, endMs)) * process.rate
 }
 
 /** The longest round trip without a fault. */

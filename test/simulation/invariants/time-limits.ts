@@ -20,8 +20,6 @@ const STEP_MS = 1_000
 /** A single attempt ends after this long without a response, if the connection was in use. */
 const SILENCE_LIMIT_MS = 2_000
 const IN_USE_MS = 9_000
-/** The package checks for a system suspend at this interval. */
-const SUSPEND_NOTICE_MS = 1_000
 const FORCE_RELEASE_NOTICE_MS = 2_000
 /** Two seconds, measured in steps, from the first request that fails. */
 const UNREACHABLE_WARNING_MS = 2_500
@@ -53,7 +51,8 @@ export const TIME_LIMITS: Record<string, Invariant> = {
       const { caller, calledAtMs, label } = request
       const endMs = getWaitEndMs(request)
       const wasInUse = caller.link.repliesMs.some((atMs) => atMs <= calledAtMs && atMs > calledAtMs - IN_USE_MS)
-      if (wasInUse && outlastsSilence(request, calledAtMs, endMs - getRollbackMs(request) - HOLDER_LOOKUP_MS))
+      const decidedAtMs = calledAtMs + getRunningMs(caller, calledAtMs, endMs) - getRollbackMs(request) - HOLDER_LOOKUP_MS
+      if (wasInUse && outlastsSilence(request, calledAtMs, decidedAtMs))
         yield [endMs, `${label} waits ${formatMs(endMs - calledAtMs)} for a silent server`]
     }
   },
@@ -107,10 +106,7 @@ function getOverrunMs(request: Call): number {
 
 /** Whether the process ran for longer than the limit without a reply, and without a stall. */
 function outlastsSilence({ caller }: Call, fromMs: number, untilMs: number): boolean {
-  const eventsMs = [
-    ...caller.link.repliesMs,
-    ...caller.process.stalls.flatMap((stall) => [stall.untilMs, stall.untilMs + SUSPEND_NOTICE_MS]),
-  ].sort((a, b) => a - b)
+  const eventsMs = [...caller.link.repliesMs, ...caller.process.stalls.map((stall) => stall.untilMs)].sort((a, b) => a - b)
   const timesMs = [fromMs, ...eventsMs.filter((atMs) => atMs > fromMs && atMs < untilMs)]
   return timesMs.some((atMs, i) => getRunningMs(caller, atMs, timesMs[i + 1] ?? untilMs) > 1.01 * SILENCE_LIMIT_MS + TOLERANCE_MS)
 }

@@ -40,6 +40,8 @@ export class SimulatedProcess {
   readonly stalls: Period[] = []
   /** The stalls that began in the middle of a turn. */
   readonly preemptions: Period[] = []
+  /** The second after each suspend. Timers can be late then, until the package's next check of the clocks. */
+  readonly wakeUps: Period[] = []
   readonly freezes: Period[] = []
   /** When its wall clock jumped ahead of its other clocks. */
   readonly clockJumpsMs: number[] = []
@@ -94,6 +96,7 @@ export class SimulatedProcess {
     this.disturbances.push(period)
     this.nowMs = period.untilMs
     if (kind !== 'pause') this.stoppedMs += durationMs
+    if (kind === 'suspend') this.wakeUps.push({ fromMs: period.untilMs, untilMs: period.untilMs + 1_000 })
     if (kind !== 'freeze') return
     this.freezes.push(period)
     this.clockJumpsMs.push(period.untilMs)
