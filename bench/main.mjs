@@ -39,6 +39,7 @@ const WORKLOADS = [
   'capacity',
   'growth',
   'polling',
+  'guarded',
   'startup',
   'first-lock',
   'lockfile',

@@ -106,7 +106,7 @@ async function startPostgresStore(fsync) {
 /** @returns {Promise<Store>} */
 async function startMysqlStore() {
   const server = await new Mysql(['--max-connections=300']).create()
-  const counters = "SHOW GLOBAL STATUS WHERE variable_name RLIKE '^Com_(select|insert|update|delete|delete_multi|do)$'"
+  const counters = "SHOW GLOBAL STATUS WHERE variable_name RLIKE '^Com_(select|insert|insert_select|update|delete|delete_multi|do)$'"
   return {
     name: 'mysql',
     version: (await server.query('SELECT VERSION() AS version'))[0].version,

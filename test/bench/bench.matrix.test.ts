@@ -12,9 +12,9 @@ import { installMongodb } from '../support/servers/record-servers.js'
 const root = new URL('../../', import.meta.url)
 const WORKLOADS = readdirSync(new URL('bench/workloads', root)).map((file) => file.replace('.mjs', ''))
 const NOT_APPLICABLE: Record<string, string[]> = {
-  file: ['network', 'polling', 'round-trips', 'statements'],
+  file: ['network', 'polling', 'guarded', 'round-trips', 'statements'],
   postgres: ['polling', 'lockfile', 'crowd', 'first-lock'],
-  redis: ['polling', 'lockfile', 'crowd', 'first-lock', 'round-trips', 'statements', 'summary'],
+  redis: ['polling', 'guarded', 'lockfile', 'crowd', 'first-lock', 'round-trips', 'statements', 'summary'],
 }
 const IN_SUMMARY: Record<string, string[]> = {
   file: ['uncontended cycle', 'first lock together', 'ms/handoff', 'handoffs/s'],
@@ -39,7 +39,7 @@ test.concurrent.for(['file', 'postgres', 'redis'])('every workload prints result
 
 test('prints results on MySQL and MongoDB', { timeout: 400_000 }, async () => {
   vi.stubEnv('PATH', `${process.env.PATH}:${dirname(await installMongodb())}`)
-  const { stdout } = await bench('--tiny', '--only', 'latency,throughput,polling', '--store', 'mysql,mongodb')
+  const { stdout } = await bench('--tiny', '--only', 'latency,throughput,polling,guarded', '--store', 'mysql,mongodb')
   expect(stdout.split('\n## ').filter((section) => /-:\|\n\|.*\d \|$/m.test(section))).toHaveLength(6)
 })
 
