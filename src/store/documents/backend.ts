@@ -48,6 +48,8 @@ export interface DocumentSnapshot {
   /** A lower bound for new fencing tokens, because {@link nowMs} may be behind the tokens of deleted documents. Absent: 0. */
   readonly minTokenMs?: number
   isListening(session: string): boolean
+  /** Another process has just changed or reserved the document, so that this update had to start over. */
+  readonly isContended?: boolean
   /** A transaction depends on the current holder, so the lock must not be granted to another claim. */
   readonly isGuarded?: boolean
   /** Absent: the backend cannot tell whether waiters are connected. */

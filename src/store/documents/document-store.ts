@@ -126,7 +126,9 @@ export class DocumentStore implements LockStore {
     rejectMinReplicas(request.minReplicas)
     const { name, id } = request
     let holders: readonly string[] = []
-    const acquire: Operation<ClaimReply> = (lock, nowMs, state, { isListening, interval }) => {
+    const acquire: Operation<ClaimReply> = (lock, nowMs, state, { isListening, interval, isContended }) => {
+      // A local holder would otherwise hand the lock off without a limit, for as long as this request competes for a place in the queue.
+      if (isContended && request.queue) this.listeners.get(getSessionId(id))?.othersWait(id)
       this.localTimes.addWaiter(id, request.queue ? interval : undefined)
       if (!this.detectsProcessExit) return lock.acquire(request, nowMs)
       // An exited waiter cannot be monitored. It is still queued if the process that detected its exit has not removed it yet.

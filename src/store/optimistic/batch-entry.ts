@@ -20,6 +20,10 @@ export interface BatchEntry {
   /** Whether all jobs need only the first line of the document. */
   firstLineOnly: boolean
   isGuarded: boolean
+  /** A write that was based on a known row has lost to another process. */
+  hasLostWrite?: true
+  /** The next read must sample the server's clock. One that follows a lost round need not. */
+  needsTime: boolean
   readonly contender: Contender
   /** When the first lease of the lock expires on the server's clock, as far as the last round knew. */
   leaseEndMs: number
@@ -46,6 +50,7 @@ export function createEntry(key: string, jobs: readonly UpdateJob[], needsQueue:
     jobs,
     firstLineOnly: !needsQueue && jobs.every((job) => job.firstLineOnly),
     isGuarded: false,
+    needsTime: true,
     contender: new Contender(systemClock.now()),
     leaseEndMs: Number.POSITIVE_INFINITY,
     isSettled: false,

@@ -51,6 +51,7 @@ export class Contender {
   private longestRoundMs = 0
   private owner: number | undefined
   private hasReserved = false
+  private hasLostRace = false
   private isOvertaking = false
   private isUrgent = false
   private overdueAtMs = Number.POSITIVE_INFINITY
@@ -60,7 +61,7 @@ export class Contender {
 
   /** Whether the next round starts with a reservation instead of a read. */
   get shouldReserve(): boolean {
-    return this.losses >= LOSSES_BEFORE_RESERVING && !this.isOvertaking
+    return (this.hasLostRace || this.losses >= LOSSES_BEFORE_RESERVING) && !this.isOvertaking
   }
 
   /** A renewal that is running out of time ignores reservations in every other round, because their owner may be paused. */
@@ -79,6 +80,11 @@ export class Contender {
     this.isUrgent = purpose !== 'other'
     if (this.isUrgent) this.overdueAtMs = Math.min(this.overdueAtMs, this.startedMs + Math.min(OVERDUE_MS, leaseLeftMs / 4))
     if (purpose === 'renewal') this.overtakeAtMs = Math.min(this.overtakeAtMs, nowMs + leaseLeftMs / 2)
+  }
+
+  /** Another process wrote between a read and its write. Where failed writes are expensive, all losers should not try that again. */
+  recordLostRace(): void {
+    this.hasLostRace = true
   }
 
   recordReservation(): void {

@@ -19,6 +19,8 @@ export interface Row {
 export interface RowRequest {
   readonly key: string
   readonly firstLineOnly: boolean
+  /** Otherwise, a recent sample of the server's clock is enough. */
+  readonly needsTime: boolean
   /** Either all requests of a read have one, or none. */
   readonly reservation: ReservationRequest | undefined
 }

@@ -24,7 +24,7 @@ import {
   type UpdateJob,
 } from './batch-entry.js'
 import { KeyedBatcher } from './keyed-batcher.js'
-import { type Doubt, joinDocument, type Row, type RowStorage, type RowWrite } from './row-storage.js'
+import { type Doubt, joinDocument, type ReadRow, type Row, type RowStorage, type RowWrite } from './row-storage.js'
 import type { ServerClock } from './server-clock.js'
 
 /** For one round trip after a write, and at least this long, the cached copy of a contended row is about as recent as a read would be. */
@@ -173,6 +173,7 @@ export class RowUpdater {
     const planned: PlannedWrite[] = []
     for (const [entry, row] of await this.read(entries, reserves)) {
       const plan = this.plan(entry, row)
+      entry.needsTime = plan === undefined
       if (plan === undefined) continue
       if (isWrite(plan)) {
         if (reserves || !row.isReserved || entry.contender.ignoresReservations) planned.push(plan)
@@ -231,14 +232,15 @@ export class RowUpdater {
     if (!this.storage.isPlain) return plan
     // The server checks no deadline, and a guard is revoked before the version is checked.
     const isNearDeadline = plan.writeDeadlineMs - this.serverClock.now().latestMs < CLOCK_LAG_TOLERANCE_MS
-    return isNearDeadline || plan.guardMark !== undefined ? undefined : plan
+    // If the write succeeds, the row is stable enough for another one without a read. Polls report later changes.
+    return isNearDeadline || plan.guardMark !== undefined ? undefined : { ...plan, base: { ...cached, isContended: false } }
   }
 
   /** Omits the entries whose reservation is refused, and rejects those whose row is unusable. */
   private async read(entries: readonly BatchEntry[], reserves = false): Promise<[BatchEntry, CachedRow][]> {
-    const requests = entries.map(({ key, firstLineOnly, contender }) => {
+    const requests = entries.map(({ key, firstLineOnly, needsTime, contender }) => {
       const reservation = reserves ? contender.createRequest(systemClock.now(), this.serverClock.estimate()) : undefined
-      return { key, firstLineOnly, reservation }
+      return { key, firstLineOnly, needsTime, reservation }
     })
     for (const { jobs } of entries) for (const { onRead } of jobs) onRead?.()
     const rows = await this.storage.read(requests)
@@ -275,7 +277,16 @@ export class RowUpdater {
     const connections = this.storage.getConnections?.(entry.checkedKeys, () => {
       entry.needsCheckedKeys = true
     })
-    return { document, nowMs, interval, minTokenMs, isListening: () => true, isGuarded: entry.isGuarded, connections }
+    return {
+      document,
+      nowMs,
+      interval,
+      minTokenMs,
+      isListening: () => true,
+      isGuarded: entry.isGuarded,
+      isContended: entry.hasLostWrite === true,
+      connections,
+    }
   }
 
   /** Applies the entry's jobs to the row's document. Returns undefined if the clock has to be read again, or a job has thrown. */
@@ -357,6 +368,8 @@ export class RowUpdater {
       if (guarded.has(key) && !entry.isGuarded && (entry.guardedAtVersion ?? base.version) === base.version) entry.obstacle = 'guard'
       entry.isGuarded = guarded.has(key) && entry.guardedAtVersion === base.version
       entry.guardedAtVersion = guarded.has(key) ? base.version : undefined
+      if (write.freeAtMs === undefined && !guarded.has(key)) entry.hasLostWrite = true
+      if (this.storage.isPlain && base === entry.lastRead && !guarded.has(key)) entry.contender.recordLostRace()
       this.recordPurpose(write)
     }
     if (doubts !== undefined && doubts.size > 0) await this.settleInDoubt(planned, doubts)
@@ -375,8 +388,15 @@ export class RowUpdater {
     }
   }
 
+  /** Caches a changed row that a poll has found, so that the update which responds to it needs no read. */
+  onPolled(key: string, row: ReadRow): void {
+    if (row.isReserved || row.version === 0) return this.invalidate(key)
+    const seenAtMs = systemClock.now()
+    this.cache.set(key, { ...row, seenAtMs, isContended: true, expiresAtMs: undefined, recentUntilMs: seenAtMs + RECENT_WRITE_MS })
+  }
+
   /** Forces a read of the row before its next update. */
-  invalidate(key: string): void {
+  private invalidate(key: string): void {
     const cached = this.cache.get(key)
     if (cached !== undefined) this.cache.set(key, { ...cached, isContended: true, expiresAtMs: undefined, recentUntilMs: undefined })
   }

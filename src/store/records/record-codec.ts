@@ -24,6 +24,7 @@ interface Header {
 export interface RecordRow extends Row {
   readonly history: readonly number[]
   readonly heldUntilMs: number
+  readonly reservedUntilMs?: number
   readonly failure?: StoreFailure
 }
 
@@ -51,7 +52,8 @@ export function decodeRecord(record: StoredRecord | undefined): RecordRow {
   try {
     const [header = '', state, queue = null] = record.value.split('\n')
     const { v, writes, heldUntil } = JSON.parse(header) as Header
-    if (v === FORMAT) return { version: record.version, state, queue, history: writes, heldUntilMs: heldUntil }
+    if (v === FORMAT)
+      return { version: record.version, state, queue, history: writes, heldUntilMs: heldUntil, reservedUntilMs: record.reservedUntilMs }
   } catch {
     // Reported below.
   }

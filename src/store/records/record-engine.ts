@@ -21,7 +21,7 @@ import { ServerClock } from '../optimistic/server-clock.js'
 import { ContentionFailure, type GuardRow, type LockStore, StoreFailure, type StoreFilter } from '../store.js'
 import type { BuiltInBackend, GuardBackend, StoredRecord } from './backend.js'
 import { BackendCaller } from './backend-caller.js'
-import { createVersion, decodeRecord, encodeRecord, RETENTION_MS, toExpiryMs, wasWritten } from './record-codec.js'
+import { createVersion, decodeRecord, encodeRecord, RETENTION_MS, type RecordRow, toExpiryMs, wasWritten } from './record-codec.js'
 import { RecordWatcher } from './record-watcher.js'
 
 const TIMINGS: DocumentStoreTimings = { claimWindowMs: 5_000, checkEveryMs: 2_000, waiterLifeMs: 30_000 }
@@ -33,6 +33,8 @@ const MAX_KEY_BYTES = 3_072 - GUARD_SUFFIX.length
 const MAX_VALUE_BYTES = 7_000_000
 /** Larger batches are split. Only a single record can exceed this. */
 const MAX_BATCH_LENGTH = 500_000
+/** The share of refused reservations that are followed by a read. Only a read shows whether the record has been deleted. */
+const READ_AFTER_REFUSAL = 0.25
 const PAGE_SIZE = 500
 const PRUNED_RECORDS = 1_000
 
@@ -74,12 +76,9 @@ class RecordEngine implements DocumentBackend, RowStorage {
     this.caller = new BackendCaller(backend, (failure) => this.onHealthChange(failure))
     this.watcher = new RecordWatcher({
       checkEveryMs,
-      read: async (keys) => {
-        const { records } = await this.caller.call(() => backend.read(keys, false), { isBackground: true })
-        return orderBy(keys, records).map(decodeRecord)
-      },
+      read: async (keys) => orderBy(keys, (await this.readRecords(keys, true)).records).map(decodeRecord),
       getServerTimeMs: () => this.nowMs,
-      onChange: (key) => this.updater.invalidate(key),
+      onChange: (key, row) => this.updater.onPolled(key, this.toReadRow(row)),
     })
   }
 
@@ -137,14 +136,16 @@ class RecordEngine implements DocumentBackend, RowStorage {
 
   async read(requests: readonly RowRequest[]): Promise<Map<string, ReadRow>> {
     const reserved = await Promise.all(requests.map(({ key, reservation }) => reservation === undefined || this.reserve(key, reservation)))
+    if (!reserved.includes(true) && Math.random() > READ_AFTER_REFUSAL) return new Map()
     const keys = requests.map(({ key }) => key)
-    const { records, nowMs } = await this.readWithTime(keys)
+    // On MongoDB, the time costs a second command.
+    const needsTime = !this.serverClock.isSynchronized || requests.some((request) => request.needsTime)
+    const { records } = await (needsTime ? this.readWithTime(keys) : this.readRecords(keys))
     const rows = new Map<string, ReadRow>()
     for (const [index, record] of orderBy(keys, records).entries()) {
       const [key, row] = [keys[index] as string, decodeRecord(record)]
       this.watcher.observe(key, row)
-      if (reserved[index] || row.version === 0)
-        rows.set(key, { ...row, isReserved: isReservationActive(record?.reservedUntilMs ?? 0, nowMs) })
+      if (reserved[index] || row.version === 0) rows.set(key, this.toReadRow(row))
     }
     return rows
   }
@@ -192,6 +193,14 @@ class RecordEngine implements DocumentBackend, RowStorage {
       this.watcher.track(write.key, row)
       for (const { session, payload } of write.messages) this.watcher.deliver(session, payload)
     }
+  }
+
+  private toReadRow(row: RecordRow): ReadRow {
+    return { ...row, isReserved: isReservationActive(row.reservedUntilMs ?? 0, this.serverClock.estimate()) }
+  }
+
+  private readRecords(keys: readonly string[], isBackground = false): Promise<{ records: readonly StoredRecord[] }> {
+    return this.caller.call(() => this.backend.read(keys, false), { isBackground })
   }
 
   private async readWithTime(keys: readonly string[]): Promise<{ records: readonly StoredRecord[]; nowMs: number }> {

@@ -41,7 +41,7 @@ interface WatcherContext {
   readonly checkEveryMs: number
   read(keys: readonly string[]): Promise<readonly RecordRow[]>
   getServerTimeMs(): number
-  onChange(key: string): void
+  onChange(key: string, row: RecordRow): void
 }
 
 export class RecordWatcher {
@@ -73,9 +73,9 @@ export class RecordWatcher {
   /** Records a row that this process has read, and notifies the sessions that it concerns. Returns whether it has changed. */
   observe(key: string, row: RecordRow): boolean {
     const previous = (this.awaited.watches.get(key) ?? this.held.watches.get(key))?.row
-    if (previous !== undefined && previous.history[0] === row.history[0]) return false
+    if (previous !== undefined && previous.version === row.version) return false
     this.track(key, row)
-    if (previous !== undefined) this.notify(decodeRow(key, previous), decodeRow(key, row))
+    if (previous !== undefined) this.notify(decodeRow(key, previous), decodeRow(key, row), row.version !== row.history[0])
     return true
   }
 
@@ -92,7 +92,8 @@ export class RecordWatcher {
     }
   }
 
-  private notify(before: LockState, after: LockState): void {
+  /** @param isReserved a process is about to write, probably to join the queue */
+  private notify(before: LockState, after: LockState, isReserved: boolean): void {
     const send = (type: 'changed' | 'others wait', id: string) => this.deliver(getSessionId(id), encodeNotification({ type, id }))
     const holders = new Set(after.holders.map(({ claim }) => claim.id))
     const waiters = new Set(after.queue.map(({ claim }) => claim.id))
@@ -103,7 +104,7 @@ export class RecordWatcher {
     for (const { claim, ticket } of before.queue) {
       const isForeign = (id: string) => getSessionId(id) !== getSessionId(claim.id)
       if (!waiters.has(claim.id) || (claim.acceptCachedResult && ticket <= resultTicket)) send('changed', claim.id)
-      else if (before.queue.length === 1 && [...waiters].some(isForeign)) send('others wait', claim.id)
+      else if (before.queue.length === 1 && (isReserved || [...waiters].some(isForeign))) send('others wait', claim.id)
     }
   }
 
@@ -145,7 +146,7 @@ export class RecordWatcher {
       for (const [index, [key, watch]] of page.entries()) {
         // An update of this process may be more recent than the reply.
         if (watches.get(key) !== watch) continue
-        if (this.observe(key, rows[index] as RecordRow)) this.context.onChange(key)
+        if (this.observe(key, rows[index] as RecordRow)) this.context.onChange(key, rows[index] as RecordRow)
         else if (watch.row.heldUntilMs < this.context.getServerTimeMs()) watches.delete(key)
       }
     }

@@ -140,3 +140,15 @@ test('a waiter that has moved to the front takes the lock when the minimum hold 
   await first.release()
   expect(await Promise.all([second, third])).toEqual(['second', 'third'])
 })
+
+test('local handoffs are limited while a request competes for its place in the queue', async () => {
+  const { backend, locksmith } = open()
+  let count = 0
+  backend.write.mockImplementationOnce(write).mockResolvedValue(0)
+  const started = until(() => backend.write.mock.calls.length > 2)
+  const running = Array.from({ length: 100 }, () => locksmith.using('k', () => started.then(() => count++)))
+  await until(() => backend.write.mock.calls.length > 8 || count === 100)
+  expect(count).toBeLessThan(20)
+  backend.write.mockImplementation(write)
+  await Promise.all(running)
+})

@@ -136,3 +136,27 @@ test('the clock is read again after a virtual machine was paused', async () => {
   await expectGrant(store, 'a.1', { ttlMs: TTL_MS })
   expect(await other.request('b.1')).toBe('busy')
 })
+
+test.each([
+  ['no', undefined, 0],
+  ['a', { keepMs: 500 }, 1],
+])('a release with %s minimum hold reads the clock only if it needs to', async (_, options, readCount) => {
+  const { store, backend } = await open()
+  await expectGrant(store, 'a.1', { ttlMs: TTL_MS })
+  backend.read.mockClear()
+  localMs += 1_200
+  expect(await store.release('k', 'a.1', options)).toEqual({ status: 'released' })
+  expect(backend.read).toHaveBeenCalledTimes(readCount)
+})
+
+test('large results displace older rows from the cache', async () => {
+  const { store, backend } = await open()
+  await expectGrant(store, 'a.1')
+  for (let i = 2; i < 12; i++) {
+    await expectGrant(store, `a.${i}`, { name: `${i}` })
+    await store.release(`${i}`, `a.${i}`, { outcome: { text: 'x'.repeat(900_000), keepMs: 0 } })
+  }
+  backend.read.mockClear()
+  expect(await store.release('k', 'a.1')).toEqual({ status: 'released' })
+  expect(backend.read).toHaveBeenCalledTimes(1)
+})
