@@ -1,5 +1,6 @@
 /** The store's one connection, which is opened on demand and does not keep the process alive. It never occupies the application's pool. */
 
+import { systemClock } from '../../util/time/clock.js'
 import { closedFailure } from '../store.js'
 import { setTlsIdentity } from '../tls-identity.js'
 import { isConflict, READ_ONLY, translateMysqlError } from './failures.js'
@@ -15,10 +16,19 @@ const QUERY_OPTIONS = {
   queryFormat: undefined,
   trace: false,
 }
-/** The isolation level stays as it is: with statement-based logging, READ COMMITTED cannot write. */
-const SETUP_SQL = 'SET autocommit = 1, innodb_lock_wait_timeout = 1, sql_select_limit = 1000000, sql_safe_updates = 0'
+/**
+ * The isolation level stays as it is: with statement-based logging, READ COMMITTED cannot write. Lock waits end before the store's timeout,
+ * because the server keeps the connection of a waiting statement even after its socket has closed.
+ */
+const SETUP_SQL =
+  'SET autocommit = 1, innodb_lock_wait_timeout = 1, lock_wait_timeout = 2, sql_select_limit = 1000000, sql_safe_updates = 0'
 /** The server exempts administrators from `read_only`, so the statements check it. Its value is a number or a word, by version. */
 const IS_WRITABLE_SQL = "CONCAT(@@global.read_only) IN ('0', 'OFF')"
+/** The default `connectTimeout` of mysql2. */
+const DEFAULT_LOGIN_TIMEOUT_MS = 10_000
+/** Applies if the application has disabled `connectTimeout`. */
+const FALLBACK_LOGIN_TIMEOUT_MS = 30_000
+const SETUP_STATEMENT_TIMEOUT_MS = 5_000
 
 export type MysqlRow = readonly unknown[]
 
@@ -30,6 +40,10 @@ export class MysqlConnection {
 
   constructor(private readonly settings: MysqlSettings) {
     this.label = `MySQL at ${settings.address}`
+  }
+
+  get isConnecting(): boolean {
+    return this.session?.isConnecting === true
   }
 
   /** @throws StoreFailure */
@@ -61,9 +75,9 @@ export class MysqlConnection {
     })
   }
 
-  /** A login in progress continues, because the driver's `connectTimeout` applies to it. */
+  /** A connection that is being opened continues, because it has its own time limits. */
   disconnect(): void {
-    if (this.session?.isLoggedIn) this.session.end(new Error('the connection did not respond'))
+    if (this.session?.isReady) this.session.end(new Error('the connection did not respond'))
   }
 
   close(): void {
@@ -92,7 +106,6 @@ export class MysqlConnection {
 /** One connection, with the settings and the `connection` listeners of a pool. */
 class Session {
   readonly ready: Promise<void>
-  isLoggedIn = false
   isReady = false
   isEnded = false
   /** With the other formats, including MIXED, a statement that reads a system variable is logged as rows. */
@@ -101,8 +114,15 @@ class Session {
   /** The driver does not fail the statements of a connection that it has been told to destroy. */
   private readonly pending = new Set<(error: unknown) => void>()
 
-  constructor(source: Pool) {
+  constructor(private readonly source: Pool) {
     this.ready = this.open(source)
+  }
+
+  /** Requests do not wait longer for a server that has sent nothing, unless the application has chosen a `connectTimeout`. */
+  get isConnecting(): boolean {
+    if (this.isReady || this.isEnded) return false
+    const timeoutMs = this.source.config.connectionConfig.connectTimeout || DEFAULT_LOGIN_TIMEOUT_MS
+    return timeoutMs !== DEFAULT_LOGIN_TIMEOUT_MS || Boolean(this.connection?.stream.bytesRead)
   }
 
   query<Result = MysqlRow[]>(sql: string): Promise<Result> {
@@ -132,15 +152,21 @@ class Session {
     const connecting = this.run<PoolConnection>((callback) => pool.getConnection(callback))
     this.adopt(pool._allConnections?.get?.(0))
     if (!config.socketPath) setTlsIdentity(this.connection?.stream, config.host)
-    const connection = await connecting
+    // Older drivers stop their own timer at the server's greeting.
+    const connection = await this.limit(connecting, config.connectTimeout || FALLBACK_LOGIN_TIMEOUT_MS)
     this.adopt(connection)
-    this.isLoggedIn = true
     source.emit('connection', connection)
     // After the listeners, which may rely on these options or set them.
-    await this.query(SETUP_SQL)
+    await this.limit(this.query(SETUP_SQL), SETUP_STATEMENT_TIMEOUT_MS)
     Object.assign(connection.config, QUERY_OPTIONS)
-    this.logsStatements = `${(await this.query("SHOW VARIABLES LIKE 'binlog_format'"))[0]?.[1]}` === 'STATEMENT'
+    const [format] = await this.limit(this.query("SHOW VARIABLES LIKE 'binlog_format'"), SETUP_STATEMENT_TIMEOUT_MS)
+    this.logsStatements = `${format?.[1]}` === 'STATEMENT'
     this.isReady = true
+  }
+
+  private limit<Result>(step: Promise<Result>, timeoutMs: number): Promise<Result> {
+    const timer = systemClock.after(timeoutMs, () => this.end(new Error(`no response for ${timeoutMs / 1_000} s while connecting`)))
+    return step.finally(() => timer.cancel())
   }
 
   private adopt(connection: PoolConnection | undefined): void {

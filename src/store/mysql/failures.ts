@@ -1,57 +1,57 @@
 /** Translates the errors of MySQL, MariaDB and mysql2 by their codes: decides whether to retry, and says how to fix the cause. */
 
-import { StoreFailure, type StoreFailureKind } from '../store.js'
+import { createFailure, type ErrorClass, findErrorClass } from '../failure-policy.js'
+import { StoreFailure } from '../store.js'
 
 export const NO_SUCH_TABLE = '1146'
 export const READ_ONLY = '1290'
 /** A deadlock or failed certification, a lock wait timeout, `NOWAIT`, and MariaDB's snapshot conflict. The statement had no effect. */
 const CONFLICTS = ['1213', '1205', '3572', '1020']
 
-interface ErrorClass {
-  /** Error numbers of the server, or codes of the driver. */
-  readonly codes: readonly string[]
-  readonly kind: StoreFailureKind
-  readonly text?: string
+interface MysqlErrorClass extends ErrorClass {
   readonly needsSetup?: true
+  /** Settings that have logged in before are right, so the error is then an outage. */
+  readonly isOutageAfterLogin?: true
 }
 
-const ERROR_CLASSES: readonly ErrorClass[] = [
-  // Also a shutdown, a killed, aborted or timed-out session or statement, and a Galera node that is not ready.
+const PERMANENT_ERRORS: readonly MysqlErrorClass[] = [
+  { codes: [1045, 1130, 1698], text: 'authentication failed. Check the user name, its host and the password' },
+  { codes: [1820, 1862, 3118, 3955, 4150, 4151], text: 'the account is locked, or its password has expired' },
   {
-    codes: [...CONFLICTS, '1053', '1152', '1158', '1159', '1160', '1161', '1317', '1927', '1969', '3024', '3169', '4031', '1047'],
-    kind: 'unreachable',
-  },
-  { codes: [READ_ONLY, '1792', '1836'], kind: 'unreachable', text: 'the server is read-only. If it is a replica, connect to the primary' },
-  {
-    codes: ['1040', '1203', '1226'],
-    kind: 'unreachable',
-    text: 'a connection limit was reached. Check max_connections and the limits of the user',
-  },
-  {
-    codes: ['1021', '1037', '1041', '1114', '1135', '1180'],
-    kind: 'unreachable',
-    text: 'the server failed. Check its disk, its memory and its log',
-  },
-  { codes: ['1045', '1130', '1698'], kind: 'refused', text: 'authentication failed. Check the user name, its host and the password' },
-  { codes: ['1049'], kind: 'refused', text: 'the database does not exist. Create it, or correct its name' },
-  { codes: ['1044', '1142', '1143'], kind: 'refused', needsSetup: true, text: 'the user lacks the required privileges' },
-  {
-    codes: ['1054', '1176', '1364'],
-    kind: 'refused',
-    text: 'the table may belong to another application. Set mysql.table to another name',
-  },
-  { codes: ['1153', 'ER_NET_PACKET_TOO_LARGE'], kind: 'refused', text: "the lock's data is too large. Increase max_allowed_packet" },
-  { codes: ['3159'], kind: 'refused', text: 'the server requires TLS. Add ssl-mode=VERIFY_IDENTITY to the URL' },
-  {
-    codes: ['HANDSHAKE_NO_SSL_SUPPORT', 'HANDSHAKE_SSL_ERROR'],
-    kind: 'refused',
-    text: 'the TLS handshake failed. Check ssl-mode and the certificates',
-  },
-  {
-    codes: ['AUTH_SWITCH_PLUGIN_ERROR', 'PUBLIC_KEY_RETRIEVAL_NOT_ALLOWED', 'MYSQL_CLEAR_PASSWORD_NOT_ENABLED', 'EACCES'],
-    kind: 'refused',
+    codes: [1251, 1275, 1524, 'AUTH_SWITCH_PLUGIN_ERROR', 'MYSQL_CLEAR_PASSWORD_NOT_ENABLED', 'EACCES'],
     text: 'the driver could not log in',
   },
+  {
+    // The server asks for the whole password if it differs from the cached one, or if a restart has emptied the cache.
+    codes: ['PUBLIC_KEY_RETRIEVAL_NOT_ALLOWED'],
+    isOutageAfterLogin: true,
+    text: 'the password is wrong, or the server needs an encrypted login. Add ssl-mode=REQUIRED to the URL, or the ssl option to the pool. See docs/mysql.md#login',
+  },
+  { codes: [3159], text: 'the server requires TLS. Add ssl-mode=VERIFY_IDENTITY to the URL' },
+  { codes: ['HANDSHAKE_NO_SSL_SUPPORT'], text: 'the TLS handshake failed. Enable TLS on the server, or check ssl-mode' },
+  // The driver has one code for a rejected certificate and a handshake that was cut.
+  { codes: ['HANDSHAKE_SSL_ERROR'], isOutageAfterLogin: true, text: 'the TLS handshake failed. Check ssl-mode and the certificates' },
+  { codes: [1049], needsSetup: true, text: 'the database does not exist. Create it, or correct its name' },
+  { codes: [1044, 1142, 1143, 1227, 1370], needsSetup: true, text: 'the user lacks the required privileges' },
+  {
+    // Other columns, types, keys or constraints, or a view.
+    codes: [1048, 1054, 1176, 1264, 1265, 1267, 1288, 1292, 1356, 1364, 1366, 1406, 1451, 1452, 1471, 3140, 3144, 3819, 4025],
+    text: 'the table may belong to another application. Set mysql.table to another name',
+  },
+  { codes: [1071, 1709], text: 'the table requires MySQL 5.7 or MariaDB 10.2, and an innodb_page_size of at least 16 kB' },
+  { codes: [1064, 1149, 1193, 1235, 1305], text: 'the server does not support a statement. See docs/mysql.md#versions' },
+  // An invalid name, a missing engine, a trigger that fails, or an isolation level that the binary log cannot record.
+  { codes: [NO_SUCH_TABLE, 1046, 1059, 1102, 1103, 1286, 1300, 1449, 1644, 1665, 3161] },
+  { codes: [1153, 1301, 'ER_NET_PACKET_TOO_LARGE'], text: "the lock's data is too large. Increase max_allowed_packet" },
+  { codes: [1118, 1197], text: "the lock's data is too large" },
+]
+
+const ERROR_CLASSES: readonly MysqlErrorClass[] = [
+  ...PERMANENT_ERRORS.map((errorClass) => ({ ...errorClass, isPermanent: true })),
+  { codes: [1205], text: 'another session, such as a backup, has locked the table. See docs/mysql.md#backups' },
+  { codes: [READ_ONLY, 1792, 1836], text: 'the server is read-only. If it is a replica, connect to the primary' },
+  { codes: [1040, 1203, 1226], text: 'a connection limit was reached. Check max_connections and the limits of the user' },
+  { codes: [1021, 1037, 1041, 1114, 1135, 1180], text: 'the server failed. Check its disk, its memory and its log' },
 ]
 
 export function isConflict(error: unknown): boolean {
@@ -67,26 +67,21 @@ export function buildCreateSql(table: string): string {
 ) ENGINE=InnoDB ROW_FORMAT=DYNAMIC`
 }
 
-/** @param hasLoggedIn the settings have worked before. The driver has one code for a rejected certificate and a TLS handshake that was cut */
+/** @param hasLoggedIn the settings have worked before */
 export function translateMysqlError(error: unknown, label: string, table: string, hasLoggedIn: boolean): StoreFailure {
   if (error instanceof StoreFailure) return error
   const { errno = 0, code = '', message } = Object(error) as { errno?: number; code?: string | number; message?: string }
   // For an error packet without a statement, the driver puts the number in `code`.
   const replyCode = errno > 0 ? `${errno}` : typeof code === 'number' ? `${code}` : ''
-  const fallback: ErrorClass = { codes: [], kind: replyCode === '' ? 'unreachable' : 'refused' }
-  const { kind, text, needsSetup } = ERROR_CLASSES.find(({ codes }) => codes.includes(replyCode || `${code}`)) ?? fallback
-  const reason = text === undefined ? message || `${code}` : `${text} (${message})`
-  const remedy = needsSetup ? `. ${describeSetup(table)}` : ''
+  const errorClass = findErrorClass(ERROR_CLASSES, replyCode || `${code}`)
+  const remedy = errorClass?.needsSetup && describeSetup(table)
   // The driver's error contains the statement, with the ids of the lock's holders.
   const cause = Object.assign(new Error(message), { code, errno })
-  return new StoreFailure(
-    hasLoggedIn && code === 'HANDSHAKE_SSL_ERROR' ? 'unreachable' : kind,
-    `${label}: ${reason}${remedy}`,
-    cause,
-    replyCode,
-  )
+  const details = { label, message: message || `${code}`, cause, replyCode, remedy }
+  return createFailure(hasLoggedIn && errorClass?.isOutageAfterLogin ? { ...errorClass, isPermanent: false } : errorClass, details)
 }
 
 function describeSetup(table: string): string {
-  return `Have an administrator run:\n${buildCreateSql(table)};\nGRANT SELECT, INSERT, UPDATE, DELETE ON ${table} TO <user>;\n`
+  const database = table.slice(0, table.lastIndexOf('.'))
+  return `Have an administrator run:\nCREATE DATABASE IF NOT EXISTS ${database};\n${buildCreateSql(table)};\nGRANT SELECT, INSERT, UPDATE, DELETE ON ${table} TO <user>;\n`
 }

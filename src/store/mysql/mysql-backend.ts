@@ -38,6 +38,10 @@ export class MysqlBackend implements BuiltInBackend, GuardBackend {
     this.byName = `${settings.table} FORCE INDEX (PRIMARY)`
   }
 
+  get isConnecting(): boolean {
+    return this.connection.isConnecting
+  }
+
   async read(keys: readonly string[]): Promise<{ records: StoredRecord[]; nowMs: number }> {
     // The join returns the time even without a record.
     const join = `(SELECT 1) AS one LEFT JOIN ${this.byName} ON name IN (${keys.map(toLiteral)})`

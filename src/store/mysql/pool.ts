@@ -5,12 +5,13 @@ export interface ConnectionConfig {
   readonly port?: number
   readonly socketPath?: string
   readonly database?: string
+  readonly connectTimeout?: number | undefined
   readonly ssl?: object | string | false
 }
 
 export interface PoolConnection {
   readonly config: object
-  readonly stream: { unref?(): void; destroy?(): void }
+  readonly stream: { readonly bytesRead?: number; unref?(): void; destroy?(): void }
   query(sql: string, callback: (error: unknown, result: unknown) => void): unknown
   on(event: 'error', listener: (error: unknown) => void): unknown
   destroy(): void

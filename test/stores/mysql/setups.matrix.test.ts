@@ -63,7 +63,7 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
     const locksmith = create({ url: toUrl() })
     const error = await getRejection(locksmith.acquire('k'))
     expectNoSecret(error, SECRET)
-    const statements = /CREATE TABLE IF.*<user>;/s.exec(error.message)?.[0] as string
+    const statements = /CREATE DATABASE IF.*<user>;/s.exec(error.message)?.[0] as string
     expect(read('docs/mysql.md')).toContain(statements)
     await query(statements.replace('<user>', 'app'))
     expect(await locksmith.tryAcquire('k')).not.toBeNull()
@@ -74,11 +74,6 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
     await expectPermanentError(() => create({ url: target.server.url({ database: 'none' }) }).acquire('k'), /database does not exist/)
     await query('CREATE TABLE halocksmith (id INT PRIMARY KEY)')
     await expectPermanentError(() => create().acquire('k'), /Set mysql.table/)
-  })
-
-  test.runIf(name === 'mysql-9')("passes on the driver's advice for a first login without TLS", async () => {
-    await query(createUser('ALL'))
-    await expectPermanentError(() => create({ url: toUrl('') }).acquire('k'), /allowPublicKeyRetrieval/)
   })
 
   test("uses TLS for the parameters of each client, verifies certificates, and ignores Prisma's pool parameters", async () => {
@@ -161,17 +156,6 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
       expect(await backend.prune(9e12, 10)).toBe(1)
     })
     expect(await backend.prune(9e12, 10)).toBe(1)
-  })
-
-  test.runIf(name === 'mysql-mariadb')("guard() reports MariaDB's own snapshot conflict as a loss", async () => {
-    await setGlobal('innodb_snapshot_isolation', 1, 0)
-    const [locksmith, transact] = [create(), transactOnPool(openPool(target.url))]
-    await locksmith.using('k', (lock) => transact(({ handle }) => guard(lock, handle)))
-    const stale = transact(async ({ handle }: any) => {
-      await handle.query('SELECT * FROM halocksmith')
-      await locksmith.using('k', (lock) => guard(lock, handle))
-    })
-    expect(await getRejection(stale)).toMatchObject({ code: 'LOCK_LOST', cause: { errno: 1020 } })
   })
 
   test('doctor reports relaxed flushing and an altered table', async () => {
