@@ -28,6 +28,11 @@ interface Session {
 }
 
 const DAY_MS = 86_400_000
+/** Returns a row if MariaDB's `innodb_snapshot_isolation` is on. MySQL ignores the comment, and older versions lack the variable. */
+const SNAPSHOT_ISOLATION_SQL = `SELECT 'on' AS setting FROM DUAL WHERE FALSE /*M! OR EXISTS (SELECT 1 FROM information_schema.session_variables
+  WHERE variable_name = 'innodb_snapshot_isolation' AND variable_value = 'ON') */`
+/** That setting rolls back the transaction if the store has only created the row since the snapshot, or postponed its expiry. */
+const WITHOUT_SNAPSHOT_ISOLATION = 'SET STATEMENT innodb_snapshot_isolation = OFF FOR '
 const DIALECTS: Record<GuardRecord['dialect'], (value: object, lock: HeldLock) => Transaction> = { mysql: adaptSql, mongodb: adaptSession }
 
 /** @param targets in name order, which prevents deadlocks */
@@ -46,19 +51,24 @@ export async function guardRecords(lock: HeldLock, targets: readonly GuardedReco
 
 function adaptSql(value: object, lock: HeldLock): Transaction {
   const { run, createNotInTransactionError } = toTransactionAdapter(value)
+  let prefix: string | undefined
   return {
     createNotInTransactionError,
     async lock({ table, key }, mustWrite) {
       const where = `WHERE name = x'${Buffer.from(key).toString('hex')}'`
       const select = async (clause: string) => {
-        const [row] = await run({ fragments: [`SELECT CONCAT('v', version) AS version FROM ${table} ${where} ${clause}`], values: [] })
+        const [row] = await run({
+          fragments: [`${prefix}SELECT CONCAT('v', version) AS version FROM ${table} ${where} ${clause}`],
+          values: [],
+        })
         return row && toText(row)
       }
       try {
+        prefix ??= (await run({ fragments: [SNAPSHOT_ISOLATION_SQL], values: [] })).length > 0 ? WITHOUT_SNAPSHOT_ISOLATION : ''
         // At REPEATABLE READ, a locking read returns the newest row without an error, while the application sees its snapshot.
         const current = await select(mustWrite ? 'FOR UPDATE' : 'LOCK IN SHARE MODE')
         if (current === undefined || (current !== 'v0' && current !== (await select('')))) return false
-        if (mustWrite) await run({ fragments: [`UPDATE ${table} SET version = version + 1 ${where}`], values: [], isWrite: true })
+        if (mustWrite) await run({ fragments: [`${prefix}UPDATE ${table} SET version = version + 1 ${where}`], values: [], isWrite: true })
         return true
       } catch (error) {
         throw translateMysqlGuardError(error, lock, value, table)
