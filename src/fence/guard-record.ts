@@ -88,6 +88,7 @@ function adaptSession(value: object): Transaction {
   const reason = 'must be a session of mongodb or Mongoose with an open transaction, on the deployment that stores the lock'
   const createNotInTransactionError = () => new LockOptionError('transaction', value, reason)
   if (!readOption('transaction', value, () => session?.inTransaction?.())) throw createNotInTransactionError()
+  if (session.client === undefined) throw new LockOptionError('transaction', value, 'must be a session of mongodb 5 or later')
   return {
     createNotInTransactionError,
     // A stale snapshot causes a write conflict, which `withTransaction()` retries.
