@@ -3,7 +3,9 @@
 import { createFailure, type ErrorClass, findErrorClass } from '../failure-policy.js'
 import { TLS_CODES, TRANSIENT_TLS_CODES } from '../network-codes.js'
 import { StoreFailure } from '../store.js'
+import { OLDEST_SERVER } from './versions.js'
 
+export const BAD_VALUE = 2
 export const DUPLICATE_KEY = 11_000
 export const TIME_LIMIT_EXCEEDED = 50
 export const WRITE_CONFLICT = 112
@@ -11,7 +13,8 @@ export const WRITE_CONFLICT = 112
 /** By the codes of the server or of Node.js, or the names of the driver's error classes. The first match applies. */
 const ERROR_CLASSES: readonly ErrorClass[] = [
   { codes: TRANSIENT_TLS_CODES },
-  { codes: [189, 10_107, 11_602, 13_435, 13_436], text: 'the server is not the primary. Connect to the replica set' },
+  { codes: [189, 10_107, 11_602, 13_435], text: 'the server is not the primary. Connect to the replica set' },
+  { codes: [94, 13_436], text: 'the server is not the primary. Connect to the replica set, or run rs.initiate() if it is new' },
   { codes: [64, 'MongoWriteConcernError'], text: 'no majority confirmed the write. Check the members of the replica set' },
   {
     codes: [11, 18, 334, 'MongoMissingCredentialsError'],
@@ -32,9 +35,12 @@ const ERROR_CLASSES: readonly ErrorClass[] = [
     text: 'the collection cannot store locks. Check the name of the database, or set mongodb.collection to an unused name',
   },
   // An invalid or unsupported command, option or API version.
-  { codes: [2, 9, 14, 59, 72, 115, 148, 238, 263, 303, 322, 323, 352, 40_414, 40_415, 498_870], isPermanent: true },
-  // A document or a key that is too large.
-  { codes: [10_334, 17_280, 17_419, 17_420], isPermanent: true },
+  { codes: [BAD_VALUE, 9, 14, 72, 115, 148, 238, 263, 303, 322, 323, 352, 40_414, 40_415, 498_870], isPermanent: true },
+  // Servers before 4.2 limit the length of keys.
+  { codes: [59, 17_280], isPermanent: true, text: `the request requires MongoDB ${OLDEST_SERVER}.0 or later` },
+  { codes: ['MongoCompatibilityError'], isPermanent: true, text: 'the driver does not support this server. Upgrade the older of the two' },
+  // A document that is too large.
+  { codes: [10_334, 17_419, 17_420], isPermanent: true },
   { codes: TLS_CODES, isPermanent: true, text: 'the TLS handshake failed. Check tlsCAFile and the certificates' },
   // Their cause may be a missing socket file, which is not a wrong setting.
   { codes: ['MongoServerSelectionError', 'MongoNetworkError'] },
@@ -44,7 +50,6 @@ const ERROR_CLASSES: readonly ErrorClass[] = [
       'MongoAPIError',
       'MongoInvalidArgumentError',
       'MongoMissingDependencyError',
-      'MongoCompatibilityError',
       'URIError',
       'ERR_INVALID_URL',
       'ENOENT',

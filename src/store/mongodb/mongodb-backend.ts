@@ -5,15 +5,17 @@ import type { BuiltInBackend, GuardBackend, RecordReservation, RecordWrite, Stor
 import { openRecordStore } from '../records/record-engine.js'
 import { type LockStore, StoreFailure } from '../store.js'
 import type { CommandRunner, Reply } from './client.js'
-import { DUPLICATE_KEY, TIME_LIMIT_EXCEEDED, translateMongodbError, WRITE_CONFLICT } from './failures.js'
+import { BAD_VALUE, DUPLICATE_KEY, translateMongodbError } from './failures.js'
+import { GuardProbes } from './guard-probes.js'
 import type { MongodbSettings } from './options.js'
+import { PrimaryGate } from './primary-gate.js'
+import { OLDEST_SERVER } from './versions.js'
 
 /** The timeout is shorter than the store's, so that its error has the cause. */
 const WRITE_CONCERN = { w: 'majority', j: true, wtimeout: 3_000 }
-const OPTIONS = { readPreference: 'primary', promoteValues: true, promoteLongs: true, useBigInt64: false, raw: false }
-const PROBE_TRANSACTION = { readPreference: 'primary', readConcern: { level: 'local' }, writeConcern: { w: 1 } }
-/** How long the write of a mark waits for a transaction that has locked the guard record since the probe. */
-const MARK_WAIT_MS = 200
+const EXPIRY_INDEX = { key: { expiresAt: 1 }, name: 'expiry' }
+/** The wire versions of MongoDB 4.0 and 4.2, which added transactions. */
+const TRANSACTIONS_SINCE = { replicaSet: 7, sharded: 8 }
 /** A reply is cut off at 16 MB. One with fewer characters than this had room for another record. */
 const FULL_REPLY_LENGTH = 1_000_000
 
@@ -28,12 +30,19 @@ export function openMongodbStore(settings: MongodbSettings, timings?: DocumentSt
   return openRecordStore(new MongodbBackend(settings), settings.prefix, timings)
 }
 
+function supportsTransactions({ setName, msg, maxWireVersion }: Reply): boolean {
+  if (msg === 'isdbgrid') return maxWireVersion >= TRANSACTIONS_SINCE.sharded
+  return setName !== undefined && maxWireVersion >= TRANSACTIONS_SINCE.replicaSet
+}
+
 export class MongodbBackend implements BuiltInBackend, GuardBackend {
   readonly dialect = 'mongodb'
   readonly guard = this
   readonly label: string
   private readonly runner: CommandRunner
   private readonly collection: string
+  private readonly gate: PrimaryGate
+  private readonly probes: GuardProbes
   private hasTransactions = false
   private hasRequestedIndex = false
 
@@ -41,6 +50,17 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     this.runner = createRunner()
     this.label = address === '' ? 'MongoDB' : `MongoDB at ${address}`
     this.collection = collection
+    this.gate = new PrimaryGate(this.runner)
+    this.probes = new GuardProbes(collection, (command, transaction) => this.command(command, transaction))
+  }
+
+  get isConnecting(): boolean {
+    return this.gate.isConnecting
+  }
+
+  /** The addresses of the servers that the driver monitors. */
+  get hosts(): string[] {
+    return [...(this.runner.topology?.servers.keys() ?? [])]
   }
 
   get table(): string {
@@ -53,7 +73,7 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
 
   async read(keys: readonly string[], withTime: boolean): Promise<{ records: StoredRecord[]; nowMs: number | undefined }> {
     const [records, hello] = await Promise.all([this.find({ _id: { $in: keys } }, keys.length), withTime && this.command({ hello: 1 })])
-    if (hello) this.hasTransactions = hello.setName !== undefined || hello.msg === 'isdbgrid'
+    if (hello) this.hasTransactions = supportsTransactions(hello)
     return { records, nowMs: hello ? Number(hello.localTime) : undefined }
   }
 
@@ -82,7 +102,13 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     const { collection } = this
     // The second condition spares the documents of other applications.
     const filter = { expiresAt: { $lt: nowMs }, heldUntil: { $lt: nowMs } }
-    const { cursor } = await this.command({ find: collection, filter, projection: { _id: 1 }, limit, batchSize: limit, singleBatch: true })
+    const query = { find: collection, filter, projection: { _id: 1 }, limit, batchSize: limit, singleBatch: true }
+    const { cursor } = await this.command({ ...query, hint: EXPIRY_INDEX.key }).catch(async (error: StoreFailure) => {
+      if (error.replyCode !== `${BAD_VALUE}`) throw error
+      // The index is missing, for example because the collection was dropped.
+      await this.createIndex()
+      return this.command(query)
+    })
     const keys = (cursor.firstBatch as LockDocument[]).map(({ _id }) => _id)
     if (keys.length === 0) return 0
     return (await this.command({ delete: collection, deletes: [{ q: { ...filter, _id: { $in: keys } }, limit: 0 }] })).n
@@ -91,43 +117,35 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
   /** The transaction creates the record itself. */
   async prepare(): Promise<boolean> {
     if (this.hasTransactions) return false
-    throw new StoreFailure('refused', `${this.label} is a standalone server, which has no transactions. Use a replica set`)
+    throw new StoreFailure(
+      'refused',
+      `${this.label} has no transactions. Use a replica set of MongoDB ${OLDEST_SERVER}.0 or later. For one server, start mongod with --replSet and run rs.initiate()`,
+    )
   }
 
   async isLocked(key: string): Promise<boolean> {
-    return (await this.probeGuard({ _id: key })) === 'locked'
+    return this.hasTransactions && this.probes.isLocked(key)
   }
 
-  /**
-   * The probe decides, and guarded transactions expose older snapshots by their own writes. The stored mark only keeps the late probe of
-   * another process from conflicting with the next holder's transaction.
-   */
   async tryRevoke(key: string, mark: number, expiresAtMs: number): Promise<boolean> {
-    const q = { _id: key, version: { $not: { $gte: mark } } }
-    const status = await this.probeGuard(q)
-    if (status !== 'free') return status === 'skipped'
-    // Not an upsert, which ignores `maxTimeMS` while it waits for a transaction's insert.
-    const updates = [{ q, u: { $set: { version: mark, expiresAt: expiresAtMs } } }]
-    await this.command({ update: this.collection, updates, maxTimeMS: MARK_WAIT_MS, writeConcern: { w: 1 } }).catch(
-      (error: StoreFailure) => {
-        if (error.replyCode !== `${TIME_LIMIT_EXCEEDED}`) throw error
-      },
-    )
-    return true
+    return !this.hasTransactions || this.probes.tryRevoke({ key, mark, expiresAtMs })
   }
 
   disconnect(): void {
+    this.gate.cancel()
     this.runner.disconnect()
   }
 
   async close(): Promise<void> {
+    this.gate.cancel()
     await this.runner.close?.()
   }
 
   /** @throws StoreFailure */
   async command(command: object, transaction?: object): Promise<Reply> {
     try {
-      const reply = await this.runner.run({ command, options: OPTIONS, transaction })
+      if (!this.gate.isOpen) await this.gate.wait()
+      const reply = await this.runner.run({ command, transaction })
       const error = reply.writeConcernError ?? reply.writeErrors?.find(({ code }: Reply) => code !== DUPLICATE_KEY)
       if (error !== undefined) throw translateMongodbError(error, this.label, reply.n > 0)
       return reply
@@ -139,27 +157,11 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
   /** Precedes the first lock, because building an index waits for guarded transactions, and blocks the collection meanwhile. */
   private async createIndex(): Promise<void> {
     this.hasRequestedIndex = true
-    const indexes = [{ key: { expiresAt: 1 }, name: 'expiry' }]
+    const indexes = [EXPIRY_INDEX]
     // Pruning also works without the index, only more slowly.
     await this.command({ createIndexes: this.collection, indexes, writeConcern: { w: 1 } }).catch((error: StoreFailure) => {
       if (error.replyCode === '') throw error
     })
-  }
-
-  /**
-   * Tries to write a guard record in a transaction, where a conflict fails at once. A transaction outlives its connection, so it must not
-   * depend on a second command: the last statement always fails with a duplicate key, which makes the server abort it.
-   *
-   * @returns `skipped` if the record exists and does not match `q`, or the server has no transactions
-   */
-  private async probeGuard(q: { readonly _id: string }): Promise<'locked' | 'free' | 'skipped'> {
-    if (!this.hasTransactions) return 'skipped'
-    const write = { q, u: { $inc: { writes: 1 } }, upsert: true }
-    const abort = { ...write, q: { _id: q._id, writes: { $exists: false } } }
-    return this.command({ update: this.collection, updates: [write, abort] }, PROBE_TRANSACTION).then(
-      ({ writeErrors }) => (writeErrors[0].index === 0 ? 'skipped' : 'free'),
-      (error: StoreFailure) => (error.replyCode === `${WRITE_CONFLICT}` ? 'locked' : Promise.reject(error)),
-    )
   }
 
   /** A command that matches nothing also waits for a majority. After a repeated write, the next read therefore shows the first attempt. */

@@ -19,6 +19,8 @@ export interface MongodbSettings {
   readonly createRunner: () => CommandRunner
   /** The hosts of the URL. Empty for the application's client. */
   readonly address: string
+  /** The database of the URL. Absent for the application's client. */
+  readonly database?: string
   readonly collection: string
   readonly prefix: string
 }
@@ -41,14 +43,18 @@ export function resolveMongodbOptions({ url, client }: CommonStoreOptions, optio
   const text = (toUrlText(url) as string).replace(/^[^:]+/, (scheme) => scheme.toLowerCase())
   const [, address] = URL_PATTERN.exec(text) ?? []
   if (address === undefined) throw new LockOptionError('url', REDACTED, INVALID_URL)
-  checkParameters(text)
-  return { createRunner: () => new ThreadRunner(text), address, collection, prefix }
+  checkTls(text)
+  return { createRunner: () => new ThreadRunner(text), address, database: parseDatabase(text), collection, prefix }
+}
+
+function checkTls(url: string): void {
+  const [, tls = `${url.startsWith('mongodb+srv:')}`] = /^[^?#]*\?(?:[^#]*&)?(?:tls|ssl)=(\w+)/i.exec(url) ?? []
+  checkSeparators('url', url, tls === 'true')
 }
 
 /** The driver rejects unknown parameters itself, but ignores `dbName` if the path names a database. */
-function checkParameters(url: string): void {
-  const [, tls = `${url.startsWith('mongodb+srv:')}`] = /^[^?#]*\?(?:[^#]*&)?(?:tls|ssl)=(\w+)/i.exec(url) ?? []
-  checkSeparators('url', url, tls === 'true')
-  const [, path = '', dbName = ''] = /^[^/]*\/\/[^/?]*\/([^?]+)\?(?:.*&)?dbName=([^&#]+)/i.exec(url) ?? []
-  if (percentDecode(path) !== percentDecode(dbName)) throw createConflictError('url', 'database')
+function parseDatabase(url: string): string {
+  const [, path = '', dbName = ''] = /^[^/]*\/\/[^/?]*\/?([^?#]*)(?:\?(?:.*&)?dbName=([^&#]+))?/i.exec(url) ?? []
+  if (path && dbName && percentDecode(path) !== percentDecode(dbName)) throw createConflictError('url', 'database')
+  return percentDecode(path || dbName || 'test')
 }

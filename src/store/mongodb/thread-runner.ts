@@ -1,54 +1,21 @@
 /** Runs commands on a client of our own. A `MongoClient` has no `unref()`, so it lives in a worker thread, which does. */
 
+import { promises as dns } from 'node:dns'
 import { Worker } from 'node:worker_threads'
 import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { optionalResolve } from '../../util/process/optional-require.js'
 import { closedFailure, StoreFailure } from '../store.js'
-import type { CommandRunner, Reply, Request } from './client.js'
+import { COMMAND_OPTIONS, type CommandRunner, PING, type Reply, type Request } from './client.js'
+import { LOADED, THREAD_SOURCE } from './thread-source.js'
+import type { Topology } from './topology.js'
 
 const MISSING_DRIVER =
   'the MongoDB store requires the "mongodb" package. Run "npm install mongodb". Bundles do not include it: in a bundle, pass a MongoClient as client instead of url'
-/** An unused client is closed after this time, which ends the driver's monitoring of the servers. */
-const IDLE_MS = 30_000
-/** The id of the message that says that the driver is loaded. */
-const LOADED = 0
-
-/** Text instead of a file, which bundlers would leave behind. `run` does the same as `ClientRunner.send()`. */
-const SOURCE = `
-const { parentPort, workerData: { driverPath, url } } = process.getBuiltinModule('node:worker_threads')
-const { MongoClient } = process.getBuiltinModule('node:module').createRequire(driverPath)(driverPath)
-let connecting, isConnected, idleTimer
-// Shorter than the store's timeout, so that its error has the cause.
-const defaults = /serverSelectionTimeoutMS=/i.test(url) ? {} : { serverSelectionTimeoutMS: 2000 }
-const connect = async () => new MongoClient(url, defaults).connect()
-function disconnect() {
-  connecting?.then((client) => client.close()).catch(() => {})
-  connecting = isConnected = undefined
-}
-async function run({ command, options, transaction }) {
-  clearTimeout(idleTimer)
-  idleTimer = setTimeout(disconnect, ${IDLE_MS})
-  const client = await (connecting ??= connect().catch((error) => (disconnect(), Promise.reject(error))))
-  isConnected = true
-  const db = client.db(), session = transaction && client.startSession()
-  try {
-    session?.startTransaction(transaction)
-    const { $clusterTime, ...reply } = await db.command(command, { ...options, session })
-    return { reply, databaseName: db.databaseName }
-  } finally {
-    await session?.endSession()
-  }
-}
-const copy = (error) => error && { name: error.name, message: error.message, code: error.code, cause: copy(error.cause) }
-parentPort.on('message', async ({ id, request }) => {
-  // A slow login continues.
-  if (request === undefined) return isConnected && disconnect()
-  parentPort.postMessage({ id, ...(await run(request).catch((error) => ({ error: copy(error) }))) })
-})
-parentPort.postMessage({ id: ${LOADED} })`
 
 interface Response {
+  /** Absent if the message reports a change of the topology. */
   readonly id?: number
+  readonly topology?: Topology
   readonly reply?: Reply
   readonly databaseName?: string
   readonly error?: unknown
@@ -56,6 +23,7 @@ interface Response {
 
 export class ThreadRunner implements CommandRunner {
   databaseName = ''
+  topology: Topology | undefined
   readonly #url: string
   private worker: Worker | undefined
   private loading: Promise<void> | undefined
@@ -78,7 +46,9 @@ export class ThreadRunner implements CommandRunner {
 
   async run(request: Request): Promise<Reply> {
     const id = ++this.lastId
-    this.getWorker().postMessage({ id, request })
+    // Each thread has its own resolver. A ping precedes the first connection, and each one after an outage.
+    const dnsSettings = request === PING && { servers: dns.getServers(), order: dns.getDefaultResultOrder?.() }
+    this.getWorker().postMessage({ id, request, dnsSettings })
     const { reply, databaseName = '', error } = await this.receive(id)
     if (reply === undefined) throw error
     this.databaseName = databaseName
@@ -95,7 +65,12 @@ export class ThreadRunner implements CommandRunner {
   }
 
   private receive(id: number): Promise<Response> {
-    return new Promise<Response>((resolve) => this.pending.set(id, resolve)).finally(() => this.pending.delete(id))
+    return new Promise<Response>((resolve) => this.pending.set(id, resolve))
+  }
+
+  private respond(id: number, response: Response): void {
+    this.pending.get(id)?.(response)
+    this.pending.delete(id)
   }
 
   private getWorker(): Worker {
@@ -103,15 +78,18 @@ export class ThreadRunner implements CommandRunner {
     if (this.worker !== undefined) return this.worker
     const { loaded: driverPath, error } = optionalResolve('mongodb')
     if (driverPath === undefined) throw new StoreFailure('refused', MISSING_DRIVER, error)
-    const worker = startWorker({ driverPath, url: this.#url })
+    const worker = startWorker({ driverPath, url: this.#url, options: COMMAND_OPTIONS })
     let failure = closedFailure()
-    worker.on('message', (response: Response) => this.pending.get(response.id as number)?.(response))
+    worker.on('message', (response: Response) => {
+      if (response.id === undefined) this.topology = response.topology
+      else this.respond(response.id, response)
+    })
     worker.on('error', (cause) => {
       failure = createThreadFailure(cause)
     })
     worker.on('exit', () => {
-      this.worker = undefined
-      for (const respond of this.pending.values()) respond({ error: failure })
+      this.worker = this.topology = undefined
+      for (const id of this.pending.keys()) this.respond(id, { error: failure })
     })
     worker.unref()
     this.loading = withProcessAlive(() => this.receive(LOADED)).then(() => void (this.loading = undefined))
@@ -123,7 +101,7 @@ export class ThreadRunner implements CommandRunner {
 function startWorker(workerData: object): Worker {
   try {
     // The application's preloads and `--input-type` do not apply to this code.
-    return new Worker(SOURCE, { eval: true, workerData, execArgv: [] })
+    return new Worker(THREAD_SOURCE, { eval: true, workerData, execArgv: [] })
   } catch (cause) {
     throw createThreadFailure(cause as Error)
   }

@@ -19,12 +19,11 @@ function write(collection: string, ...keys: string[]): Promise<number> {
   return backend.write(keys.map((key) => ({ key, version: 1, value: '', expectedVersion: 0, heldUntilMs: 0, expiresAtMs: 0 })))
 }
 
-async function failCommand(name: string, data: object): Promise<() => Promise<void>> {
+async function failCommand(name: string, data: object): Promise<void> {
   const configure = async (mode: string) =>
     void (await client.db('admin').command({ configureFailPoint: 'failCommand', mode, data: { failCommands: [name], ...data } }))
   onTestFinished(() => configure('off'))
   await configure('alwaysOn')
-  return () => configure('off')
 }
 
 test.each([117, 175, 215, 371, 462, 14_031, 16_500])('error %i is an outage', async (errorCode) => {

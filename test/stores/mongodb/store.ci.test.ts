@@ -53,6 +53,21 @@ describe('guard()', () => {
     expect(await steal()).toBe('stolen')
   })
 
+  test('checks many guarded names in a few commands, and refuses only the one with an open transaction', async () => {
+    const [a, b] = [create({ client }), create({ client })]
+    const names = Array.from({ length: 200 }, (_, i) => `account ${i}`)
+    for (const name of names.slice(1)) await a.using(name, commitGuarded)
+    await using session = client.startSession()
+    session.startTransaction()
+    await a.using('account 0', (lock) => guard(lock, session))
+    const run = vi.spyOn(ClientRunner.prototype, 'run')
+    onTestFinished(() => run.mockRestore())
+    const order = [...names.slice(150), ...names.slice(0, 150)]
+    const locks = await Promise.all(order.map((name) => b.tryAcquire(name)))
+    expect(order.filter((_, i) => locks[i] === null)).toEqual(['account 0'])
+    expect(run.mock.calls.length).toBeLessThan(100)
+  }, 120_000)
+
   test('the transaction of a dead holder blocks the lock until the server aborts it', async () => {
     const setLifetime = (seconds: number) => mongodb.server.command({ setParameter: 1, transactionLifetimeLimitSeconds: seconds })
     await setLifetime(2)

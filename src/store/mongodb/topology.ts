@@ -1,0 +1,36 @@
+/** Interprets what the driver's monitoring knows about the servers. */
+
+/** A part of the driver's `TopologyDescription`. */
+export interface Topology {
+  readonly type: string
+  readonly setName?: string | null
+  /** By address. */
+  readonly servers: ReadonlyMap<string, { readonly type: string; readonly error?: { readonly message: string } | null }>
+}
+
+const PRIMARY_TYPES = new Set(['Standalone', 'RSPrimary', 'Mongos', 'LoadBalancer'])
+
+/** Whether the driver has a server for our commands. With a direct connection, any server will do. */
+export function hasPrimary(topology: Topology | undefined): boolean {
+  for (const { type } of topology?.servers.values() ?? []) {
+    if (topology?.type === 'Single' ? type !== 'Unknown' : PRIMARY_TYPES.has(type)) return true
+  }
+  return false
+}
+
+/** Returns undefined if there is a primary, or a server has yet to respond. */
+export function explainMissingPrimary(topology: Topology | undefined): Error | undefined {
+  if (topology?.servers === undefined || hasPrimary(topology)) return undefined
+  const servers = [...topology.servers.values()]
+  if (servers.some(({ type, error }) => type === 'Unknown' && !error)) return undefined
+  const cause = servers.find(({ error }) => error)?.error
+  const create = (message: string) => Object.assign(new Error(message, { cause }), { name: 'MongoServerSelectionError' })
+  // The driver forgets servers that belong to another replica set, or to none.
+  if (servers.length === 0) {
+    const expected = topology.setName ? `the replica set ${JSON.stringify(topology.setName)}` : 'a replica set'
+    return create(`no server is a member of ${expected}. Check the hosts and replicaSet in the URL`)
+  }
+  if (servers.every(({ type }) => type === 'RSGhost'))
+    return create('the replica set has no configuration. If it is new, run rs.initiate()')
+  return create(cause?.message ?? 'the replica set has no primary')
+}
