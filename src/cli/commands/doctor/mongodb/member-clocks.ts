@@ -12,7 +12,7 @@ import { type Finding, note, unchecked, warning } from '../finding.js'
 
 const MAX_SKEW_MS = 1_000
 const WAIT_MS = 3_000
-const RISK = 'If a member whose clock is ahead is elected, leases expire early, and a lock can have two holders.'
+const RISK = 'If a member whose clock is ahead is elected or routes requests, leases expire early, and a lock can have two holders.'
 const UNREACHED_REMEDY = 'Run doctor where it can reach every member, with a URL that does not set directConnection.'
 
 interface Client {
@@ -30,7 +30,7 @@ interface ClockOffset {
   readonly maxMs: number
 }
 
-/** @param hosts the members that can become the primary */
+/** @param hosts the members that can become the primary, or the routers of a sharded cluster */
 export async function checkMemberClocks(url: string, hosts: readonly string[]): Promise<Finding[]> {
   if (hosts.length < 2) return []
   const offsets = await readOffsets(url, hosts)
@@ -58,7 +58,7 @@ async function readOffsets(url: string, hosts: readonly string[]): Promise<Map<s
   const offsets = new Map<string, ClockOffset>()
   client.on('serverHeartbeatStarted', ({ connectionId }) => sentMs.set(connectionId, systemClock.now()))
   const measured = new Promise<void>((resolve) => {
-    client.on('serverHeartbeatSucceeded', ({ connectionId, reply: { me: host, localTime } }) => {
+    client.on('serverHeartbeatSucceeded', ({ connectionId, reply: { me: host = connectionId, localTime } }) => {
       // The server delays the replies after the first.
       if (!hosts.includes(host) || offsets.has(host)) return
       const timeMs = Number(localTime)

@@ -1,0 +1,50 @@
+import { MongoClient } from 'mongodb'
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { guard } from '../../../src/fence/index.js'
+import { createLocksmith } from '../../../src/index.js'
+import { useCli } from '../../support/processes/cli.js'
+import { installMongodb, MongodbServer, SETUP_TIMEOUT_MS } from '../../support/servers/record-servers.js'
+import { reservePort } from '../../support/servers/server-setup.js'
+import { testGuard, transactOnSession } from '../../support/store/guard-suite.js'
+
+vi.setConfig({ testTimeout: 180_000 })
+
+class Router extends MongodbServer {
+  override getCommand() {
+    return { file: this.program.replace(/d$/, 's'), args: [`--port=${this.port}`, '--bind_ip=127.0.0.1', '--nounixsocket', ...this.args] }
+  }
+}
+
+const servers: MongodbServer[] = []
+const target = { url: '' }
+const { call } = useCli(target)
+let client: MongoClient
+
+// Two routers, and a config server that is also the shard.
+beforeAll(async () => {
+  servers.push(...(await MongodbServer.startReplicaSet(1, 0, ['--configsvr'])))
+  while (servers.length < 3) {
+    const router = new Router([`--configdb=rs/127.0.0.1:${servers[0]?.port}`], await installMongodb())
+    router.port = await reservePort()
+    servers.push(await router.create())
+  }
+  target.url = `mongodb://${servers.slice(1).map(({ port }) => `127.0.0.1:${port}`)}/app`
+  client = new MongoClient(target.url)
+  await client.db('admin').command({ transitionFromDedicatedConfigServer: 1 })
+  await client.db().createCollection('counter')
+}, SETUP_TIMEOUT_MS)
+
+afterAll(async () => {
+  await client?.close()
+  await Promise.all(servers.map((server) => server.dispose()))
+})
+
+test("doctor accepts a sharded cluster, and compares the routers' clocks", async () => {
+  expect(await call('doctor')).toMatchObject({ code: 0, out: expect.stringMatching(/sharded cluster.*clocks of 2 members agree/s) })
+})
+
+describe('guard()', () =>
+  testGuard(() => {
+    const transact = transactOnSession(client, client.db().collection('counter'))
+    return { guard, create: () => createLocksmith({ client }), transact, outside: client.startSession() }
+  }))
