@@ -70,7 +70,7 @@ export class Mysql extends ServerProcess {
 
   #getCommonArgs() {
     const user = process.getuid?.() === 0 ? ['--user=root'] : []
-    const log = this.isMariadb ? '--innodb-log-file-size=32M' : '--innodb-redo-log-capacity=32M'
+    const log = this.isMariadb ? '--innodb-log-file-size=32M' : '--loose-innodb-redo-log-capacity=32M'
     return ['--no-defaults', `--datadir=${this.dataDir}`, `--tmpdir=${this.dir}`, '--performance-schema=0', log, ...user]
   }
 }

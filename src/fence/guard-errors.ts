@@ -43,8 +43,7 @@ export function translateGuardError(cause: unknown, lock: HeldLock, transaction:
 
 /** The same for MySQL and MariaDB. */
 export function translateMysqlGuardError(cause: unknown, lock: HeldLock, transaction: object, table: string): unknown {
-  const codes = getErrorChain(cause).map(({ errno, originalCode, code }) => Number(errno ?? originalCode ?? code))
-  const has = (...numbers: number[]) => numbers.some((number) => codes.includes(number))
+  const has = (...numbers: number[]) => hasMysqlCode(cause, numbers)
   // With `innodb_snapshot_isolation`, MariaDB itself rejects a row that is newer than the snapshot.
   if (has(1020)) return createLostError(lock, cause)
   const details = { key: lock.name, cause }
@@ -52,6 +51,15 @@ export function translateMysqlGuardError(cause: unknown, lock: HeldLock, transac
   if (!has(1044, 1142, 1143)) return cause
   const remedy = `the transaction's user lacks privileges on the lock table. Run: GRANT SELECT, UPDATE ON ${table} TO <user>`
   return new LockUnavailableError(`guard() cannot check lock ${JSON.stringify(lock.name)}: ${remedy}`, details)
+}
+
+/** The transaction is intact, but is read-only, lacks the privilege, or has an isolation level that the binary log cannot record. */
+export function isMysqlWriteDenied(error: unknown): boolean {
+  return hasMysqlCode(error, [1792, 1142, 1143, 1665])
+}
+
+function hasMysqlCode(error: unknown, numbers: readonly number[]): boolean {
+  return getErrorChain(error).some(({ errno, originalCode, code }) => numbers.includes(Number(errno ?? originalCode ?? code)))
 }
 
 /** Returns the error and the errors that it wraps, outermost first. */

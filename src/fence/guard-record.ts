@@ -1,17 +1,26 @@
 /**
  * `guard()` on MySQL and MongoDB. The transaction first locks a guard record, and the store then marks the lock if the caller still holds
  * it. A marked lock is granted only after the store has found the guard record unlocked, and so after the transaction has ended.
+ *
+ * On MySQL, that grant raises the guard row to the last mark, so a snapshot with the row's current version is recent enough. A snapshot from
+ * before the grant can be too, as when a transaction guards one lock and then acquires another. The commit row shows this: an exclusive
+ * holder's first transaction writes the token plus one to it, which is the last mark only if the holder has guarded no other transaction.
+ * Writing the guard row instead would make a holder's concurrent transactions wait for each other.
  */
 
 import { readOption } from '../checks.js'
 import { type HeldLock, LockOptionError, LockUnavailableError } from '../index.js'
 import type { GuardRecord, GuardRow } from '../store/index.js'
 import { wallMs } from '../util/time/native-timers.js'
-import { createLostError, translateMysqlGuardError } from './guard-errors.js'
+import { createLostError, isMysqlWriteDenied, translateMysqlGuardError } from './guard-errors.js'
 import { toTransactionAdapter } from './transactions.js'
 
 export interface GuardedRecord extends Required<GuardRow> {
   readonly id: string
+  readonly fencingToken: number
+  /** Absent for the locks of earlier versions. */
+  readonly commitKey?: string
+  readonly isFirstOfGrant?: boolean
   /** Reentrant holds follow each other without a grant, so only a write of the transaction exposes a stale snapshot of the next one. */
   readonly isNested: boolean
 }
@@ -19,6 +28,8 @@ export interface GuardedRecord extends Required<GuardRow> {
 interface Transaction {
   /** Resolves to false if the snapshot predates a guarded transaction of an earlier holder. */
   lock(target: GuardedRecord, mustWrite: boolean): Promise<boolean>
+  /** Called after the mark, when the transactions of all earlier holders have ended. */
+  writeCommitRow?(target: GuardedRecord): Promise<void>
   createNotInTransactionError(): LockOptionError
 }
 
@@ -47,28 +58,41 @@ export async function guardRecords(lock: HeldLock, targets: readonly GuardedReco
   // Otherwise the statement was committed at once, or ran on another server.
   if (!isMultiPrimary && (await checkAll(({ isLocked }) => isLocked())).includes(false)) throw transaction.createNotInTransactionError()
   if ((await checkAll(({ record, id }) => record.mark(id))).includes(false)) throw createLostError(lock)
+  // The marks of a lock on several names follow their common token instead.
+  if (targets.length === 1) await transaction.writeCommitRow?.(targets[0] as GuardedRecord)
 }
 
 function adaptSql(value: object, lock: HeldLock): Transaction {
   const { run, createNotInTransactionError } = toTransactionAdapter(value)
   let prefix: string | undefined
+  const where = (key: string) => `WHERE name = x'${Buffer.from(key).toString('hex')}'`
+  const update = (table: string, key: string, version: string | number) =>
+    run({ fragments: [`${prefix}UPDATE ${table} SET version = ${version} ${where(key)}`], values: [], isWrite: true })
   return {
     createNotInTransactionError,
-    async lock({ table, key }, mustWrite) {
-      const where = `WHERE name = x'${Buffer.from(key).toString('hex')}'`
-      const select = async (clause: string) => {
-        const [row] = await run({
-          fragments: [`${prefix}SELECT CONCAT('v', version) AS version FROM ${table} ${where} ${clause}`],
-          values: [],
-        })
-        return row && toText(row)
+    async writeCommitRow({ table, commitKey, fencingToken, isFirstOfGrant }) {
+      if (commitKey === undefined || !isFirstOfGrant) return
+      await update(table, commitKey, fencingToken + 1).catch(
+        (error) => isMysqlWriteDenied(error) || Promise.reject(translateMysqlGuardError(error, lock, value, table)),
+      )
+    },
+    async lock({ table, key, commitKey, fencingToken }, mustWrite) {
+      const select = async (name: string, clause = '') => {
+        const sql = `${prefix}SELECT CONCAT('v', version) AS version FROM ${table} ${where(name)} ${clause}`
+        const [row] = await run({ fragments: [sql], values: [] })
+        return row && Number(toText(row).slice(1))
       }
+      // A version above the token is from a transaction of this grant or a later one.
+      const isVisible = async (version: number) =>
+        version === 0 ||
+        version === (await select(key)) ||
+        (commitKey !== undefined && version <= fencingToken && version === (await select(commitKey)))
       try {
         prefix ??= (await run({ fragments: [SNAPSHOT_ISOLATION_SQL], values: [] })).length > 0 ? WITHOUT_SNAPSHOT_ISOLATION : ''
         // At REPEATABLE READ, a locking read returns the newest row without an error, while the application sees its snapshot.
-        const current = await select(mustWrite ? 'FOR UPDATE' : 'LOCK IN SHARE MODE')
-        if (current === undefined || (current !== 'v0' && current !== (await select('')))) return false
-        if (mustWrite) await run({ fragments: [`${prefix}UPDATE ${table} SET version = version + 1 ${where}`], values: [], isWrite: true })
+        const current = await select(key, mustWrite ? 'FOR UPDATE' : 'LOCK IN SHARE MODE')
+        if (current === undefined || !(await isVisible(current))) return false
+        if (mustWrite) await update(table, key, 'version + 1')
         return true
       } catch (error) {
         throw translateMysqlGuardError(error, lock, value, table)

@@ -2,6 +2,7 @@
 
 import { LockOptionError } from '../errors.js'
 import type { Lease } from '../lease/lease.js'
+import { toCommitKey } from '../store/commit-key.js'
 import { type GuardRow, type LockStore, StoreFailure } from '../store/store.js'
 import { sleep } from '../util/async/timeout.js'
 import { withProcessAlive } from '../util/process/keep-alive.js'
@@ -27,11 +28,17 @@ export interface GuardTarget extends GuardRow {
   readonly fencingToken: number
   /** The holder's id in the store. */
   readonly id: string
+  /** No earlier call has guarded this grant, which is exclusive. */
+  readonly isFirstOfGrant: boolean
+  /** See {@link toCommitKey}. */
+  readonly commitKey: string
   /** Signals to `guard()` that this lock has disabled local handoff, which locks of earlier versions do not. */
   readonly isSealed: true
   /** Makes the database grant every later lock of the store. */
   disableAllHandoffs(): void
 }
+
+const guardedGrants = new WeakSet<object>()
 
 /** The stores whose locks have guarded a REPEATABLE READ or SERIALIZABLE transaction. */
 const storesWithoutHandoff = new WeakSet<LockStore>()
@@ -56,8 +63,12 @@ export function prepareGuardTarget({ sharedGrant, terms }: Lease, store: LockSto
   const row = store.guardRow?.(terms.name)
   if (row === undefined) return undefined
   sharedGrant.disableHandoff()
+  const isFirstOfGrant = mode === 'exclusive' && !guardedGrants.has(sharedGrant)
+  guardedGrants.add(sharedGrant)
   return {
     ...row,
+    isFirstOfGrant,
+    commitKey: toCommitKey(row.key),
     id: sharedGrant.id,
     fencingToken: sharedGrant.firstToken,
     isSealed: true,

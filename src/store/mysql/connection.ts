@@ -1,11 +1,12 @@
 /** The store's one connection, which is opened on demand and does not keep the process alive. It never occupies the application's pool. */
 
 import { systemClock } from '../../util/time/clock.js'
-import { closedFailure } from '../store.js'
+import { closedFailure, StoreFailure } from '../store.js'
 import { setTlsIdentity } from '../tls-identity.js'
 import { isConflict, READ_ONLY, translateMysqlError } from './failures.js'
 import type { MysqlSettings } from './options.js'
-import type { Pool, PoolConnection } from './pool.js'
+import { ignoresVerifyIdentity, type Pool, type PoolConnection } from './pool.js'
+import { FEATURES_SQL, parseFeatures, type ServerFeatures } from './server-features.js'
 
 /** Overrides the application's options for statements and results. */
 const QUERY_OPTIONS = {
@@ -29,6 +30,7 @@ const DEFAULT_LOGIN_TIMEOUT_MS = 10_000
 /** Applies if the application has disabled `connectTimeout`. */
 const FALLBACK_LOGIN_TIMEOUT_MS = 30_000
 const SETUP_STATEMENT_TIMEOUT_MS = 5_000
+const OLD_DRIVER = 'verifying the host name requires mysql2 3.0 or later. Run "npm install mysql2@3", or use ssl-mode=VERIFY_CA'
 
 export type MysqlRow = readonly unknown[]
 
@@ -51,6 +53,11 @@ export class MysqlConnection {
     return this.withSession((session) => session.query(sql))
   }
 
+  /** Sends nothing once the connection is open. @throws StoreFailure */
+  getFeatures(): Promise<ServerFeatures> {
+    return this.withSession(async ({ features }) => features)
+  }
+
   /** Runs `SELECT … FOR UPDATE`, which must return a row. @throws StoreFailure also if the server is read-only */
   selectOnPrimary(columns: string, from: string): Promise<MysqlRow[]> {
     return this.withSession((session) => session.selectOnPrimary(columns, from))
@@ -68,9 +75,10 @@ export class MysqlConnection {
    */
   change(toSql: (isWritable?: string) => string): Promise<number> {
     return this.withSession(async (session) => {
+      const { logsStatements } = session.features
       // A replica, which is read-only, would evaluate the condition of a logged statement again, and skip the change.
-      const { affectedRows } = await session.query<{ affectedRows: number }>(session.logsStatements ? toSql() : toSql(IS_WRITABLE_SQL))
-      if (session.logsStatements) await session.selectOnPrimary()
+      const { affectedRows } = await session.query<{ affectedRows: number }>(logsStatements ? toSql() : toSql(IS_WRITABLE_SQL))
+      if (logsStatements) await session.selectOnPrimary()
       return Number(affectedRows)
     })
   }
@@ -108,8 +116,7 @@ class Session {
   readonly ready: Promise<void>
   isReady = false
   isEnded = false
-  /** With the other formats, including MIXED, a statement that reads a system variable is logged as rows. */
-  logsStatements = false
+  features = parseFeatures([])
   private connection: PoolConnection | undefined
   /** The driver does not fail the statements of a connection that it has been told to destroy. */
   private readonly pending = new Set<(error: unknown) => void>()
@@ -152,6 +159,7 @@ class Session {
     const connecting = this.run<PoolConnection>((callback) => pool.getConnection(callback))
     this.adopt(pool._allConnections?.get?.(0))
     if (!config.socketPath) setTlsIdentity(this.connection?.stream, config.host)
+    if (Object(config.ssl).verifyIdentity && ignoresVerifyIdentity(this.connection)) this.end(new StoreFailure('refused', OLD_DRIVER))
     // Older drivers stop their own timer at the server's greeting.
     const connection = await this.limit(connecting, config.connectTimeout || FALLBACK_LOGIN_TIMEOUT_MS)
     this.adopt(connection)
@@ -159,8 +167,7 @@ class Session {
     // After the listeners, which may rely on these options or set them.
     await this.limit(this.query(SETUP_SQL), SETUP_STATEMENT_TIMEOUT_MS)
     Object.assign(connection.config, QUERY_OPTIONS)
-    const [format] = await this.limit(this.query("SHOW VARIABLES LIKE 'binlog_format'"), SETUP_STATEMENT_TIMEOUT_MS)
-    this.logsStatements = `${format?.[1]}` === 'STATEMENT'
+    this.features = parseFeatures(await this.limit(this.query(FEATURES_SQL), SETUP_STATEMENT_TIMEOUT_MS))
     this.isReady = true
   }
 

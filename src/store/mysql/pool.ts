@@ -15,6 +15,8 @@ export interface PoolConnection {
   query(sql: string, callback: (error: unknown, result: unknown) => void): unknown
   on(event: 'error', listener: (error: unknown) => void): unknown
   destroy(): void
+  /** Private. */
+  readonly startTLS?: unknown
 }
 
 export interface Pool {
@@ -23,6 +25,12 @@ export interface Pool {
   readonly _allConnections?: { get?(index: number): PoolConnection | undefined }
   getConnection(callback: (error: unknown, connection: PoolConnection) => void): void
   emit(event: 'connection', connection: PoolConnection): unknown
+}
+
+/** Detects mysql2 2 by its code, because a pool does not tell the version of its driver. Minifiers keep both names. */
+export function ignoresVerifyIdentity(connection: PoolConnection | undefined): boolean {
+  const source = `${connection?.startTLS}`
+  return source.includes('TLSSocket') && !source.includes('verifyIdentity')
 }
 
 /** Returns the value if it is a pool of mysql2, or the pool that it wraps if it is one of `mysql2/promise`. */

@@ -137,7 +137,9 @@ export class RecordDatabase extends Database {
       transaction.rowLocks.set(key, mode)
     }
     const version = transaction.writes.get(key) ?? (mode === undefined ? transaction.snapshot : this.guardRows).get(key)
-    if (version !== undefined && sql.startsWith('UPDATE')) transaction.writes.set(key, version + 1)
+    const assigned = /SET version = (\d+)/.exec(sql)?.[1]
+    if (assigned !== undefined) transaction.writes.set(key, Number(assigned))
+    else if (version !== undefined && sql.startsWith('UPDATE')) transaction.writes.set(key, version + 1)
     return { rows: version === undefined ? [] : [{ version: `v${version}` }] }
   }
 

@@ -1,8 +1,11 @@
 import { createPool, type Pool } from 'mysql2/promise'
-import { beforeAll, describe, expect, test } from 'vitest'
+import { beforeAll, describe, expect, onTestFinished, test } from 'vitest'
 import { guard } from '../../../src/fence/index.js'
 import { createLocksmith } from '../../../src/index.js'
+import { MysqlBackend } from '../../../src/store/mysql/mysql-backend.js'
+import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
+import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
 import { CREATE_COUNTER, testGuard, transactOnPool } from '../../support/store/guard-suite.js'
 
@@ -39,6 +42,67 @@ describe.each([
       await write(1)
     })
     await expect(stale).rejects.toMatchObject({ errno: 1020 })
+  })
+
+  test.each([false, true])('guards locks that a transaction acquires one after another (reentrant: %s)', async (reentrant) => {
+    for (const locksmith of [create(), create(), create()])
+      await transactOnPool(client)(async ({ handle }) => {
+        for (const key of ['a', 'b', 'c']) await locksmith.using(key, { reentrant }, (lock) => guard(lock, handle))
+      })
+  })
+
+  test.each([0, 1])("rejects a snapshot that has only transaction %i of the previous holder's two", async (committed) => {
+    const [locksmith, connections] = [create(), [await client.getConnection(), await client.getConnection()]]
+    await locksmith.using('two', async (lock) => {
+      for (const connection of connections) await connection.beginTransaction().then(() => guard(lock, connection))
+    })
+    await connections[committed]?.commit()
+    const stale = transactOnPool(client)(async ({ handle, read }) => {
+      await read()
+      for (const connection of connections) await connection.commit().then(() => connection.release())
+      await locksmith.using('two', (lock) => guard(lock, handle))
+    })
+    await expect(stale).rejects.toMatchObject({ code: 'LOCK_LOST' })
+  })
+
+  describe('concurrent calls', () => {
+    const FOREVER_MS = 9e12
+    const toKeys = (suffix: string) => Array.from({ length: 200 }, (_, i) => `many ${i}${suffix}`)
+
+    async function openBackend() {
+      const proxy = await PostgresProxy.start(target.server.port)
+      const backend = new MysqlBackend(resolveMysqlOptions({ url: target.server.url({ port: proxy.port }) }, {}, ''))
+      onTestFinished(() => backend.close())
+      return { backend, proxy }
+    }
+
+    test('tell locked, free and missing guard rows apart in few statements', async () => {
+      const [{ backend, proxy }, keys] = [await openBackend(), toKeys('\tguard')]
+      await Promise.all(keys.slice(1).map((key) => backend.guard.prepare(key, FOREVER_MS)))
+      await transactOnPool(client)(async ({ handle }: any) => {
+        await handle.query('SELECT 1 FROM halocksmith WHERE name = ? LOCK IN SHARE MODE', [keys[2]])
+        expect(await Promise.all(keys.map((key) => backend.guard.isLocked(key, FOREVER_MS)))).toEqual(keys.map((_, i) => i === 2))
+        const revoked = await Promise.all(
+          keys.flatMap((key, i) => [i, i + 10].map((mark) => backend.guard.tryRevoke(key, mark, FOREVER_MS))),
+        )
+        expect(revoked).toEqual(keys.flatMap((_, i) => [i !== 2, i !== 2]))
+      })
+      expect((await backend.read(keys.slice(0, 4))).records.map(({ version }) => version)).toEqual([11, 0, 13])
+      expect(proxy.roundTripCount).toBeLessThan(50)
+    })
+
+    test('reserve the rows that exist and are free in few statements', async () => {
+      const [{ backend, proxy }, keys] = [await openBackend(), toKeys('')]
+      await backend.write(
+        keys.slice(1).map((key) => ({ key, version: 1, expectedVersion: 0, value: '', heldUntilMs: 0, expiresAtMs: FOREVER_MS })),
+      )
+      const times = { nowMs: 10, untilMs: 20, horizonMs: 30, rankMs: 5, yieldsBeforeMs: 1 }
+      const reserved = await Promise.all(
+        ['many 2', ...keys].map((key, i) => backend.reserve(key, { ...times, owner: i + 1, version: i + 2 })),
+      )
+      expect(reserved).toEqual([true, ...keys.map((_, i) => i !== 0 && i !== 2)])
+      expect(proxy.roundTripCount).toBeLessThan(20)
+    })
   })
 
   test('lets one holder guard concurrent transactions, also a read-only one', async () => {

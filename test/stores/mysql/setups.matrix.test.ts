@@ -147,7 +147,7 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
     expect(new Set((await Promise.all(all)).flat()).size).toBe(160)
   })
 
-  test('prunes around a guard row that a transaction has locked', async () => {
+  test('prunes around the rows that a transaction has locked', async () => {
     const backend = new MysqlBackend(resolveMysqlOptions(target, {}, ''))
     onTestFinished(() => backend.close())
     const lock = await create().acquire('k')
@@ -155,7 +155,7 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
       await guard(lock, handle)
       expect(await backend.prune(9e12, 10)).toBe(1)
     })
-    expect(await backend.prune(9e12, 10)).toBe(1)
+    expect(await backend.prune(9e12, 10)).toBe(2)
   })
 
   test('doctor reports relaxed flushing and an altered table', async () => {

@@ -3,6 +3,7 @@
 import type { Locksmith } from '../../../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../../../options/locksmith.js'
 import { MysqlConnection } from '../../../../store/mysql/connection.js'
+import { GUARD_REQUIREMENT } from '../../../../store/mysql/guard-rows.js'
 import { TIME_US_SQL } from '../../../../store/mysql/mysql-backend.js'
 import type { MysqlSettings } from '../../../../store/mysql/options.js'
 import { wallMs } from '../../../../util/time/native-timers.js'
@@ -22,7 +23,10 @@ export function checkMysql(locksmith: Locksmith, settings: MysqlSettings, option
 async function checkServer(connection: MysqlConnection, table: string): Promise<Finding[]> {
   const variables = new Map((await connection.query('SHOW GLOBAL VARIABLES')).map(([name, value]) => [`${name}`, `${value}`]))
   const isOn = (name: string) => variables.get(name) === 'ON'
-  const findings = [note(`the store is MySQL ${variables.get('version')}, table ${table}`)]
+  const { version, isSupported, hasNowait } = await connection.getFeatures()
+  const findings = [note(`the store is MySQL ${version}, table ${table}`)]
+  if (!isSupported) findings.push(note('the oldest supported servers are MySQL 8.0 and MariaDB 10.11'))
+  if (!hasNowait) findings.push(warning(GUARD_REQUIREMENT, 'Locks work, but guard() rejects.', 'Upgrade the server to use it.'))
   if (isOn('read_only')) findings.push(problem('the server is read-only', 'Locks on a replica exclude nobody.', 'Connect to the primary.'))
   const flush = variables.get('innodb_flush_log_at_trx_commit')
   if (flush === '0' || flush === '2') findings.push(warning(`innodb_flush_log_at_trx_commit is ${flush}`, CRASH_RISK, 'Set it to 1.'))

@@ -1,0 +1,77 @@
+/**
+ * Runs statements on the lock table. Each commits by itself, and contains only integers and hexadecimal literals, which no SQL mode or
+ * character set affects.
+ */
+
+import type { RecordWrite } from '../records/backend.js'
+import type { StoreFailure } from '../store.js'
+import type { MysqlConnection, MysqlRow } from './connection.js'
+import { buildCreateSql, isConflict, NO_SUCH_TABLE } from './failures.js'
+
+export const toLiteral = (text: string | Buffer): string => `x'${Buffer.from(text).toString('hex')}'`
+export const toNameCondition = (keys: readonly (string | Buffer)[]): string => `name IN (${keys.map(toLiteral)})`
+
+/** Returns an expression that has, in each row, the value of the first item with the row's name. */
+export function selectByName<Item extends { readonly key: string }>(
+  items: readonly Item[],
+  toSql: (item: Item) => string | number,
+): string {
+  const values = items.map(toSql)
+  if (values.every((value) => value === values[0])) return `${values[0]}`
+  return `CASE name ${items.map(({ key }, index) => `WHEN ${toLiteral(key)} THEN ${values[index]}`).join(' ')} END`
+}
+
+export class LockTable {
+  /** MariaDB scans a small table otherwise, and then waits for the guard rows that transactions have locked. */
+  readonly byName: string
+
+  constructor(
+    private readonly connection: MysqlConnection,
+    readonly name: string,
+  ) {
+    this.byName = `${name} FORCE INDEX (PRIMARY)`
+  }
+
+  /** `IGNORE` would also truncate, but the store has checked the lengths. */
+  insert(records: readonly Omit<RecordWrite, 'expectedVersion'>[]): Promise<number> {
+    const rows = records.map((row) => [toLiteral(row.key), row.version, toLiteral(row.value), row.heldUntilMs, row.expiresAtMs])
+    const start = `INSERT IGNORE INTO ${this.name} (name, version, value, held_until, expires_at)`
+    return this.countChanges((isWritable) =>
+      isWritable === undefined ? `${start} VALUES (${rows.join('), (')})` : `${start} ${buildSelectSql(rows)} WHERE ${isWritable}`,
+    )
+  }
+
+  /** Resolves to the number of affected rows. @param sql ends with its `WHERE` clause */
+  change(sql: string): Promise<number> {
+    return this.countChanges((isWritable) => (isWritable === undefined ? sql : `${sql} AND ${isWritable}`))
+  }
+
+  private countChanges(toSql: (isWritable?: string) => string): Promise<number> {
+    return this.withTable(() => this.connection.change(toSql)).catch((error) => (isConflict(error) ? 0 : Promise.reject(error)))
+  }
+
+  query(sql: string): Promise<MysqlRow[]> {
+    return this.withTable(() => this.connection.query(sql))
+  }
+
+  /** See {@link MysqlConnection.selectOnPrimary}. */
+  selectOnPrimary(columns: string, from: string): Promise<MysqlRow[]> {
+    return this.withTable(() => this.connection.selectOnPrimary(columns, from))
+  }
+
+  /** Creates the table only when it is missing, because a restricted user may not even run `CREATE TABLE IF NOT EXISTS`. */
+  private withTable<Result>(request: () => Promise<Result>): Promise<Result> {
+    return request().catch(async (error: StoreFailure) => {
+      if (error.replyCode !== NO_SUCH_TABLE) throw error
+      await this.connection.checkWritable()
+      await this.connection.query(buildCreateSql(this.name))
+      return request()
+    })
+  }
+}
+
+/** Selects rows of literals. Only their positions are in the `UNION`, in which MariaDB would truncate a long literal. */
+function buildSelectSql(rows: readonly (readonly (string | number)[])[]): string {
+  const columns = rows[0]?.map((_, column) => `CASE i ${rows.map((row, i) => `WHEN ${i} THEN ${row[column]}`).join(' ')} END`)
+  return `SELECT ${columns} FROM (${rows.map((_, i) => `SELECT ${i} AS i`).join(' UNION ALL ')}) AS positions`
+}

@@ -1,0 +1,31 @@
+/** What differs between servers. It is read for each connection, because an address can lead to another server later. */
+
+export interface ServerFeatures {
+  readonly version: string
+  /** See docs/mysql.md. */
+  readonly isSupported: boolean
+  readonly hasNowait: boolean
+  readonly hasSkipLocked: boolean
+  readonly isGalera: boolean
+  /** With the other formats, including MIXED, a statement that reads a system variable is logged as rows. */
+  readonly logsStatements: boolean
+}
+
+/** The version in the greeting may be that of a proxy. */
+export const FEATURES_SQL = "SHOW VARIABLES WHERE Variable_name IN ('version', 'binlog_format', 'wsrep_on')"
+
+export function parseFeatures(rows: readonly (readonly unknown[])[]): ServerFeatures {
+  const variables = new Map(rows.map(([name, value]) => [`${name}`, `${value}`]))
+  const version = variables.get('version') ?? 'unknown'
+  const [major = 0, minor = 0] = version.split('.').map(Number)
+  // MySQL has all of these features since 8.0. An unknown version counts as recent.
+  const isAtLeast = (mariadbMinor: number) => !(major < 8 || (/mariadb/i.test(version) && major === 10 && minor < mariadbMinor))
+  return {
+    version,
+    isSupported: isAtLeast(11),
+    hasNowait: isAtLeast(3),
+    hasSkipLocked: isAtLeast(6),
+    isGalera: variables.get('wsrep_on') === 'ON',
+    logsStatements: variables.get('binlog_format') === 'STATEMENT',
+  }
+}
