@@ -70,6 +70,8 @@ export class ScriptPipeline {
   private readonly keepAlive: KeepAlive
   /** The number of timeouts since the last reply. */
   private consecutiveTimeouts = 0
+  /** When the oldest batch last got its reply. Later requests were queued behind it, so their timeout starts no earlier. */
+  private queuedUntilMs = Number.NEGATIVE_INFINITY
   private readonly isCluster: boolean
   /** The server quirks detected so far. */
   quirks: ServerQuirks
@@ -296,6 +298,7 @@ export class ScriptPipeline {
     }
     this.lastError = undefined
     this.lastReplyAtMs = receivedAtMs
+    if (batch === this.inFlight.first) this.queuedUntilMs = receivedAtMs
     this.consecutiveTimeouts = 0
     // This may be a late reply to a batch that has already failed. That is harmless, because a promise settles only once.
     for (let i = 0; i < operations.length; i++) {
@@ -392,7 +395,7 @@ export class ScriptPipeline {
     if (this.timer !== undefined) return
     const oldest = this.inFlight.first?.operations[0] ?? this.pending[0] ?? this.ackQueue.first
     if (oldest === undefined) return
-    const dueMs = oldest.startedAtMs + this.timeoutMs
+    const dueMs = Math.max(oldest.startedAtMs, this.queuedUntilMs) + this.timeoutMs
     this.timer = this.clock.after(stalled ? 0 : Math.max(0, dueMs - this.clock.now()), () => {
       this.timer = undefined
       if (!stalled && this.clock.now() > dueMs + STALL_THRESHOLD_MS) this.armTimer(true)
@@ -403,6 +406,7 @@ export class ScriptPipeline {
   private expire(): void {
     const { timeoutMs } = this
     const cutoffMs = this.clock.now() - timeoutMs
+    if (this.queuedUntilMs > cutoffMs) return this.armTimer()
     const reason = this.lastError === undefined ? '' : ` (${this.lastError.message})`
     const failure = new StoreFailure('unreachable', `no response within ${timeoutMs} ms${reason}`, this.lastError)
     const timedOut: ScriptBatch[] = []

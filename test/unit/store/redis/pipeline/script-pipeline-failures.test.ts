@@ -90,6 +90,20 @@ describe('while disconnected', () => {
   })
 })
 
+test('does not time out a request while the earlier ones get their replies', async () => {
+  await completeFirstRequest()
+  const requests = []
+  for (let i = 0; i < 20; i++) {
+    requests.push(send())
+    await flushPromises()
+  }
+  for (const request of requests) {
+    await clock.advance(REQUEST_TIMEOUT_MS - 1)
+    await client.take('EVALSHA').reply('777000\n1')
+    expect(request).toEqual({ reply: expect.anything() })
+  }
+})
+
 test('uses a longer timeout before the first reply, to cover loading the library and connecting', async () => {
   const sent = send()
   await clock.advance(4_999)
@@ -105,7 +119,7 @@ test('applies the shorter timeout after the first reply, including to requests i
   const second = send()
   await clock.advance(1_000)
   await first.reply('777000\n1')
-  await clock.advance(999)
+  await clock.advance(1_999)
   expect(second.error).toBeUndefined()
   await clock.advance(1)
   expect(second.error).toMatchObject({ message: 'no response within 2000 ms' })
