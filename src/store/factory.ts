@@ -9,7 +9,7 @@ import { type ClientDetector, findMissingStoreMethod, toUrlText } from './mispla
 import { type MongodbStoreOptions, mongodbProvider } from './mongodb/provider.js'
 import { type MysqlStoreOptions, mysqlProvider } from './mysql/provider.js'
 import { type PostgresStoreOptions, postgresProvider } from './postgres/provider.js'
-import type { CommonStoreOptions, StoreProvider } from './provider.js'
+import type { CommonStoreOptions, StoreProvider, SupportedSources } from './provider.js'
 import type { RedisOptions } from './redis/options/redis-options.js'
 import { redisProvider } from './redis/provider.js'
 import type { LockStore } from './store.js'
@@ -32,7 +32,7 @@ const SOURCES = ['url', 'nodes', 'sentinels', 'client', 'store'] as const
 const MAX_PREFIX_BYTES = 512
 
 export interface StoreConfig {
-  readonly provider: Omit<StoreProvider, 'resolve' | 'options'>
+  readonly provider: Omit<StoreProvider, 'resolve' | 'options' | 'schemes'>
   readonly settings: unknown
   /** False for a store instance from the application, which the locksmith must not close. */
   readonly ownsStore: boolean
@@ -45,6 +45,14 @@ export const detectClient: ClientDetector = (value) => {
   const kind = PROVIDERS.reduce<ReturnType<ClientDetector>>((found, provider) => found ?? provider.detectClient?.(value), undefined)
   const reason = kind === undefined && typeof value === 'function' ? explainUnsupportedClient(value) : undefined
   return reason === undefined ? kind : { reason }
+}
+
+const SUPPORTED: SupportedSources = {
+  schemes: PROVIDERS.flatMap(({ schemes }) => schemes)
+    .join(', ')
+    .replace(/, (?=\S+$)/, ' or '),
+  clients: `one of these: ${PROVIDERS.flatMap(({ clients }) => clients ?? []).join('; ')}`,
+  detectClient,
 }
 
 /** Returns undefined for the addresses of Redis, which need no scheme. */
@@ -72,7 +80,7 @@ export function resolveStoreOptions(options: StoreOptions): StoreConfig {
     const reason = `applies only to ${owner.name}, not to the ${provider.name} store. Check the url or client`
     if (option !== undefined) throw new LockOptionError(option, options[option], reason)
   }
-  return { provider, settings: provider.resolve(options, checkPrefix(prefix ?? '__halocksmith:'), detectClient), ownsStore: true }
+  return { provider, settings: provider.resolve(options, checkPrefix(prefix ?? '__halocksmith:'), SUPPORTED), ownsStore: true }
 }
 
 export function openWorkerStore(config: WorkerStoreConfig): LockStore {

@@ -25,6 +25,13 @@ export interface CommonStoreOptions {
   prefix?: string | undefined
 }
 
+/** What any store accepts, for the errors of the default store: it also gets the values that were meant for another. */
+export interface SupportedSources {
+  readonly schemes: string
+  readonly clients: string
+  readonly detectClient: ClientDetector
+}
+
 export interface StoreProvider<Options = object, Settings = unknown, Name extends string = string> {
   readonly name: Name
   /** The options that only this store accepts. */
@@ -33,10 +40,14 @@ export interface StoreProvider<Options = object, Settings = unknown, Name extend
   readonly replacements?: Readonly<Record<string, string>>
   /** The option and its member that the `--table` flag sets. */
   readonly tableOption?: readonly [string, string]
+  /** The usual beginnings of its URLs, for error messages. */
+  readonly schemes: readonly string[]
+  /** What it accepts as `client`, for error messages. */
+  readonly clients?: string
   readonly urlPattern?: RegExp
   readonly detectClient?: ClientDetector
-  /** @param detectClient recognizes the clients of all stores. @throws LockOptionError if an option is invalid */
-  resolve(options: CommonStoreOptions & Options, prefix: string, detectClient: ClientDetector): Settings
+  /** @throws LockOptionError if an option is invalid */
+  resolve(options: CommonStoreOptions & Options, prefix: string, supported: SupportedSources): Settings
   open(settings: Settings): LockStore
   /** Describes the store for `console.log()` and JSON, without a URL or client, because these may contain a password. */
   describe(settings: Settings): object

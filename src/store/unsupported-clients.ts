@@ -1,5 +1,7 @@
 /** Recognizes objects of database libraries that cannot be the `client` option, by duck typing, because bundlers rename classes. */
 
+import type { ClientDetector } from './misplaced-options.js'
+
 const POOL_OR_URL = 'a pg Pool, a postgres.js instance, a mysql2 pool or a MongoClient as client, or the connection string as url'
 
 /** A member that identifies the library, what the object is, and what to pass. The first match applies. */
@@ -35,4 +37,14 @@ export function explainUnsupportedClient(value: unknown): string | undefined {
   if (match === undefined) return undefined
   const [, description, replacement = POOL_OR_URL] = match
   return `is ${description}: pass ${replacement}`
+}
+
+/** Like {@link explainUnsupportedClient}, for a value of no known library. @param supported the clients that `detectClient` accepts */
+export function explainUnknownClient(value: unknown, supported: string, detectClient: ClientDetector): string {
+  if (typeof value === 'function') return 'is a function or a class: pass the client that it creates'
+  if (Array.isArray(value)) return 'is an array: pass one client, or the addresses of several servers as nodes'
+  // The value may wrap a client, as a framework's provider does.
+  const members = typeof value === 'object' ? Object.entries(value ?? {}) : []
+  const [key] = members.find(([, member]) => member === Object(member) && detectClient(member) === 'client') ?? []
+  return key === undefined ? `must be ${supported}` : `is not a client, but contains one: pass its property ${key}`
 }

@@ -18,6 +18,7 @@ export const fileProvider: StoreProvider<object, { readonly dir: string; readonl
   name: 'SQLite',
   options: [],
   replacements: { dir: USE_URL, directory: USE_URL },
+  schemes: ['file:'],
   urlPattern: /^file:/i,
   resolve({ url }, prefix) {
     if (IS_WORKERD) throw new LockOptionError('url', url, NO_FILE_SYSTEM)

@@ -18,6 +18,8 @@ export const mongodbProvider: StoreProvider<MongodbStoreOptions, MongodbSettings
   name: 'MongoDB',
   options: ['mongodb'],
   tableOption: ['mongodb', 'collection'],
+  schemes: ['mongodb://'],
+  clients: 'a MongoClient, a Db or a Mongoose connection',
   urlPattern: /^mongodb(\+srv)?:\/\//i,
   detectClient: (value) => toDbGetter(value) && 'client',
   resolve: (options, prefix) => validation().resolveMongodbOptions(options, options.mongodb, prefix),

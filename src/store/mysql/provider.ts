@@ -18,6 +18,8 @@ export const mysqlProvider: StoreProvider<MysqlStoreOptions, MysqlSettings, 'MyS
   name: 'MySQL',
   options: ['mysql'],
   tableOption: ['mysql', 'table'],
+  schemes: ['mysql://'],
+  clients: 'a mysql2 pool',
   urlPattern: /^(mysql2?|mariadb):\/\//i,
   detectClient: (value) => getCorePool(value) && 'client',
   resolve: (options, prefix) => validation().resolveMysqlOptions(options, options.mysql, prefix),

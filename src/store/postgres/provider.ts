@@ -21,6 +21,8 @@ export const postgresProvider: StoreProvider<PostgresStoreOptions, PostgresSetti
   options: ['postgres'],
   replacements: { pool: 'client', connectionString: 'url' },
   tableOption: ['postgres', 'table'],
+  schemes: ['postgres://'],
+  clients: 'a pg Pool or a postgres.js instance',
   urlPattern: URL_PATTERN,
   detectClient: (value) => drivers().createDriverForClient(value) && 'client',
   resolve: (options, prefix) => validation().resolvePostgresOptions(options, options.postgres, prefix),

@@ -2,6 +2,7 @@
 
 import { lazy } from '../../util/lazy.js'
 import type { StoreProvider } from '../provider.js'
+import { SUPPORTED_CLIENTS } from './clients/supported-clients.js'
 import { type RedisOptions, type RedisSettings, resolveRedisOptions } from './options/redis-options.js'
 import { toWorkerSettings } from './options/worker-settings.js'
 
@@ -14,6 +15,8 @@ export const redisProvider: StoreProvider<RedisOptions, RedisSettings, 'Redis'> 
   name: 'Redis',
   options: ['nodes', 'sentinels', 'sentinelName', 'failover', 'failoverAfterMs', 'redis', 'batchLimit', 'protocol', 'pollMs'],
   replacements: { redisClient: 'client', ...Object.fromEntries(CLIENT_OPTIONS.map((option) => [option, `redis: { ${option} }`])) },
+  schemes: ['redis://', 'rediss://'],
+  clients: SUPPORTED_CLIENTS,
   detectClient: (value) => (typeof value === 'function' ? undefined : clients().recognizeClient(value)),
   resolve: resolveRedisOptions,
   open: (settings) => store().openRedisStore(settings),

@@ -135,7 +135,7 @@ describe('names the correct option for a misplaced address without revealing the
     [{ client: new URL(address) }, 'Pass a connection string as the url option'],
     [[address], '{ nodes: […] }'],
     [6_380, 'use { nodes: [6380] }'],
-    [{ client: { host: 'host', password: 'secret' } }, 'must be a Redis client instance'],
+    [{ client: { host: 'host', password: 'secret' } }, 'Pass connection options as the redis option'],
   ])('%j', (options, expected) => {
     const { message } = expectOptionError(() => resolve(options))
     expect(message).toContain(expected)

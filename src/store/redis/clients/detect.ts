@@ -4,6 +4,7 @@ import { readOption } from '../../../checks.js'
 import { LockOptionError } from '../../../errors.js'
 import { lazy } from '../../../util/lazy.js'
 import { createView, defineDeprecatedNames } from '../../deprecated-names.js'
+import { explainUnknownClient } from '../../unsupported-clients.js'
 import type { RedisClient } from './client.js'
 import type { GlideClient } from './glide/library.js'
 import type { IoredisCluster } from './ioredis/cluster.js'
@@ -13,6 +14,7 @@ import { MockAdapter } from './mock.js'
 import type { NodeRedisCluster } from './node-redis/cluster.js'
 import type { NodeRedisSentinel } from './node-redis/sentinel.js'
 import type { NodeRedisClient } from './node-redis/transport.js'
+import { SUPPORTED_CLIENTS } from './supported-clients.js'
 
 const glideClient = lazy((): typeof import('./glide/client.js') => require('./glide/client.js'))
 const glideCluster = lazy((): typeof import('./glide/cluster.js') => require('./glide/cluster.js'))
@@ -22,8 +24,6 @@ const legacyClient = lazy((): typeof import('./legacy/client.js') => require('./
 const nodeRedisClient = lazy((): typeof import('./node-redis/client.js') => require('./node-redis/client.js'))
 const nodeRedisCluster = lazy((): typeof import('./node-redis/cluster.js') => require('./node-redis/cluster.js'))
 const nodeRedisSentinel = lazy((): typeof import('./node-redis/sentinel.js') => require('./node-redis/sentinel.js'))
-
-const SUPPORTED_CLIENTS = 'a client of redis, @redis/client, ioredis, iovalkey or @valkey/valkey-glide'
 
 export interface UnsupportedClient {
   /** The rest of an error message that starts with the name of the option. */
@@ -61,15 +61,8 @@ export function recognizeClient(value: object): 'client' | UnsupportedClient | u
 }
 
 function detectValue(client: unknown): ClientDetection {
-  if (typeof client === 'function') return { reason: 'is a function or a class: pass the client that it creates' }
-  if (Array.isArray(client)) return { reason: 'is an array: pass one client, or the addresses of several servers as nodes' }
-  if (typeof client !== 'object' || client === null) return { reason: `must be ${SUPPORTED_CLIENTS}` }
-  const detection = detectLibrary(client)
-  if (detection !== undefined) return detection
-  // The value may wrap a client, as a framework's provider does.
-  const isClient = (value: unknown): boolean => typeof value === 'object' && value !== null && recognizeClient(value) === 'client'
-  const [key] = Object.entries(client).find(([, value]) => isClient(value)) ?? []
-  return { reason: key === undefined ? `must be ${SUPPORTED_CLIENTS}` : `is not a client, but contains one: pass its property ${key}` }
+  const detection = typeof client === 'object' && client !== null ? detectLibrary(client) : undefined
+  return detection ?? { reason: explainUnknownClient(client, SUPPORTED_CLIENTS, recognizeClient) }
 }
 
 /** Returns undefined if the object is not from a client library. Calls none of its methods; only its getters run. */
@@ -78,7 +71,7 @@ function detectLibrary(value: object): ClientDetection | undefined {
   const hasMethods = (...names: string[]): boolean => names.every((name) => typeof client[name] === 'function')
   // The order matters: newer libraries have most of the older ones' methods.
   if (hasMethods('command', 'keepProcessAlive')) return { createAdapter: (adapter: RedisClient) => adapter }
-  if (hasMethods('then')) return { reason: `is a promise: await it, and pass ${SUPPORTED_CLIENTS}` }
+  if (hasMethods('then')) return { reason: 'is a promise: await it, and pass the client' }
   if (hasMethods('defineCommand') && 'shaScripts' in client) return { createAdapter: () => new MockAdapter() }
   if (hasMethods('evalsha', 'autoPipeline')) {
     return { reason: "is Upstash's HTTP client, but locks require a TCP connection: pass the database's rediss:// URL as url" }

@@ -5,6 +5,7 @@ import { LockOptionError, REDACTED } from '../../../errors.js'
 import { type Platform, startsWithDrive } from '../../../util/platform.js'
 import { warnOnce } from '../../../warnings.js'
 import { toUrlText } from '../../misplaced-options.js'
+import { hasUnknownScheme } from './addresses/connection-string.js'
 
 const USE_FILE_URL = 'For the SQLite store, write file: followed by a directory, as in file:.locks or file:/var/lock/app'
 
@@ -20,26 +21,35 @@ const MISTAKES: readonly (readonly [pattern: RegExp, reason: string])[] = [
     `looks like a path, but has no scheme. ${USE_FILE_URL}`,
   ],
   [
-    /^https?:\/\//i,
-    'must start with redis://, rediss://, postgres://, mysql://, mongodb:// or file:. Redis requires a TCP connection: for Upstash, use the rediss:// URL',
-  ],
-  [
     /^(jdbc:postgres|postgres(ql)?\+\w+:|prisma(\+postgres)?:\/\/)|(^|\s)dbname=/i,
     'must have the form postgres://user:password@host:5432/database for PostgreSQL',
   ],
   [/^(jdbc:(mysql|mariadb)|(mysql|mariadb)\+\w+):/i, 'must have the form mysql://user:password@host:3306/database for MySQL'],
 ]
 
-/** @throws LockOptionError if the URL is certainly not that of a Redis server. If that is only likely, emits a warning */
-export function checkIntendedForRedis(url: unknown, platform: Platform = process.platform): void {
+/**
+ * @param schemes those of all stores
+ * @throws LockOptionError if the URL is certainly not that of a Redis server. If that is only likely, emits a warning
+ */
+export function checkIntendedForRedis(url: unknown, schemes: string, platform: Platform = process.platform): void {
   const text = toUrlText(url) ?? ''
   if (/^(\.{1,2}|~)[/\\]/.test(text) || startsWithDrive(text, platform))
     throw new LockOptionError('url', url, `must start with file: to name a directory, as in file:${text}`)
   const [, reason] = MISTAKES.find(([pattern]) => pattern.test(text)) ?? []
   if (reason !== undefined) throw new LockOptionError('url', REDACTED, reason)
+  checkScheme(text, schemes)
   if (/^\/[^?,@]*$/.test(text)) checkSocketPath(text)
   // A host may have the same name as a directory, so the name must also suggest locks or a database.
   else if (/^[\w.-]+$/.test(text) && /lock|\.db$/i.test(text) && stat(text) !== undefined) warnMissingScheme(text, 'a Redis host')
+}
+
+/** Rejects what may have been meant for any store: an unknown scheme, or credentials or settings before any scheme. */
+function checkScheme(text: string, schemes: string): void {
+  if (!hasUnknownScheme(text) && !/^[^/?]*[=@]/.test(text)) return
+  const remedy = /^https?:\/\//i.test(text)
+    ? 'Redis requires a TCP connection: for Upstash, use the rediss:// URL'
+    : "A server's URL has the form scheme://user:password@host:port/database"
+  throw new LockOptionError('url', REDACTED, `must start with ${schemes}. ${remedy}`)
 }
 
 function checkSocketPath(path: string): void {

@@ -1,9 +1,10 @@
 /** Declares the Redis options of `createLocksmith`, validates them individually and in combination, and applies defaults. */
 
-import { checkDuration, checkInteger, checkObject } from '../../../checks.js'
+import { checkDuration, checkInteger, checkObject, readOption } from '../../../checks.js'
 import { LockOptionError, REDACTED } from '../../../errors.js'
 import { type ClientDetector, checkConnectionOptions, hasMethods, isUrl } from '../../misplaced-options.js'
-import type { CommonStoreOptions } from '../../provider.js'
+import type { CommonStoreOptions, SupportedSources } from '../../provider.js'
+import { explainUnknownClient } from '../../unsupported-clients.js'
 import { warnIfDefaultServerUnintended } from './default-server-warning.js'
 import { checkIntendedForRedis } from './mistaken-urls.js'
 import {
@@ -107,18 +108,17 @@ export interface RedisServers {
   readonly primary: RedisTarget
 }
 
-/** @param detectClient recognizes a client that was passed as another option, so that it can be rejected */
-export function resolveRedisOptions(options: RedisOptions, prefix: string, detectClient: ClientDetector): RedisSettings {
-  checkIntendedForRedis(options.url)
+export function resolveRedisOptions(options: RedisOptions, prefix: string, supported: SupportedSources): RedisSettings {
+  checkIntendedForRedis(options.url, supported.schemes)
   const batchLimit = options.batchLimit === undefined ? undefined : checkInteger('batchLimit', options.batchLimit, 1, MAX_BATCH_LIMIT)
   const pollMs = checkProtocol(options)
   const { client, protocol = 'queue', sentinelName } = options
   if (sentinelName !== undefined && (typeof sentinelName !== 'string' || sentinelName === '')) {
     throw new LockOptionError('sentinelName', sentinelName, 'must be a non-empty string')
   }
-  const servers = client === undefined ? resolveServers(options, detectClient) : undefined
+  const servers = client === undefined ? resolveServers(options, supported.detectClient) : undefined
   const promoteAfterMs = checkFailover(options, servers)
-  if (servers === undefined) checkClient(options)
+  if (servers === undefined) checkClient(options, supported)
   if (protocol === 'setnx') {
     if (servers !== undefined && servers.nodes.length > 1) {
       throw new LockOptionError(servers.option, servers.nodes, `must contain exactly one node with protocol: 'setnx': ${V2_SINGLE_SERVER}`)
@@ -143,13 +143,21 @@ function resolveServers({ url, nodes, sentinels, redis: rawOptions = {} }: Redis
   return toServers('url', url === undefined ? targetsFromOptions(redis) : targetsFromUrl(url, redis))
 }
 
-function checkClient({ client, redis }: RedisOptions): void {
+function checkClient({ client, redis }: RedisOptions, { clients, detectClient }: SupportedSources): void {
   if (typeof client === 'string' || isUrl(client))
-    throw new LockOptionError('client', REDACTED, 'must be a Redis client. Pass a connection string as the url option')
+    throw new LockOptionError('client', REDACTED, 'must be a client instance. Pass a connection string as the url option')
   if (typeof client === 'object' && client !== null && !hasMethods(client) && ADDRESS_OPTIONS.some((name) => name in client)) {
-    throw new LockOptionError('client', client, 'must be a Redis client instance. Pass connection options as the redis option')
+    throw new LockOptionError(
+      'client',
+      client,
+      'must be a client instance. Pass connection options as the redis option, or for another store as a url',
+    )
   }
   if (redis !== undefined) throw new LockOptionError('redis', redis, 'has no effect on an existing client')
+  readOption('client', client, () => {
+    if (detectClient(Object(client)) === undefined)
+      throw new LockOptionError('client', client, explainUnknownClient(client, clients, detectClient))
+  })
 }
 
 /** Validates the failover options. Returns how long the primary must be down before a promotion, or undefined if that is disabled. */

@@ -25,7 +25,7 @@ describe('on Windows', () => {
   })
 
   test('a path without the scheme is rejected with the correct form', () => {
-    expect(() => checkIntendedForRedis('C:\\locks', 'win32')).toThrow('as in file:C:\\locks')
+    expect(() => checkIntendedForRedis('C:\\locks', '', 'win32')).toThrow('as in file:C:\\locks')
   })
 })
 

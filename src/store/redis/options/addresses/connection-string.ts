@@ -52,9 +52,13 @@ export function parseConnectionString(text: string, option: 'url' | 'node', prev
   })
 }
 
+export function hasUnknownScheme(url: string): boolean {
+  const [, scheme] = SCHEME.exec(url) ?? []
+  return scheme !== undefined && !Object.hasOwn(SCHEMES, scheme.toLowerCase())
+}
+
 function parseUrl(scheme: string, rest: string, reject: RejectAddress): ServerSettings[] {
-  if (!Object.hasOwn(SCHEMES, scheme))
-    reject(`must start with ${Object.keys(SCHEMES).join('://, ')}://, postgres:// or file:, or be 'host:port'`)
+  if (!Object.hasOwn(SCHEMES, scheme)) reject(`must start with ${Object.keys(SCHEMES).join('://, ')}://, or be 'host:port'`)
   const tls = SCHEMES[scheme]
   // There is no userinfo before the path, so any @ belongs to the path or the query.
   if (tls === undefined && rest.startsWith('/')) return [parseSocketPath(rest, {}, reject)]
