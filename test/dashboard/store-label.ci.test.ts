@@ -26,7 +26,9 @@ test('names the Redis server and database, even if it rejects the password', asy
 })
 
 test('names the PostgreSQL server', async () => {
-  expect(await fetchLabel({ url: postgres.server.url(), prefix: 'app:' })).toBe(`PostgreSQL 127.0.0.1:${postgres.port}, prefix "app:"`)
+  expect(await fetchLabel({ url: postgres.server.url(), prefix: 'app:' })).toBe(
+    `PostgreSQL 127.0.0.1:${postgres.port}, database postgres, prefix "app:"`,
+  )
 })
 
 test('names the SQLite directory, and a custom store', async () => {

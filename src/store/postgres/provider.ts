@@ -27,8 +27,12 @@ export const postgresProvider: StoreProvider<PostgresStoreOptions, PostgresSetti
   detectClient: (value) => drivers().createDriverForClient(value) && 'client',
   resolve: (options, prefix) => validation().resolvePostgresOptions(options, options.postgres, prefix),
   open: (settings) => store().openPostgresStore(settings),
-  // With `pg`, the address is known only after the first connection attempt.
-  describe: ({ driver: { address }, prefix }) => ({ ...(/:\d+$/.test(address) && { servers: address.split(',') }), prefix }),
+  // With `pg`, the address and the database are known only after the first connection attempt.
+  describe: ({ driver: { address, database }, prefix }) => ({
+    ...(/:\d+$/.test(address) && { servers: address.split(',') }),
+    ...(database && { database }),
+    prefix,
+  }),
   toWorkerConfig: ({ prefix }, { url, postgres }) => ({
     options: { url: toUrlText(url), prefix, postgres: { ...postgres, listenUrl: toUrlText(postgres?.listenUrl) } },
   }),

@@ -68,4 +68,5 @@ export interface PostgresDriver {
   getConnectWithoutHooks?(): ConnectFunction | undefined
   /** The server's address for error messages, without credentials. */
   readonly address: string
+  readonly database?: string | undefined
 }

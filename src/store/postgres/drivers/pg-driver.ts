@@ -24,6 +24,7 @@ const PASSWORD_REQUESTS = ['authenticationCleartextPassword', 'authenticationMD5
 interface PgClient {
   readonly host?: string
   readonly port?: number
+  readonly database?: string
   connect(callback: (error?: Error | null) => void): void
   query(query: { text: string; values: unknown[]; name?: string }): Promise<{ rows: PostgresRow[] }>
   on(event: string, listener: (value: never) => void): unknown
@@ -68,6 +69,7 @@ export function createPgDriver(getPool: () => PgPool, source: 'client' | 'url' =
     const pool = getPool()
     const client = createClient(pool, driver.address)
     if (client.host !== undefined) driver.address = `${isIPv6(client.host) ? `[${client.host}]` : client.host}:${client.port}`
+    driver.database = client.database
     // For older versions of `pg`. A pool has no option that asks for this check, so it accepts what the application's connections do.
     if (source === 'url') setTlsIdentity(client.connection?.stream, client.host)
     client.on('error', events.onClosed)
@@ -90,8 +92,9 @@ export function createPgDriver(getPool: () => PgPool, source: 'client' | 'url' =
   const createConnect = (withHooks: boolean) =>
     withConnectTimeout(attempt.bind(undefined, withHooks), () => getTimeoutMs(getPool().options) || defaultTimeoutMs)
   const driver = {
-    // Known once `pg` has resolved it from the options, the URL and the environment.
+    // Known once `pg` has resolved them from the options, the URL and the environment.
     address: 'the configured address',
+    database: undefined as string | undefined,
     connect: createConnect(true),
     getConnectWithoutHooks: () => (hasHooks(getPool()) ? createConnect(false) : undefined),
   }

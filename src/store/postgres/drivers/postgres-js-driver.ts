@@ -18,6 +18,7 @@ const TIMEOUT_MARGIN_MS = 1_000
 interface PostgresJsOptions extends Readonly<Record<string, unknown>> {
   readonly host: readonly string[]
   readonly port: readonly number[]
+  readonly database?: string
   readonly path?: string | false
   /** In seconds, for each host. 0 or null for no limit. */
   readonly connect_timeout?: number | null
@@ -37,7 +38,7 @@ export function isPostgresJs(client: unknown): client is PostgresJs {
 }
 
 export function createPostgresJsDriver(client: PostgresJs): PostgresDriver {
-  const { host, port, connect_timeout } = client.options
+  const { host, port, database, connect_timeout } = client.options
   const address = host.map((hostname, i) => `${hostname}:${port[i] ?? port[0]}`).join()
   const hostTimeoutMs = 1_000 * (connect_timeout || 30)
   let attemptCount = 0
@@ -59,7 +60,7 @@ export function createPostgresJsDriver(client: PostgresJs): PostgresDriver {
     open(events, signal).catch((error) => {
       throw LOGIN_ERRORS.test(error?.code ?? '') ? toLoginFailure(error, address) : error
     })
-  return { address, connect: withConnectTimeout(attempt, () => hostTimeoutMs * host.length + TIMEOUT_MARGIN_MS) }
+  return { address, database, connect: withConnectTimeout(attempt, () => hostTimeoutMs * host.length + TIMEOUT_MARGIN_MS) }
 }
 
 function isVersion3(options: PostgresJsOptions): boolean {
