@@ -27,7 +27,7 @@ testSituations({
     await setReadOnly('on')
     return () => setReadOnly('off')
   },
-  readOnlyCause: /read-only/,
+  readOnlyCause: /is read-only\..*default_transaction_read_only/,
   async failWrites() {
     await query(`CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE SQLSTATE '${UNKNOWN_CODE}'; END $$`)
     await query('CREATE TRIGGER fail BEFORE INSERT OR UPDATE ON halocksmith.halocksmith EXECUTE FUNCTION fail()')

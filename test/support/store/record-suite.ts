@@ -111,7 +111,7 @@ export function testBasics(target: TestServer): void {
     expect(await call('doctor')).toMatchObject({ code: 0, out: expect.stringMatching(/the store is M.*handing off/s) })
     const page = await (await fetch(`${await serve(createDashboard(locksmith))}/locks.json`)).text()
     expect(page).toContain('"report"')
-    expect(JSON.parse(page).store).toMatch(/^(MySQL|MongoDB) 127\.0\.0\.1:\d+/)
+    expect(JSON.parse(page).store).toMatch(/^(MySQL|MongoDB) 127\.0\.0\.1:\d+, database app,/)
   })
 }
 
@@ -122,30 +122,6 @@ export function testFaults(target: TestServer): void {
     const proxy = await PostgresProxy.start(target.server.port)
     return { proxy, url: target.server.url({ port: proxy.port }) }
   }
-
-  test('keeps a lock and its queue across a crash, and says why it cannot lock meanwhile', async () => {
-    const [a, b] = [create({ ttlMs: 300_000 }), create()]
-    const lock = await a.acquire('k')
-    const waiting = b.acquire('k')
-    await waitForWaiters(a, 'k')
-    await target.server.stop()
-    const late = create().acquire('late')
-    expect(await getRejection(create().tryAcquire('k'))).toMatchObject({
-      code: 'LOCK_UNAVAILABLE',
-      message: expect.stringContaining('ECONNREFUSED'),
-    })
-    await target.server.start()
-    await late
-    expect(await create().tryAcquire('k')).toBeNull()
-    await until(() =>
-      lock.extend().then(
-        () => true,
-        () => false,
-      ),
-    )
-    expect(await lock.release()).toEqual({ released: true })
-    expect((await waiting).fencingToken).toBeGreaterThan(lock.fencingToken)
-  })
 
   test.each(['resetConnections', 'abandonConnections'] as const)('uses a new connection after %s', async (fault) => {
     const { proxy, url } = await startProxy()

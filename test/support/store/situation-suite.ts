@@ -59,7 +59,7 @@ const SITUATIONS: readonly Situation[] = [
       proxy.refuse()
       const locksmith = create()
       const waiting = getOutcome(locksmith, name)
-      expect(await getRejection(locksmith.tryAcquire(`${name} once`))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+      expect(await getRejection(locksmith.tryAcquire(`${name} once`))).toMatchObject(toUnavailable(/ECONNREFUSED/))
       await waitForWarning(/ECONNREFUSED/)
       await proxy.accept()
       expect(await waiting).toBe('granted')

@@ -5,7 +5,6 @@ import { systemClock } from '../../../../src/util/time/clock.js'
 import { getRejection, useLocksmiths } from '../../../support/locksmiths.js'
 import { skipAhead } from '../../../support/real-clocks.js'
 import { TestDatabase, usePostgres } from '../../../support/servers/postgres.js'
-import { expectPermanentError } from '../../../support/servers/postgres-locks.js'
 import { PostgresProxy } from '../../../support/servers/postgres-proxy.js'
 import { settles } from '../../../support/util/settles.js'
 import { until } from '../../../support/util/until.js'
@@ -48,20 +47,6 @@ describe('an error', () => {
     const held = { value: { state: 'held' } }
     expect(results).toMatchObject([{ value: null }, { reason: error }, held, { reason: error }, held])
     expect((await locksmith.query()).held.map(({ name }) => name).sort()).toEqual(['Anna', 'Zoë', 'busy'])
-  })
-
-  test('of a read-only primary does not call it a replica', async () => {
-    const database = await postgres.createDatabase()
-    await database.query(`ALTER DATABASE "${database.name}" SET default_transaction_read_only = on`)
-    const error = await getRejection(createLocksmith({ url: database.url(), ...OPTIONS }).tryAcquire('k'))
-    expect(error.message).toMatch(/is read-only\..*default_transaction_read_only/)
-  })
-
-  test('that the server raises and that is not known to be transient rejects a request without waitMs', async () => {
-    const { database, locksmith } = await connectThroughProxy()
-    await database.query(`CREATE FUNCTION deny() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'denied by a trigger'; END $$;
-      CREATE TRIGGER deny BEFORE INSERT OR UPDATE ON locks FOR EACH ROW EXECUTE FUNCTION deny()`)
-    await expectPermanentError(() => locksmith.acquire('k'), /denied by a trigger/)
   })
 })
 
