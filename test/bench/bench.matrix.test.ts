@@ -40,7 +40,7 @@ test.concurrent.for(['file', 'postgres', 'redis'])('every workload prints result
 test('prints results on MySQL and MongoDB', { timeout: 400_000 }, async () => {
   vi.stubEnv('PATH', `${process.env.PATH}:${dirname(await installMongodb())}`)
   const { stdout } = await bench('--tiny', '--only', 'latency,throughput,polling,guarded', '--store', 'mysql,mongodb')
-  expect(stdout.split('\n## ').filter((section) => /-:\|\n\|.*\d \|$/m.test(section))).toHaveLength(6)
+  expect(stdout.split('\n## ').filter((section) => /-:\|\n\|.*\d \|$/m.test(section))).toHaveLength(8)
 })
 
 test('rejects an unknown workload and lists the valid ones', async () => {

@@ -98,8 +98,9 @@ export const SAFETY: Record<string, Invariant> = {
       )
         continue
       // The store grants the lock before the holder starts, by at most what is missing from the initial lease.
+      const stalledMs = getOverlapMs(hold.request.caller.process.stalls, calledAtMs, hold.endMs)
       const grantedAtMs =
-        hold.request.names.length > 1 ? calledAtMs : Math.max(calledAtMs, hold.startMs - options.ttlMs + Number(hold.initialMs))
+        hold.request.names.length > 1 ? calledAtMs : Math.max(calledAtMs, hold.startMs - options.ttlMs + Number(hold.initialMs) - stalledMs)
       const [next] = getOtherHolds(history, hold, hold.startMs, grantedAtMs + MIN_RATE * options.minHoldMs - TOLERANCE_MS)
       if (next !== undefined && !mayBeRevoked(history, hold, next.startMs) && !mayBeRevoked(history, next, next.startMs))
         yield [

@@ -60,8 +60,9 @@ export const TIME_LIMITS: Record<string, Invariant> = {
   *'release and close'({ calls }) {
     for (const call of calls) {
       const { caller, calledAtMs, settledAtMs, limitMs = NEVER, label, method } = call
-      const isLate = getRunningMs(caller, calledAtMs, settledAtMs) > limitMs + TOLERANCE_MS
-      if (isLate && outlastsSilence(call, method === 'close' ? calledAtMs : calledAtMs + limitMs - SILENCE_LIMIT_MS, settledAtMs))
+      const lateMs = getRunningMs(caller, calledAtMs, settledAtMs) - limitMs
+      const dueMs = Math.min(settledAtMs, caller.process.killedAtMs) - lateMs
+      if (lateMs > TOLERANCE_MS && outlastsSilence(call, method === 'close' ? calledAtMs : dueMs - SILENCE_LIMIT_MS, settledAtMs))
         yield [settledAtMs, `${label} takes ${formatMs(settledAtMs - calledAtMs)}, with a limit of ${limitMs} ms`]
     }
   },
