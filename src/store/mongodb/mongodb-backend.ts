@@ -14,6 +14,8 @@ import { OLDEST_SERVER } from './versions.js'
 /** The timeout is shorter than the store's, so that its error has the cause. */
 const WRITE_CONCERN = { w: 'majority', j: true, wtimeout: 3_000 }
 const EXPIRY_INDEX = { key: { expiresAt: 1 }, name: 'expiry' }
+/** Building an index waits for guarded transactions, and blocks the collection meanwhile. */
+const INDEX_TIMEOUT_MS = 1_000
 /** The wire versions of MongoDB 4.0 and 4.2, which added transactions. */
 const TRANSACTIONS_SINCE = { replicaSet: 7, sharded: 8 }
 /** A reply is cut off at 16 MB. One with fewer characters than this had room for another record. */
@@ -154,12 +156,12 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     }
   }
 
-  /** Precedes the first lock, because building an index waits for guarded transactions, and blocks the collection meanwhile. */
+  /** Precedes the first lock, while the collection is still empty. If the server rejects it, pruning tries again. */
   private async createIndex(): Promise<void> {
     this.hasRequestedIndex = true
-    const indexes = [EXPIRY_INDEX]
+    const command = { createIndexes: this.collection, indexes: [EXPIRY_INDEX], maxTimeMS: INDEX_TIMEOUT_MS, writeConcern: { w: 1 } }
     // Pruning also works without the index, only more slowly.
-    await this.command({ createIndexes: this.collection, indexes, writeConcern: { w: 1 } }).catch((error: StoreFailure) => {
+    await this.command(command).catch((error: StoreFailure) => {
       if (error.replyCode === '') throw error
     })
   }

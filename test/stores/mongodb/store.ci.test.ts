@@ -68,6 +68,20 @@ describe('guard()', () => {
     expect(run.mock.calls.length).toBeLessThan(100)
   }, 120_000)
 
+  test('a missing index does not make other locks wait for a guarded transaction', async () => {
+    const options = { client, mongodb: { collection: 'unindexed' } }
+    const lock = await create(options).acquire('guarded')
+    await client.db().collection('unindexed').dropIndex('expiry')
+    await using session = client.startSession()
+    session.startTransaction()
+    await guard(lock, session)
+    const disconnect = vi.spyOn(ClientRunner.prototype, 'disconnect')
+    onTestFinished(() => disconnect.mockRestore())
+    await create(options).acquire('other')
+    expect(disconnect, 'no request has timed out').not.toHaveBeenCalled()
+    await session.commitTransaction()
+  })
+
   test('the transaction of a dead holder blocks the lock until the server aborts it', async () => {
     const setLifetime = (seconds: number) => mongodb.server.command({ setParameter: 1, transactionLifetimeLimitSeconds: seconds })
     await setLifetime(2)
