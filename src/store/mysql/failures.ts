@@ -15,7 +15,8 @@ interface MysqlErrorClass extends ErrorClass {
 }
 
 const PERMANENT_ERRORS: readonly MysqlErrorClass[] = [
-  { codes: [1045, 1130, 1698], text: 'authentication failed. Check the user name, its host and the password' },
+  { codes: [1045, 1130], text: 'authentication failed. Check the user name, its host and the password' },
+  { codes: [1698], text: 'authentication failed. The user may have no password login, like root on a new server. See docs/mysql.md#login' },
   { codes: [1820, 1862, 3118, 3955, 4150, 4151], text: 'the account is locked, or its password has expired' },
   {
     codes: [1251, 1275, 1524, 'AUTH_SWITCH_PLUGIN_ERROR', 'MYSQL_CLEAR_PASSWORD_NOT_ENABLED', 'EACCES'],

@@ -19,6 +19,7 @@ export interface MysqlSettings {
   /** Returns the pool whose settings the store copies. It is a function, so that the settings do not show the password. */
   readonly getPool: () => Pool
   readonly address: string
+  readonly database: string
   /** With its database, and quoted for SQL. */
   readonly table: string
   readonly prefix: string
@@ -42,6 +43,7 @@ export function resolveMysqlOptions({ url, client }: CommonStoreOptions, options
   return {
     getPool: () => pool ?? createPool(config),
     address: config.socketPath ?? `${config.host}:${config.port}`,
+    database,
     table: [database, name].map((part) => `\`${part.replaceAll('`', '``')}\``).join('.'),
     prefix,
   }

@@ -24,6 +24,6 @@ export const mysqlProvider: StoreProvider<MysqlStoreOptions, MysqlSettings, 'MyS
   detectClient: (value) => getCorePool(value) && 'client',
   resolve: (options, prefix) => validation().resolveMysqlOptions(options, options.mysql, prefix),
   open: (settings) => store().openMysqlStore(settings),
-  describe: ({ address, table, prefix }) => ({ servers: [address], database: table.slice(1, table.lastIndexOf('`.`')), prefix }),
+  describe: ({ address, database, prefix }) => ({ servers: [address], database, prefix }),
   toWorkerConfig: ({ prefix }, { url, mysql }) => ({ options: { url: toUrlText(url), prefix, mysql } }),
 }

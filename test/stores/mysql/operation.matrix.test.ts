@@ -60,6 +60,23 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
     await backend.read(['k'])
   })
 
+  test.runIf(name === 'mysql-mariadb')('explains a user who can log in only through the socket', async () => {
+    const url = await createUser()
+    await query('ALTER USER app IDENTIFIED VIA unix_socket')
+    await expectPermanentError(() => create({ url }).acquire('k'), /no password login/)
+  })
+
+  test.runIf(name === 'mysql-mariadb')(
+    'does not count the round trips that open a connection toward the timeout of a request',
+    async () => {
+      await create().using('k', () => {})
+      const proxy = await PostgresProxy.start(target.server.port)
+      proxy.delay(750)
+      await create({ url: target.server.url({ port: proxy.port }) }).query()
+      expect(proxy.acceptedCount).toBe(1)
+    },
+  )
+
   test.each(['FLUSH TABLES WITH READ LOCK', 'LOCK TABLES halocksmith READ'])('keeps its connection during %s', async (sql) => {
     const [backup, proxy] = [await target.server.connect(), await PostgresProxy.start(target.server.port)]
     onTestFinished(() => backup.destroy())

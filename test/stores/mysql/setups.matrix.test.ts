@@ -6,6 +6,7 @@ import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { guard } from '../../../src/fence/index.js'
 import { MysqlBackend } from '../../../src/store/mysql/mysql-backend.js'
 import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
+import { getStoreLabel } from '../../../src/util/labels.js'
 import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
 import { expectNoSecret, expectPermanentError } from '../../support/servers/postgres-locks.js'
@@ -104,6 +105,7 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
     const mysql = { table: 'other-db.locks' }
     const locksmith = create({ client, mysql })
     await locksmith.using('k', async () => expect(await create({ mysql }).tryAcquire('k')).toBeNull())
+    expect(getStoreLabel(locksmith)).toContain('database other-db')
     await locksmith.close()
     await connection.ping()
     expect(threads).toHaveLength(1)
