@@ -145,7 +145,8 @@ export function toRejectedLogin({ message, cause, replyCode }: StoreFailure): St
 export function toLoginFailure(error: unknown, address: string): StoreFailure {
   const { code, cause, message = String(error) } = Object(error) as { code?: unknown; cause?: { code?: unknown }; message?: string }
   const kind = NETWORK_CODES.some((networkCode) => networkCode === code || networkCode === cause?.code) ? 'unreachable' : 'refused'
-  const remedy = 'Check the password or the function that returns it, and the TLS settings (sslmode, certificates)'
+  const remedy =
+    'Check that the URL or the client has a password, or a function that returns it, and check the TLS settings (sslmode, certificates)'
   return new StoreFailure(kind, `PostgreSQL at ${address}: the client failed to authenticate (${message}). ${remedy}`, error)
 }
 
@@ -159,7 +160,7 @@ export function translatePostgresError(error: unknown, address: string, { qualif
   const errorClass = classify(code)
   const setup = qualifiedName.includes('"""')
     ? 'The quotes in postgres.table are part of the name. Write it without them: its case is preserved'
-    : `Have the database owner run:\n${createAndGrantSql}\n`
+    : `Replace role_that_locks with the application's role, and have the database owner run:\n${createAndGrantSql}\n`
   const remedy = errorClass.needsSetup ? setup : undefined
   const replyCode = SQLSTATE.test(code) ? code : ''
   return createFailure(errorClass, { label: `PostgreSQL at ${address}, table ${qualifiedName}`, message, cause: error, replyCode, remedy })

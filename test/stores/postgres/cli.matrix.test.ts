@@ -70,7 +70,7 @@ test('the SQL statement in the permission error can be run as printed', async ()
   await postgres.run('REVOKE CREATE ON SCHEMA public FROM app, PUBLIC')
   const { code, err } = await call('run', 'x', '--', 'true')
   expect(code).toBe(69)
-  const [, statement = ''] = /database owner run:\n([\s\S]*)/.exec(err) ?? []
+  const [, statement = ''] = /Replace role_that_locks .* database owner run:\n([\s\S]*)/.exec(err) ?? []
   await postgres.run(statement.replaceAll('role_that_locks', 'app'))
   expect(await call('run', 'x', '--', 'true')).toMatchObject({ code: 0, err: '' })
 })

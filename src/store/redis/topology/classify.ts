@@ -123,7 +123,9 @@ function tooFewReplies(nodes: readonly ProbeResult[], minReplies: number): Unkno
   const kind = nodes.length - denied.length < minReplies ? 'refused' : 'unreachable'
   const isInfoDenied = denied.some(({ reply }) => reply instanceof ClientError && isCommandDenied(reply))
   const hint = isInfoDenied ? '; INFO is required to detect the topology' : ''
-  return { kind, reason: reason + nodes.map(formatProbeResult).join('; ') + hint }
+  const needsPassword = denied.some(({ reply }) => reply instanceof ClientError && reply.replyCode === 'NOAUTH')
+  const remedy = needsPassword ? '; add the password to the address, as in redis://:password@host:6379' : ''
+  return { kind, reason: reason + nodes.map(formatProbeResult).join('; ') + hint + remedy }
 }
 
 /** Groups nodes that share a replication id or replicate from one another. The ids also link different spellings of one address. */

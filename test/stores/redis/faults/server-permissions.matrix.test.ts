@@ -76,6 +76,11 @@ test.concurrent.for(CLIENT_KINDS)('%s: rejects with a missing or wrong password'
   }
 })
 
+test.concurrent('says where a missing password goes', async (context) => {
+  const fixture = await openFixture(context, ADMIN)
+  expect((await expectAcquireRejection(fixture, { redis: {} })).message).toContain('redis://:password@')
+})
+
 test.concurrent('rejects with a wrong password in the URL', async (context) => {
   const fixture = await openFixture(context, ADMIN)
   for (const userInfo of [`:${PASSWORD}`, `nobody:${PASSWORD}`]) {
