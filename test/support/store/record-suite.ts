@@ -127,6 +127,8 @@ export function testFaults(target: TestServer): void {
     const { proxy, url } = await startProxy()
     const locksmith = create({ url })
     await locksmith.using('k', () => {})
+    // A single attempt waits for a new connection only if the store was idle.
+    await skipAhead(10_000)
     proxy[fault]()
     expect(await locksmith.tryAcquire('k')).not.toBeNull()
   })

@@ -53,6 +53,8 @@ describe('an error', () => {
 describe('a statement that is lost with its connection', () => {
   test('is repeated after a gateway has silently dropped the connection', async () => {
     const { proxy, locksmith } = await connectThroughProxy()
+    // A single attempt waits for a new connection only if the store was idle.
+    await skipAhead(10_000)
     // Connecting may take longer on a loaded machine than a statement that has timed out would wait.
     const after = systemClock.after.bind(systemClock)
     const spy = vi.spyOn(systemClock, 'after').mockImplementation((ms, ...rest) => after(ms === 1_500 ? 20_000 : ms, ...rest))
