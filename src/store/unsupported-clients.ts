@@ -2,6 +2,7 @@
 
 import type { ClientDetector } from './misplaced-options.js'
 
+export const REDIS_CLIENTS = 'a client of redis, @redis/client, ioredis, iovalkey or @valkey/valkey-glide'
 const POOL_OR_URL = 'a pg Pool, a postgres.js instance, a mysql2 pool or a MongoClient as client, or the connection string as url'
 
 /** A member that identifies the library, what the object is, and what to pass. The first match applies. */

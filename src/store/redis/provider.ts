@@ -2,7 +2,7 @@
 
 import { lazy } from '../../util/lazy.js'
 import type { StoreProvider } from '../provider.js'
-import { SUPPORTED_CLIENTS } from './clients/supported-clients.js'
+import { REDIS_CLIENTS } from '../unsupported-clients.js'
 import { type RedisOptions, type RedisSettings, resolveRedisOptions } from './options/redis-options.js'
 import { toWorkerSettings } from './options/worker-settings.js'
 
@@ -16,7 +16,7 @@ export const redisProvider: StoreProvider<RedisOptions, RedisSettings, 'Redis'> 
   options: ['nodes', 'sentinels', 'sentinelName', 'failover', 'failoverAfterMs', 'redis', 'batchLimit', 'protocol', 'pollMs'],
   replacements: { redisClient: 'client', ...Object.fromEntries(CLIENT_OPTIONS.map((option) => [option, `redis: { ${option} }`])) },
   schemes: ['redis://', 'rediss://'],
-  clients: SUPPORTED_CLIENTS,
+  clients: REDIS_CLIENTS,
   detectClient: (value) => (typeof value === 'function' ? undefined : clients().recognizeClient(value)),
   resolve: resolveRedisOptions,
   open: (settings) => store().openRedisStore(settings),

@@ -4,7 +4,7 @@ import { readOption } from '../../../checks.js'
 import { LockOptionError } from '../../../errors.js'
 import { lazy } from '../../../util/lazy.js'
 import { createView, defineDeprecatedNames } from '../../deprecated-names.js'
-import { explainUnknownClient } from '../../unsupported-clients.js'
+import { explainUnknownClient, REDIS_CLIENTS } from '../../unsupported-clients.js'
 import type { RedisClient } from './client.js'
 import type { GlideClient } from './glide/library.js'
 import type { IoredisCluster } from './ioredis/cluster.js'
@@ -14,7 +14,6 @@ import { MockAdapter } from './mock.js'
 import type { NodeRedisCluster } from './node-redis/cluster.js'
 import type { NodeRedisSentinel } from './node-redis/sentinel.js'
 import type { NodeRedisClient } from './node-redis/transport.js'
-import { SUPPORTED_CLIENTS } from './supported-clients.js'
 
 const glideClient = lazy((): typeof import('./glide/client.js') => require('./glide/client.js'))
 const glideCluster = lazy((): typeof import('./glide/cluster.js') => require('./glide/cluster.js'))
@@ -62,7 +61,7 @@ export function recognizeClient(value: object): 'client' | UnsupportedClient | u
 
 function detectValue(client: unknown): ClientDetection {
   const detection = typeof client === 'object' && client !== null ? detectLibrary(client) : undefined
-  return detection ?? { reason: explainUnknownClient(client, SUPPORTED_CLIENTS, recognizeClient) }
+  return detection ?? { reason: explainUnknownClient(client, REDIS_CLIENTS, recognizeClient) }
 }
 
 /** Returns undefined if the object is not from a client library. Calls none of its methods; only its getters run. */
@@ -85,7 +84,7 @@ function detectLibrary(value: object): ClientDetection | undefined {
     return { createAdapter: (cluster: IoredisCluster) => new (ioredisCluster().IoredisClusterAdapter)(cluster) }
   }
   if (hasMethods('execute') && 'totalClients' in client) {
-    return { reason: `is a node-redis pool, which does not support Pub/Sub: pass ${SUPPORTED_CLIENTS}` }
+    return { reason: `is a node-redis pool, which does not support Pub/Sub: pass ${REDIS_CLIENTS}` }
   }
   if (hasMethods('sendCommand') && ('isOpen' in client || hasMethods('sSubscribe'))) {
     if (hasMethods('getSentinelNode'))
@@ -99,7 +98,7 @@ function detectLibrary(value: object): ClientDetection | undefined {
   if (hasMethods('sendCommand', 'multi'))
     return { reason: "is a node-redis client's legacy() view: pass the client that legacy() was called on" }
   if (hasMethods('send', 'duplicate') && 'connected' in client) {
-    return { reason: `is Bun's RedisClient, which does not resubscribe after a reconnect: pass ${SUPPORTED_CLIENTS}` }
+    return { reason: `is Bun's RedisClient, which does not resubscribe after a reconnect: pass ${REDIS_CLIENTS}` }
   }
-  return hasMethods('createClient') ? { reason: `is a module: pass ${SUPPORTED_CLIENTS}` } : undefined
+  return hasMethods('createClient') ? { reason: `is a module: pass ${REDIS_CLIENTS}` } : undefined
 }
