@@ -5,7 +5,7 @@ interface StoreFields {
   readonly store?: string
   readonly servers?: readonly string[]
   readonly directory?: string
-  readonly database?: number | string | string
+  readonly database?: number | string
   readonly prefix?: string
 }
 

@@ -19,8 +19,8 @@ export interface MongodbSettings {
   readonly createRunner: () => CommandRunner
   /** The hosts of the URL. Empty for the application's client. */
   readonly address: string
-  /** The database of the URL. Absent for the application's client. */
-  readonly database?: string
+  /** Undefined until a Mongoose connection has opened. */
+  readonly database?: string | undefined
   readonly collection: string
   readonly prefix: string
 }
@@ -39,7 +39,16 @@ export function resolveMongodbOptions({ url, client }: CommonStoreOptions, optio
     throw new LockOptionError('mongodb.collection', collection, 'must be a collection name of at most 120 characters, without $')
   }
   const getDb = url === undefined ? toDbGetter(client) : undefined
-  if (getDb !== undefined) return { createRunner: () => new ClientRunner(getDb), address: '', collection, prefix }
+  if (getDb !== undefined)
+    return {
+      createRunner: () => new ClientRunner(getDb),
+      address: '',
+      get database() {
+        return getDb()?.databaseName
+      },
+      collection,
+      prefix,
+    }
   const text = (toUrlText(url) as string).replace(/^[^:]+/, (scheme) => scheme.toLowerCase())
   const [, address] = URL_PATTERN.exec(text) ?? []
   if (address === undefined) throw new LockOptionError('url', REDACTED, INVALID_URL)

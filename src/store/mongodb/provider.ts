@@ -24,6 +24,6 @@ export const mongodbProvider: StoreProvider<MongodbStoreOptions, MongodbSettings
   detectClient: (value) => toDbGetter(value) && 'client',
   resolve: (options, prefix) => validation().resolveMongodbOptions(options, options.mongodb, prefix),
   open: (settings) => store().openMongodbStore(settings),
-  describe: ({ address, database, prefix }) => ({ ...(address && { servers: address.split(','), database }), prefix }),
+  describe: ({ address, database, prefix }) => ({ ...(address && { servers: address.split(',') }), ...(database && { database }), prefix }),
   toWorkerConfig: ({ prefix }, { url, mongodb }) => ({ options: { url: toUrlText(url), prefix, mongodb } }),
 }
