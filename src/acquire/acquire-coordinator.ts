@@ -149,7 +149,8 @@ export class AcquireCoordinator {
     const slot = this.slotsById.get(id)
     if (slot === undefined) return
     slot.isContended = true
-    this.queues.getForClaim(slot.pending)?.setContended(true)
+    // A request in flight may have competed with the others all along.
+    this.queues.getForClaim(slot.pending)?.setContended(true, slot.isIdle ? undefined : slot.sentAtMs)
   }
 
   onLeaseEnd(id: string, atMs: number): void {

@@ -139,9 +139,9 @@ export class WaitQueue {
     for (const slot of this.slots) if (slot.failureCount > 0) this.send(slot)
   }
 
-  setContended(isContended: boolean): void {
+  setContended(isContended: boolean, sinceMs?: number): void {
     if (!isContended) this.contention = 'none'
-    else if (typeof this.contention !== 'number') this.contention = this.scheduler.clock.now()
+    else if (typeof this.contention !== 'number') this.contention = sinceMs ?? this.scheduler.clock.now()
   }
 }
 

@@ -20,6 +20,9 @@ const MIN_DELAY_MS = 2
 const MAX_DELAY_MS = 100
 /** Waiters far back poll less often, or a long queue would leave the server no time for its handoffs. */
 const DELAY_PER_POSITION_MS = 10
+/** In a slower queue, the delay for each position is this fraction of the last measured turn, up to the limit. */
+const TURN_FRACTION = 0.8
+const MAX_DELAY_PER_POSITION_MS = 30
 const MAX_KEYS_PER_READ = 500
 
 interface Watch {
@@ -27,6 +30,8 @@ interface Watch {
   readonly changedAtMs: number
   /** The number of waiters ahead of the first local one. */
   readonly position: number
+  /** How long the queue last took to advance by one position. 0 until it has. */
+  readonly turnMs: number
 }
 
 /** Records that are polled together. */
@@ -65,7 +70,10 @@ export class RecordWatcher {
     const position = group === this.held ? 0 : (row.queue as string).slice(0, Math.min(...offsets)).split('],[').length - 1
     // Renewals and heartbeats do not move the queue.
     const hasMoved = previous?.position !== position || getHolderToken(previous.row) !== getHolderToken(row)
-    const watch = { row, position, changedAtMs: hasMoved ? systemClock.now() : previous.changedAtMs }
+    const turnCount = (previous?.position ?? 0) - position
+    const turnMs =
+      previous !== undefined && turnCount > 0 ? (systemClock.now() - previous.changedAtMs) / turnCount : (previous?.turnMs ?? 0)
+    const watch = { row, position, turnMs, changedAtMs: hasMoved ? systemClock.now() : previous.changedAtMs }
     group.watches.set(key, watch)
     this.schedule(group, this.getDelayMs(group, watch))
   }
@@ -108,11 +116,12 @@ export class RecordWatcher {
     }
   }
 
-  private getDelayMs(group: Group, { changedAtMs, position }: Watch): number {
+  private getDelayMs(group: Group, { changedAtMs, position, turnMs }: Watch): number {
     const { checkEveryMs } = this.context
     if (group === this.held) return checkEveryMs
     const adaptiveMs = Math.min((systemClock.now() - changedAtMs) * WAIT_FRACTION, MAX_DELAY_MS)
-    return Math.max(MIN_DELAY_MS, adaptiveMs, Math.min(position * DELAY_PER_POSITION_MS, checkEveryMs / 2))
+    const stepMs = Math.min(Math.max(DELAY_PER_POSITION_MS, TURN_FRACTION * turnMs), MAX_DELAY_PER_POSITION_MS)
+    return Math.max(MIN_DELAY_MS, adaptiveMs, Math.min(position * stepMs, checkEveryMs / 2))
   }
 
   private schedule(group: Group, delayMs: number): void {

@@ -393,9 +393,10 @@ export class LockStateMachine {
     return this.context.detectsExit?.(session) ? session : undefined
   }
 
-  private toGrant({ fencingToken, expiresAtMs }: HolderEntry, nowMs: number): Grant {
+  private toGrant({ fencingToken, sinceMs, expiresAtMs }: HolderEntry, nowMs: number): Grant {
     // Reserved tokens are counted by the clock. After several grants in one microsecond the tokens are ahead of it, so none are reserved.
-    const allowsHandoff = fencingToken <= this.context.toEpochUs(nowMs)
+    // The time of this process may lag more than that of the one that wrote the grant.
+    const allowsHandoff = fencingToken <= this.context.toEpochUs(Math.max(nowMs, sinceMs))
     return { fencingToken, validUntilMs: toReplyExpiryMs(expiresAtMs), othersWait: this.state.queue.length > 0, allowsHandoff }
   }
 

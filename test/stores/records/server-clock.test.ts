@@ -160,3 +160,15 @@ test('large results displace older rows from the cache', async () => {
   expect(await store.release('k', 'a.1')).toEqual({ status: 'released' })
   expect(backend.read).toHaveBeenCalledTimes(1)
 })
+
+test('a waiter may hand off a grant from a process whose estimate of the time was later', async () => {
+  const [holder, waiter] = [await open(), await open()]
+  await expectGrant(holder.store, 'a.1')
+  await waiter.request('b.1', true)
+  waiter.interruptRead(() => {
+    localMs += 10
+    return holder.store.release('k', 'a.1')
+  })
+  localMs += 1_001
+  expect((await expectGrant(waiter.store, 'b.1')).allowsHandoff).toBe(true)
+})
