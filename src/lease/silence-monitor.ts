@@ -13,6 +13,7 @@ const SILENCE_MS = 2_000
 const IDLE_MS = 10_000
 
 interface Watch extends HeapEntry, Timer {
+  readonly silenceMs: number
   readonly onSilence: (cause: StoreFailure | undefined) => void
 }
 
@@ -20,16 +21,16 @@ export class SilenceMonitor {
   private readonly timer: DeadlineTimer<Watch>
 
   constructor(
-    private readonly store: Pick<LockStore, 'lastReplyAtMs' | 'lastError'>,
+    private readonly store: Pick<LockStore, 'lastReplyAtMs' | 'lastError' | 'reconnectIfSilent'>,
     private readonly clock: Clock,
   ) {
     this.timer = new DeadlineTimer(clock, () => this.check())
   }
 
   /** Calls `onSilence` once the server is silent, but not before `dueMs`. Does nothing if the store does not report its replies. */
-  watch(dueMs: number, onSilence: Watch['onSilence']): Timer | undefined {
+  watch(dueMs: number, onSilence: Watch['onSilence'], silenceMs = SILENCE_MS): Timer | undefined {
     if (this.store.lastReplyAtMs === undefined) return undefined
-    const watch: Watch = { dueMs, heapIndex: -1, onSilence, cancel: () => this.timer.remove(watch) }
+    const watch: Watch = { dueMs, heapIndex: -1, silenceMs, onSilence, cancel: () => this.timer.remove(watch) }
     this.timer.set(watch, dueMs)
     return watch
   }
@@ -37,7 +38,14 @@ export class SilenceMonitor {
   /** Limits a request of a single attempt. On an idle store, only the timeouts of the store apply. */
   watchAttempt(onSilence: Watch['onSilence']): Timer | undefined {
     const nowMs = this.clock.now()
-    return nowMs - (this.store.lastReplyAtMs ?? nowMs) < IDLE_MS ? this.watch(nowMs + SILENCE_MS, onSilence) : undefined
+    const { lastReplyAtMs } = this.store
+    if (lastReplyAtMs === undefined || nowMs - lastReplyAtMs >= IDLE_MS) return undefined
+    const onHalfTime = () => {
+      timer = this.watch(this.clock.now() + SILENCE_MS / 2, onSilence)
+      this.store.reconnectIfSilent?.()
+    }
+    let timer = this.watch(nowMs + SILENCE_MS / 2, onHalfTime, SILENCE_MS / 2)
+    return { cancel: () => timer?.cancel() }
   }
 
   close(): void {
@@ -49,8 +57,8 @@ export class SilenceMonitor {
     for (let watch = this.timer.first; watch !== undefined && watch.dueMs <= nowMs; watch = this.timer.first) {
       const lateMs = nowMs - watch.dueMs
       // After a blocked event loop, the request may be unsent, or its reply unread.
-      const graceMs = lateMs > STALL_THRESHOLD_MS ? Math.min(lateMs, SILENCE_MS) : 0
-      const dueMs = Math.max(nowMs + graceMs, (this.store.lastReplyAtMs ?? 0) + SILENCE_MS)
+      const graceMs = lateMs > STALL_THRESHOLD_MS ? Math.min(lateMs, SILENCE_MS / 2) : 0
+      const dueMs = Math.max(nowMs + graceMs, (this.store.lastReplyAtMs ?? 0) + watch.silenceMs)
       if (dueMs > nowMs) this.timer.set(watch, dueMs)
       else {
         watch.cancel()

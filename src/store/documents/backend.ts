@@ -125,6 +125,7 @@ export interface DocumentBackend {
   readonly guardRow?: ((name: string, mark: (id: string) => Promise<boolean>) => GuardRow) | undefined
   /** Whether a transaction still keeps the lock from changing hands. It costs one statement. See {@link DocumentUpdate.guardMark}. */
   isGuarded?(name: string, guardMark: number | undefined): Promise<boolean>
+  readonly reconnectIfSilent?: LockStore['reconnectIfSilent']
   readonly load?: LockStore['load']
   close(): Promise<void>
 }

@@ -106,6 +106,10 @@ export class DocumentStore implements LockStore {
     return this.backend.lastError
   }
 
+  reconnectIfSilent(): void {
+    this.backend.reconnectIfSilent?.()
+  }
+
   async listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     this.assertOpen()
     this.listeners.set(session, listener)

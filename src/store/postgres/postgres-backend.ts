@@ -35,6 +35,7 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
   readonly hasMonotonicClock = false
   readonly isPlain = false
   readonly isValueError = isValueError
+  readonly reconnectIfSilent = () => this.connections.connection.reconnectIfSilent()
   private readonly connections: StoreConnections
   private readonly serverClock = new ServerClock(MAX_SAMPLE_AGE_MS)
   private readonly updater = new RowUpdater(this, this.serverClock)

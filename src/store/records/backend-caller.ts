@@ -3,6 +3,7 @@
 import { runOutsideContext } from '../../util/async/context.js'
 import { createKeepAliveToggle, KeepAlive } from '../../util/process/keep-alive.js'
 import { STALL_THRESHOLD_MS, systemClock, type Timer } from '../../util/time/clock.js'
+import { ReplyTimes } from '../reply-times.js'
 import { closedFailure, StoreFailure } from '../store.js'
 import type { BuiltInBackend } from './backend.js'
 
@@ -32,6 +33,7 @@ export class BackendCaller {
   /** Until when the oldest call was waiting for an earlier one, or for a connection. */
   private queuedUntilMs = 0
   private timer: Timer | undefined
+  private readonly replyTimes = new ReplyTimes()
   private awaitedCount = 0
   private lastProgressMs = 0
   private disconnectedAtMs = Number.NEGATIVE_INFINITY
@@ -68,6 +70,14 @@ export class BackendCaller {
     }
   }
 
+  /** See `LockStore.reconnectIfSilent()`. */
+  reconnectIfSilent(): void {
+    const nowMs = systemClock.now()
+    const silentMs = this.pending.size === 0 || this.backend.isConnecting ? 0 : nowMs - this.lastProgressMs
+    if (this.backend.disconnect === undefined || !this.replyTimes.takeSuspicion(silentMs, nowMs)) return
+    for (const { sentMs, reject } of this.pending) reject(this.onTimeout(sentMs, silentMs))
+  }
+
   close(): void {
     this.isClosed = true
     this.keepAlive.close()
@@ -88,7 +98,10 @@ export class BackendCaller {
         // A connection that the task opens must not retain the caller's context.
         runOutsideContext(task).then(resolve, reject)
       })
-      this.lastReplyAtMs = this.lastProgressMs = systemClock.now()
+      const nowMs = systemClock.now()
+      // The first reply includes the time to load the driver.
+      if (this.lastReplyAtMs !== undefined) this.replyTimes.record(nowMs - sentMs, nowMs)
+      this.lastReplyAtMs = this.lastProgressMs = nowMs
       if (call === this.pending.values().next().value) this.queuedUntilMs = this.lastReplyAtMs
       this.setFailure(undefined)
       return result
@@ -117,13 +130,13 @@ export class BackendCaller {
     })
   }
 
-  private onTimeout(sentMs: number): StoreFailure {
+  private onTimeout(sentMs: number, silentMs = TIMEOUT_MS): StoreFailure {
     // An earlier timeout may have replaced the connection of this call already.
     if (sentMs >= this.disconnectedAtMs) {
       this.disconnectedAtMs = systemClock.now()
       this.backend.disconnect?.()
     }
-    return this.createTimeoutFailure(TIMEOUT_MS)
+    return this.createTimeoutFailure(silentMs)
   }
 
   private setFailure(failure: StoreFailure | undefined): void {

@@ -58,6 +58,7 @@ class RecordEngine implements DocumentBackend, RowStorage {
   readonly canNotify = true
   readonly isPlain = true
   readonly guardRow: DocumentBackend['guardRow']
+  readonly reconnectIfSilent = () => this.caller.reconnectIfSilent()
   readonly load = () => this.backend.load?.()
   private readonly serverClock = new ServerClock(MAX_SAMPLE_AGE_MS)
   private readonly updater = new RowUpdater(this, this.serverClock)

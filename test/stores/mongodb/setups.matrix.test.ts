@@ -7,7 +7,6 @@ import { guard } from '../../../src/fence/index.js'
 import { createTempDir } from '../../support/file/temp-dir.js'
 import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
-import { skipAhead } from '../../support/real-clocks.js'
 import { expectPermanentError } from '../../support/servers/postgres-locks.js'
 import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { PASSWORD } from '../../support/servers/postgres-server.js'
@@ -73,8 +72,6 @@ test("removes a dead connection from the application's pool", async () => {
   const locksmith = create({ client: connect(target.server.url({ port: proxy.port }), { maxPoolSize: 1 }) })
   await locksmith.using('dead', () => {})
   proxy.abandonConnections()
-  // Only after an idle period does a single attempt wait for a new connection.
-  await skipAhead(11_000)
   expect(await locksmith.tryAcquire('dead')).not.toBeNull()
 })
 

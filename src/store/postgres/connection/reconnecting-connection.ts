@@ -4,6 +4,7 @@ import { withTimeout } from '../../../util/async/timeout.js'
 import { createKeepAliveToggle, KeepAlive } from '../../../util/process/keep-alive.js'
 import { systemClock } from '../../../util/time/clock.js'
 import { AbortController } from '../../../util/time/native-timers.js'
+import { ReplyTimes } from '../../reply-times.js'
 import { closedFailure, type StoreFailure } from '../../store.js'
 import type { ConnectFunction, DriverConnection, PostgresRow, SqlParameters } from '../drivers/driver-connection.js'
 import { isPoolerError, needsNewConnection, toRejectedLogin } from '../failures.js'
@@ -37,6 +38,7 @@ export class ReconnectingConnection {
   private readonly dropCauses = new WeakMap<DriverConnection, StoreFailure>()
   /** When each connection last finished a task. Its statements run in order, so a later task was only queued until then. */
   private readonly finishTimesMs = new WeakMap<DriverConnection, number>()
+  private readonly replyTimes = new ReplyTimes()
   private hasLoggedIn = false
   private firstPoolerErrorMs: number | undefined
   private inFlight = 0
@@ -112,6 +114,13 @@ export class ReconnectingConnection {
   reconnectWith(connect: ConnectFunction): void {
     this.connect = connect
     if (this.current !== undefined) this.drop(this.current, this.translateError(new Error('the connection was replaced')))
+  }
+
+  /** See `LockStore.reconnectIfSilent()`. */
+  reconnectIfSilent(): void {
+    const { current, unresponsiveMs } = this
+    if (current === undefined || !this.replyTimes.takeSuspicion(unresponsiveMs, systemClock.now())) return
+    this.drop(current, this.translateError(new Error(`no response for ${(unresponsiveMs / 1_000).toFixed(1)} s`)))
   }
 
   close(): void {
@@ -215,8 +224,10 @@ export class ReconnectingConnection {
   }
 
   private onReply(): void {
-    this.lastProgressMs = systemClock.now()
-    this.lastReplyAtMs = this.lastProgressMs
+    const nowMs = systemClock.now()
+    // The first reply includes the time to load the driver.
+    if (this.lastReplyAtMs !== undefined) this.replyTimes.record(nowMs - this.lastProgressMs, nowMs)
+    this.lastReplyAtMs = this.lastProgressMs = nowMs
   }
 
   private drop(connection: DriverConnection, failure: StoreFailure): void {

@@ -1,6 +1,7 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { ReplyTimes } from '../../../../src/store/reply-times.js'
 import { systemClock } from '../../../../src/util/time/clock.js'
 import { getRejection, useLocksmiths } from '../../../support/locksmiths.js'
 import { skipAhead } from '../../../support/real-clocks.js'
@@ -53,7 +54,7 @@ describe('an error', () => {
 describe('a statement that is lost with its connection', () => {
   test('is repeated after a gateway has silently dropped the connection', async () => {
     const { proxy, locksmith } = await connectThroughProxy()
-    // A single attempt waits for a new connection only if the store was idle.
+    // On a store that is in use, a single attempt would reconnect earlier.
     await skipAhead(10_000)
     // Connecting may take longer on a loaded machine than a statement that has timed out would wait.
     const after = systemClock.after.bind(systemClock)
@@ -64,6 +65,15 @@ describe('a statement that is lost with its connection', () => {
     await until(() => spy.mock.calls.filter(([ms]) => ms === 5_000).length >= 2, { description: 'both statements are in flight' })
     await skipAhead(5_000)
     expect(await settles(calls)).toMatchObject([{ state: 'held' }, { held: [] }])
+  })
+
+  test('is repeated in time for a single attempt', async () => {
+    const { proxy, locksmith } = await connectThroughProxy()
+    // A loaded machine would look like a slow server.
+    const spy = vi.spyOn(ReplyTimes.prototype, 'takeSuspicion').mockReturnValueOnce(true)
+    onTestFinished(() => spy.mockRestore())
+    proxy.abandonConnections()
+    expect(await locksmith.tryAcquire('k')).toMatchObject({ state: 'held' })
   })
 
   test('has its result, and takes effect once, if only the reply was lost', async () => {
