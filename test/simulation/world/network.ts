@@ -5,7 +5,7 @@ import type { SimulatedProcess } from './process.js'
 import type { Period, World } from './world.js'
 
 /** The longest delay of one message, or of one step of a request. */
-export const MAX_DELAY_MS = 8_000
+const MAX_DELAY_MS = 8_000
 
 /** The server's work on one request. Other requests can run at each `yield`, which may give a minimum delay in milliseconds. */
 export type Steps<T> = Generator<number | undefined, T>
