@@ -44,6 +44,9 @@ const TOKEN_RETENTION_MS = 3_600_000
 /** How long an id is rejected if it was canceled before its request arrived. */
 const TOMBSTONE_TTL_MS = 30_000
 
+/** Ends a cached result at once. The current time would not: another process may know only an earlier bound of it. */
+const EXPIRED_MS = 0
+
 /** A waiter's request counts as recent for this fraction of the claim window. */
 const RECENT_REQUEST_FRACTION = 1 / 20
 
@@ -166,7 +169,7 @@ export class LockStateMachine {
 
   /** Unlike the end of a lease, this time is not reported to the caller, so it must never be early. */
   private getKeepEndMs(nowMs: number, keepMs: number): number {
-    return keepMs > 0 ? nowMs + keepMs + (this.context.clockLagMs ?? 0) : nowMs
+    return keepMs > 0 ? nowMs + keepMs + (this.context.clockLagMs ?? 0) : EXPIRED_MS
   }
 
   /** Extends a lease to `expiresAtMs`, but never shortens it. Returns the expiry for the reply. */
@@ -237,7 +240,7 @@ export class LockStateMachine {
     const { cachedResult } = this.state
     if (cachedResult === undefined || (text !== undefined && cachedResult.text !== text)) return false
     const wasFresh = nowMs < cachedResult.freshUntilMs
-    cachedResult.freshUntilMs = nowMs
+    cachedResult.freshUntilMs = EXPIRED_MS
     cachedResult.retainUntilMs = Math.min(cachedResult.retainUntilMs, nowMs + this.context.waiterTtlMs)
     return wasFresh
   }

@@ -83,6 +83,18 @@ test.each([
   expect((await third.store.query({ name: 'k' })).held).toMatchObject([{ id: 'a.1' }])
 })
 
+test.each([
+  ['was forgotten', 60_000],
+  ['has no keepMs', 0],
+])('a time that is truncated to milliseconds does not revive a result that %s', async (_, keepMs) => {
+  const [runner, other] = [await open(), await open()]
+  other.backend.read.mockImplementationOnce(async (keys) => ({ records: find(keys), nowMs: localMs + offsetMs - 0.9 }))
+  await expectGrant(runner.store, 'a.1')
+  await runner.store.release('k', 'a.1', { outcome: { text: 'result', keepMs } })
+  if (keepMs > 0) await runner.store.forget?.('k')
+  await expectGrant(other.store, 'b.1', { acceptCachedResult: true })
+})
+
 test('a late read does not shorten a cached result', async () => {
   const [runner, other] = [await open(), await open()]
   other.interruptRead(async () => {
