@@ -276,13 +276,13 @@ export function testContention(
   expectClean = async (): Promise<void> => {},
 ): void {
   const contended = canChangeLimit ? [...CONTENDED, ...WITH_TWO_LIMITS] : CONTENDED
-  test.each(contended)('preserves mutual exclusion when both versions contend for %s', async (_label, getRecipe, limit) => {
+  test.each(contended)('preserves mutual exclusion when both versions contend for %s', async (name, getRecipe, limit) => {
     const { older, newer } = getVersions()
     const workers = [older.worker, newer.worker]
     const historyFile = createTempFile('witness')
     const tail = new HistoryTail(historyFile)
     onTestFinished(() => tail.close())
-    const job = { names: ['n'], claims: 4, forMs: 600_000, thinkMs: 1, witnessFile: historyFile }
+    const job = { names: [name], claims: 4, forMs: 600_000, thinkMs: 1, witnessFile: historyFile }
     const reports = startCycles(workers, (i) => ({ ...job, recipe: getRecipe(i === 0) }))
     const countAlternations = () => {
       tail.read()
@@ -294,8 +294,8 @@ export function testContention(
     expectNoFailures(await reports)
     tail.read()
     expect(checkIntervals(tail.records, limit).violations).toEqual([])
-    // Aborted claims are canceled in the background. A remaining reader would conflict with the semaphore of the next test.
-    await observer.waitUntilUnused('n')
+    // Aborted claims are canceled in the background.
+    await observer.waitUntilUnused(name)
     await expectClean()
   })
 }
