@@ -133,7 +133,7 @@ export class Lease implements HeapEntry {
   /** For stores that detect process exit: returns the session that the lock is bound to. */
   getOwnerBinding(session: string): OwnerBinding {
     if (this.isDetached) return { session: undefined }
-    return { session, keepForMs: this.willRenew ? this.clampToMaxHold(Number.POSITIVE_INFINITY) : undefined }
+    return { session, keepForMs: this.willRenew ? this.clampTtlMs(Number.POSITIVE_INFINITY) : undefined }
   }
 
   /** The lock's id in the store. */
@@ -240,15 +240,21 @@ export class Lease implements HeapEntry {
   renewalTtlMs(): number {
     const { ttlMs } = this.terms
     if (this.sharedGrant.validUntilMs === Number.POSITIVE_INFINITY) return VERIFY_TTL_MS
-    if (this.willRenew) return this.clampToMaxHold(ttlMs)
+    if (this.willRenew) return this.clampTtlMs(ttlMs)
     // This does not extend the lease either, but the reply confirms how long it lasts.
-    if (this.mayHaveExpired) return Math.max(1, Math.floor(this.sharedGrant.validUntilMs - this.clock.now()))
+    if (this.mayHaveExpired) return this.clampTtlMs(VERIFY_TTL_MS)
     return this.isProvisional ? Math.max(1, Math.floor(ttlMs - (this.clock.now() - this.grantedAtMs))) : VERIFY_TTL_MS
   }
 
-  /** Limits a TTL to what `maxHoldMs` still allows. The minimum is 1 ms, which leaves the current lease unchanged. */
-  clampToMaxHold(leaseMs: number): number {
-    return Math.max(1, Math.floor(Math.min(leaseMs, this.grantedAtMs + this.terms.maxHoldMs - this.clock.now())))
+  /**
+   * Limits a TTL to what `maxHoldMs` still allows. The minimum is 1 ms, which leaves the current lease unchanged. After a possible suspend,
+   * the reply replaces the current lease, so the minimum is what seems to remain of that.
+   */
+  clampTtlMs(ttlMs: number): number {
+    const nowMs = this.clock.now()
+    const { validUntilMs } = this.sharedGrant
+    const minMs = this.getLatestPossibleNowMs(nowMs) > nowMs && Number.isFinite(validUntilMs) ? validUntilMs - nowMs : 0
+    return Math.max(1, Math.floor(Math.min(Math.max(ttlMs, minMs), this.grantedAtMs + this.terms.maxHoldMs - nowMs)))
   }
 
   /** Sets the shared token of several locks, which the store has confirmed. It is reported again, in case a failover has lost it. */

@@ -168,7 +168,7 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
     const checkedMs = this.warnings.run(() => checkTtlMs(ttlMs))
     this.assertNotLost()
     const { name, minReplicas } = this.#lease.terms
-    const leaseMs = this.#lease.clampToMaxHold(checkedMs)
+    const leaseMs = this.#lease.clampTtlMs(checkedMs)
     try {
       const reply = await this.#services.store.renew(name, this.#lease.id, leaseMs, undefined, minReplicas)
       if (reply.status === 'lost') this.#services.leaseManager.handleLost(this.#lease)

@@ -79,6 +79,18 @@ test('renews a lock with autoExtend: false only for its remaining duration', asy
   expect(lock.state).toBe('lost')
 })
 
+test('keeps the length that extend() gave a lease', async () => {
+  const lock = await hold()
+  const extending = lock.extend(4 * TTL_MS)
+  await fixture.store.take('renew').reply(held(4 * TTL_MS))
+  await extending
+  await clock.addGap(HOUR_MS)
+  await clock.detectGap()
+  const renewal = fixture.store.take('renew')
+  await renewal.reply(held(renewal.args[2]))
+  expect(lock.remainingMs).toBeGreaterThan(3.9 * TTL_MS)
+})
+
 test('ignores the reply to a renewal that was sent before the suspend, and renews again', async () => {
   const lock = await hold()
   await clock.advance(TTL_MS / 3)
