@@ -1,11 +1,12 @@
-/** Acquires and inspects a lock, which consists of a claim and a lock directory. */
+/** Acquires and checks a lock, which consists of a lock directory and, where possible, a claim. */
 
 import { resolve } from 'node:path'
 import { Claim } from './claim.js'
 import { HeldLock } from './held-lock.js'
+import { inspect } from './inspect.js'
 import { LockDirectory } from './lock-directory.js'
 import { createError, type Settings } from './options.js'
-import { call, hasCode, orNull, type Steps } from './steps.js'
+import { call, hasCode, retryOnce, type Steps } from './steps.js'
 import type { Holder } from './types.js'
 
 export function* resolveFile(file: string, { realpath }: Settings): Steps<string> {
@@ -30,28 +31,29 @@ export function* acquire(path: string, settings: Settings, isSync: boolean): Ste
 }
 
 function* acquireOnce(file: string, settings: Settings, isSync: boolean): Steps<HeldLock> {
-  const { claim, directory } = getParts(file, settings)
+  const directory = getDirectory(file, settings)
+  const claim = new Claim(directory)
   const createLockedError = (holder: Holder) => createError('ELOCKED', 'Lock file is already being held', { file, holder })
-  const holder = yield* claim.tryCreate(settings.metadata)
-  if (holder !== null) throw createLockedError(holder)
   try {
-    if (!(yield* directory.tryCreate())) throw createLockedError({})
+    const holder = yield* claim.tryPublish(settings.metadata)
+    if (holder !== null) throw createLockedError(holder)
+    if (!(yield* directory.tryCreate(claim.isPublished))) throw createLockedError({})
     if (settings.signal?.aborted) yield* directory.remove()
     throwIfAborted(settings.signal)
   } catch (error) {
-    yield* orNull(claim.withdraw())
+    yield* claim.withdraw()
     throw error
   }
   return new HeldLock(file, settings, claim, directory, isSync)
 }
 
 export function* findHolder(path: string, settings: Settings): Steps<Holder | null> {
-  const { claim, directory } = getParts(yield* resolveFile(path, settings), settings)
-  return (yield* claim.findHolder()) ?? ((yield* directory.getStatus()) === 'held' ? {} : null)
+  const directory = getDirectory(yield* resolveFile(path, settings), settings)
+  return (yield* retryOnce(() => inspect(directory))).holder
 }
 
-function getParts(file: string, { lockfilePath = `${file}.lock`, staleMs }: Settings): { claim: Claim; directory: LockDirectory } {
-  return { claim: new Claim(lockfilePath, staleMs), directory: new LockDirectory(lockfilePath, staleMs) }
+function getDirectory(file: string, { lockfilePath = `${file}.lock`, staleMs }: Settings): LockDirectory {
+  return new LockDirectory(lockfilePath, staleMs)
 }
 
 function throwIfAborted(signal: AbortSignal | undefined): void {

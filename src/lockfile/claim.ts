@@ -1,76 +1,81 @@
 /**
- * The file `<file>.lock.owner/<id>.claim`, which excludes our own processes and describes the holder. `model/lockfile.pml` checks the steps.
+ * The file `<file>.lock.owner/._<id>.claim`, which excludes our own processes and describes the holder. `model/lockfile.pml` checks the steps.
  *
  * A claim appears together with its directory, through a rename, which fails while another claim is there. An ID is never reused, and
  * `rmdir` removes only an empty directory. So a slow process that removes a dead claim cannot harm its successor. A recursive removal could.
  */
 
-import { constants, type Stats } from 'node:fs'
+import fs, { type Stats } from 'node:fs'
 import { dirname, join, sep } from 'node:path'
-import { attempt, getIdentity, type Identity, isAlive, OPEN_SUFFIX, openLivenessFile } from './liveness.js'
-import { readStats } from './lock-directory.js'
-import { createError } from './options.js'
-import { call, hasCode, orNull, type Steps } from './steps.js'
+import { CLAIM_SUFFIX, type ClaimRecord, FORMAT, inspect, OWNER_SUFFIX } from './inspect.js'
+import { getIdentity, type Handle, OPEN_SUFFIX, openHandle } from './liveness.js'
+import { type LockDirectory, readStats } from './lock-directory.js'
+import { call, hasCode, orNull, retryOnce, type Steps } from './steps.js'
 import type { Holder } from './types.js'
 
-/** One line of JSON in a claim. The last complete line counts, and unknown members are ignored. */
-interface ClaimRecord extends Partial<Identity>, Holder {
-  readonly v?: number
-  readonly stale?: number
-}
-
-const FORMAT = 1
-const SUFFIX = '.claim'
-/** A round is repeated only if another process has both taken and given up the claim meanwhile, or if an error may be transient. */
+/** A round is repeated if another process has both published and withdrawn a claim meanwhile, and after an error. */
 const MAX_ROUNDS = 10
 
 export class Claim {
+  /** Otherwise, the holder has only the lease of the lock directory. */
+  isPublished = false
   private readonly id = `${process.pid}-${process.hrtime.bigint().toString(36)}-${Math.random().toString(36).slice(2)}`
+  /** Package managers never pack a file with this prefix. */
+  private readonly name = `._${this.id}${CLAIM_SUFFIX}`
   private readonly acquiredAt = Date.now()
-  private readonly dir: string
-  private readonly path: string
-  private closeLivenessFile: (() => void) | undefined
+  private readonly ownerDir: string
+  /** The directory that contains the claim: first a draft, and then `.owner`. */
+  private dir: string | undefined
+  private handle: Handle | undefined
 
-  constructor(
-    lockPath: string,
-    private readonly staleMs: number,
-  ) {
-    this.dir = `${lockPath}.owner`
-    this.path = this.dir + sep + this.id + SUFFIX
+  constructor(private readonly directory: LockDirectory) {
+    this.ownerDir = directory.path + OWNER_SUFFIX
   }
 
-  /** Returns null on success, and otherwise the holder. Call it only once, because other processes may have condemned the ID since. */
-  *tryCreate(metadata: unknown): Steps<Holder | null> {
-    for (let round = 1; ; round++) {
-      const entries = yield* this.list()
-      const holder = yield* this.findHolderIn(entries)
+  private get path(): string {
+    return this.dir + sep + this.name
+  }
+
+  /** Returns the holder, or null if the claim was published or cannot be. Call it only once: others may have condemned the ID since. */
+  *tryPublish(metadata: unknown): Steps<Holder | null> {
+    // The directory is usually missing, and an error takes longer to create than this call.
+    const seemsFree = !(yield* orNull(call<Stats | undefined>('lstat', this.ownerDir, { throwIfNoEntry: false })))
+    for (let round = 1; round <= MAX_ROUNDS; round++) {
+      const { holder = null, entries, move } = round === 1 && seemsFree ? {} : yield* retryOnce(() => inspect(this.directory))
       if (holder !== null) return holder
-      if (entries !== null) yield* this.removeAbandoned(entries)
-      const error = yield* this.publish(metadata)
-      if (error === undefined) break
-      // On Windows, a deleted claim can remain until another process has finished reading it.
-      const isOccupied = entries?.[0] || hasCode(error, 'ENOTEMPTY', 'EEXIST')
-      // Windows and sticky directories report another claim as a missing permission. If none shows up, the error is what it says.
-      if (!isOccupied && (round === MAX_ROUNDS || !hasCode(error, 'EPERM', 'EBUSY', 'EACCES'))) throw error
-      if (round === MAX_ROUNDS) return {}
-      if (round > 1) yield Math.random() * 4 * round
+      try {
+        if (entries && !(yield* this.removeAbandoned(entries, move))) break
+        if (this.dir === undefined) yield* this.writeDraft(metadata)
+      } catch (error) {
+        // The dead holder's lock directory has the same owner as its claim, so waiting until it is stale would not help.
+        if (round === MAX_ROUNDS && move !== undefined && hasCode(error, 'EPERM')) throw this.directory.createPermissionError()
+        yield* this.withdraw()
+        continue
+      }
+      const error = yield* this.renameDraft(this.ownerDir)
+      this.isPublished = error === undefined
+      if (this.isPublished) return null
+      // A clean-up has removed the draft, or something else has the name.
+      if (hasCode(error, 'ENOENT', 'ENOTDIR', 'ENAMETOOLONG')) yield* this.withdraw()
+      // If another name is accepted, the errors came from other claims. Their codes do not tell.
+      else if (round === MAX_ROUNDS && (yield* this.renameDraft(`${this.dir}-2`)) === undefined) return {}
+      // On Windows, a virus scanner may have the draft open, and a deleted claim remains until its last reader has closed it.
+      else if (round > 1 && hasCode(error, 'EPERM', 'EBUSY', 'EACCES')) yield Math.random() * 4 * round
     }
-    this.closeLivenessFile = openLivenessFile(this.path)
+    yield* this.withdraw()
     return null
   }
 
-  /** Returns the holder of a valid claim. Writes nothing. */
-  *findHolder(): Steps<Holder | null> {
-    return yield* this.findHolderIn(yield* this.list())
-  }
-
-  *touch(timeSeconds: number): Steps<void> {
-    yield* call('utimes', this.path, timeSeconds, timeSeconds)
+  /** Returns whether there still is a claim. */
+  *touch(): Steps<boolean> {
+    const timeSeconds = this.directory.nowMs / 1_000
+    return this.isPublished && (yield* orNull(call('utimes', this.path, timeSeconds, timeSeconds))) !== null
   }
 
   /** Without `O_CREAT`, because the directory may have a new owner. The first newline ends a line that a failed write has left. */
   *setMetadata(metadata: unknown): Steps<void> {
-    const fd = yield* call<number>('open', this.path, constants.O_WRONLY | constants.O_APPEND)
+    if (!this.isPublished) return
+    const fd = yield* call<number>('open', this.path, fs.constants.O_WRONLY | fs.constants.O_APPEND)
     try {
       yield* call('writeFile', fd, `\n${this.toLine(metadata)}`)
     } finally {
@@ -78,93 +83,59 @@ export class Claim {
     }
   }
 
+  /** Never fails: a claim that stays behind is void once its handle is closed, or else becomes stale. */
   *withdraw(): Steps<void> {
-    if (this.closeLivenessFile !== undefined) {
-      this.closeLivenessFile()
-      this.closeLivenessFile = undefined
-      yield* orNull(call('unlink', this.path + OPEN_SUFFIX))
-    }
-    yield* orNull(call('unlink', this.path), 'ENOENT')
+    const { dir, path, handle } = this
+    if (dir === undefined) return
+    this.dir = this.handle = undefined
+    if (handle !== undefined) yield* orNull(handle.close(path))
+    yield* orNull(retryOnce(() => call('unlink', path)))
     // A successor may have replaced the empty directory.
-    yield* orNull(call('rmdir', this.dir))
+    yield* orNull(call('rmdir', dir))
   }
 
-  private *list(): Steps<string[] | null> {
-    // The directory is usually missing, and an error takes longer to create than this call.
-    if (!(yield* orNull(call<Stats | undefined>('lstat', this.dir, { throwIfNoEntry: false }), 'ENOENT'))) return null
-    return yield* orNull(call<string[]>('readdir', this.dir), 'ENOENT')
-  }
-
-  private *findHolderIn(entries: readonly string[] | null): Steps<Holder | null> {
-    for (const entry of entries?.filter((name) => name.endsWith(SUFFIX)) ?? []) {
-      const path = join(this.dir, entry)
-      const record = parseClaim((yield* orNull(call<string>('readFile', path, 'utf8'), 'ENOENT', 'ESTALE', 'EACCES')) ?? '')
-      if (!(isAlive(record, path) ?? (yield* this.isLeaseValid(record, path)))) continue
-      const { pid, hostname, acquiredAt, metadata } = record
-      return Object.fromEntries(Object.entries({ pid, hostname, acquiredAt, metadata }).filter(([, value]) => value !== undefined))
-    }
-    return null
-  }
-
-  private *isLeaseValid({ stale }: ClaimRecord, path: string): Steps<boolean> {
-    // Read first, so that a pause of this process does not count against the holder.
-    const nowMs = Date.now()
-    const stats = yield* readStats(path)
-    return stats !== null && stats.mtimeMs >= nowMs - Math.max(this.staleMs, Number(stale) || 0)
-  }
-
-  private *removeAbandoned(entries: readonly string[]): Steps<void> {
-    const isLink = (yield* orNull(call<Stats>('lstat', this.dir), 'ENOENT'))?.isSymbolicLink()
+  /** Returns false if `.owner` is a link or has other files, which are not ours to delete. */
+  private *removeAbandoned(entries: readonly string[], move: readonly string[] | undefined): Steps<boolean> {
+    const { ownerDir } = this
+    if ((yield* orNull(call<Stats>('lstat', ownerDir), 'ENOENT'))?.isSymbolicLink()) return false
+    if (move !== undefined) yield* orNull(call('rename', ...move))
     // An NFS client renames a deleted file until its last reader has closed it.
-    const names = entries.filter((name) => !name.startsWith('.nfs'))
-    const foreign = isLink ? '' : names.find((name) => !name.endsWith(SUFFIX) && !name.endsWith(SUFFIX + OPEN_SUFFIX))
-    if (foreign !== undefined) {
-      const path = join(this.dir, foreign)
-      throw createError('EEXIST', `${path} is not part of a lock. Move it, or set lockfilePath`, { path })
-    }
-    for (const name of names) yield* orNull(call('unlink', join(this.dir, name)), 'ENOENT')
+    const names = entries.filter(
+      (name) => name.endsWith(CLAIM_SUFFIX) || name.endsWith(CLAIM_SUFFIX + OPEN_SUFFIX) || name.startsWith('.nfs'),
+    )
+    for (const name of names) yield* orNull(call('unlink', join(ownerDir, name)), 'ENOENT', 'EBUSY')
     // Windows cannot rename onto an empty directory.
-    yield* orNull(call('rmdir', this.dir))
+    yield* orNull(call('rmdir', ownerDir), 'ENOENT', 'ENOTEMPTY', 'EEXIST')
+    return names.length === entries.length
   }
 
-  /** Writes the claim into a new directory, and renames that. Returns the error of the rename. */
-  private *publish(metadata: unknown): Steps<unknown> {
-    const draftDir = join(dirname(this.dir), `.lock-${this.id}`)
-    const draft = draftDir + sep + this.id + SUFFIX
-    let isPublished = false
-    yield* call('mkdir', draftDir)
+  private *writeDraft(metadata: unknown): Steps<void> {
+    this.dir = join(dirname(this.ownerDir), `.lock-${this.id}`)
+    yield* orNull(call('mkdir', this.dir), 'EEXIST')
+    this.handle = yield* openHandle(this.path)
+    yield* call('writeFile', this.path, this.toLine(metadata), { encoding: 'utf8', flag: 'wx' })
+    yield* orNull(shareDraft(this.path))
+  }
+
+  /** Returns the error. */
+  private *renameDraft(dir: string): Steps<unknown> {
     try {
-      yield* call('writeFile', draft, this.toLine(metadata), { encoding: 'utf8', flag: 'wx' })
-      yield* orNull(shareDraft(draft))
-      try {
-        // Not through `call`, which would retry on Windows while another claim is there.
-        yield ['rename', draftDir, this.dir]
-      } catch (error) {
-        // NFS repeats a request whose reply was lost, and then reports the failure of the repetition.
-        if ((yield* readStats(this.path)) === null) return error
-      }
-      isPublished = true
-      return undefined
-    } finally {
-      if (!isPublished) {
-        yield* orNull(call('unlink', draft))
-        yield* orNull(call('rmdir', draftDir))
-      }
+      // Not through `call`, which would retry on Windows while another claim is there.
+      yield ['rename', this.dir, dir]
+    } catch (error) {
+      // NFS repeats a request whose reply was lost, and then reports the failure of the repetition.
+      if ((yield* orNull(readStats(dir + sep + this.name))) === null) return error
     }
+    this.dir = dir
+    return undefined
   }
 
   private toLine(metadata: unknown): string {
-    const record: ClaimRecord = { v: FORMAT, ...getIdentity(), acquiredAt: this.acquiredAt, stale: this.staleMs, metadata }
+    const { acquiredAt, ownerDir: dir, handle } = this
+    const { staleMs: stale, tagSeconds: tag } = this.directory
+    const record: ClaimRecord = { v: FORMAT, ...getIdentity(), dir, handle: handle?.name, tag, acquiredAt, stale, metadata }
     return `${JSON.stringify(record)}\n`
   }
-}
-
-function parseClaim(text: string): ClaimRecord {
-  for (const line of text.split('\n').reverse()) {
-    const record: ClaimRecord | undefined = line === '' ? undefined : attempt(() => JSON.parse(line)).result
-    if (record?.v === FORMAT) return record
-  }
-  return {}
 }
 
 /** Lets all users who may write to the parent directory read the claim and remove it after a crash, whatever the umask. */
@@ -176,7 +147,7 @@ function* shareDraft(draft: string): Steps<void> {
   if ((mode & 0o022) === 0 && uid === userId) return
   for (const path of [draft, draftDir]) {
     // Those users could replace the draft with a link.
-    const fd = yield* call<number>('open', path, constants.O_RDONLY | constants.O_NOFOLLOW)
+    const fd = yield* call<number>('open', path, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW)
     if (path === draftDir) yield* orNull(call('fchown', fd, userId === 0 ? uid : userId, gid))
     yield* orNull(call('fchmod', fd, path === draftDir ? (mode & 0o7777) | 0o755 : 0o644))
     yield* call('close', fd)

@@ -6,7 +6,9 @@ import type { LockDirectory } from './lock-directory.js'
 import { copyMetadata, createError, MIN_UPDATE_MS, type Settings } from './options.js'
 import { hasCode, orNull, runAsync, runSync, type Steps, startTimer } from './steps.js'
 
-const NOT_RENEWED = 'Unable to update lock within the stale threshold'
+/** After this many renewals, one is scheduled on the timers that this module was loaded with, so that a test's `runAllTimers()` ends. */
+const MAX_FAKE_RENEWALS = 500
+const initialTimers = { setTimeout, clearTimeout }
 
 /** In the order of acquisition. One file can have several locks, with different `lockfilePath` options. */
 const heldLocks = new Set<HeldLock>()
@@ -20,9 +22,10 @@ export function findHeldLock(file: string, { lockfilePath }: Settings): HeldLock
 }
 
 export class HeldLock {
-  private timer: NodeJS.Timeout | undefined
+  private cancelRenewal: (() => void) | undefined
+  private renewalCount = 0
   private renewedAtMs = Date.now()
-  /** The last asynchronous operation in flight. A release must follow it, or a late renewal could mark the directory of a successor. */
+  /** The last asynchronous operation in flight. A release must follow it, or a late renewal could touch the directory of a successor. */
   private pending: Promise<unknown> | undefined
   private hasFiles = true
   private controller: AbortController | undefined
@@ -48,15 +51,15 @@ export class HeldLock {
     return this.getController().signal
   }
 
-  async release(): Promise<void> {
+  async release(fs = this.settings.fs): Promise<void> {
     this.end()
-    await this.run(this.removeFiles())
+    await this.run(this.removeFiles(), fs)
   }
 
-  releaseSync(): void {
+  releaseSync(fs = this.settings.fs): void {
     this.end()
-    if (this.pending === undefined) runSync(this.removeFiles(), this.settings.fs)
-    else this.run(this.removeFiles()).catch((error) => process.emitWarning(error))
+    if (this.pending === undefined) runSync(this.removeFiles(), fs)
+    else this.run(this.removeFiles(), fs).catch((error) => process.emitWarning(error))
   }
 
   async setMetadata(metadata: unknown): Promise<void> {
@@ -77,7 +80,7 @@ export class HeldLock {
     this.assertHeld()
     heldLocks.delete(this)
     removeCleanUp(this.onExit)
-    clearTimeout(this.timer)
+    this.cancelRenewal?.()
   }
 
   /** The lock still counts as held, because libraries such as signal-exit run their callbacks even later, and these may release it. */
@@ -85,9 +88,9 @@ export class HeldLock {
     if (this.pending === undefined) runSync(orNull(this.removeFiles()), this.settings.fs)
   }
 
-  private run(steps: Steps<void>): Promise<void> {
+  private run(steps: Steps<void>, fs = this.settings.fs): Promise<void> {
     // The caller may exit without awaiting a release.
-    const start = () => runAsync(steps, { fs: this.settings.fs, startsSync: true })
+    const start = () => runAsync(steps, { fs, startsSync: true })
     const running: Promise<void> = (this.pending?.then(start, start) ?? start()).finally(() => {
       if (this.pending === running) this.pending = undefined
     })
@@ -99,8 +102,9 @@ export class HeldLock {
     if (!this.hasFiles) return
     this.hasFiles = false
     try {
-      if (yield* this.directory.isOurs()) yield* this.directory.remove()
-      else this.abort(new Error(NOT_RENEWED))
+      const loss = yield* this.directory.findLoss()
+      if (loss === undefined) yield* this.directory.remove()
+      else this.abort(loss)
     } finally {
       yield* this.claim.withdraw()
     }
@@ -110,16 +114,17 @@ export class HeldLock {
     const { fs } = this.settings
     // Synchronous where possible, so that `unlockSync()` finds no renewal in flight.
     const renew = () => (this.isSync || fs === undefined ? runSync(this.renew(), fs) : void this.run(this.renew()))
-    if (this.isHeld) this.timer = startTimer(renew, delayMs, true)
+    const timers = ++this.renewalCount % MAX_FAKE_RENEWALS === 0 ? initialTimers : undefined
+    if (this.isHeld) this.cancelRenewal = startTimer(renew, delayMs, true, timers)
   }
 
   private *renew(): Steps<void> {
     const { claim, directory, settings } = this
     const startedAtMs = Date.now()
     try {
-      if (!(yield* directory.isOurs())) return yield* this.lose(new Error(NOT_RENEWED))
-      yield* claim.touch(directory.timeSeconds)
-      yield* directory.mark()
+      const loss = yield* directory.findLoss()
+      if (loss !== undefined) return yield* this.lose(loss)
+      yield* directory.touch(yield* claim.touch())
       this.renewedAtMs = startedAtMs
       this.scheduleRenewal(settings.updateMs)
     } catch (error) {
@@ -132,7 +137,7 @@ export class HeldLock {
   private *lose(cause: Error): Steps<void> {
     if (!this.isHeld) return
     this.end()
-    yield* orNull(this.claim.withdraw())
+    yield* this.claim.withdraw()
     const error = this.abort(cause)
     const { onCompromised } = this.settings
     // Outside the steps, so that an error is an uncaught exception in both call styles.

@@ -43,13 +43,13 @@ export function lockSync(file: string, options?: LockOptions): ReleaseSync {
 /** Releases this thread's lock on a file. @throws `ENOTACQUIRED` if it has none */
 export async function unlock(file: string, options?: UnlockOptions): Promise<void> {
   const settings = resolveOptions(file, options)
-  await findHeldLock(await runAsync(resolveFile(file, settings), settings), settings).release()
+  await findHeldLock(await runAsync(resolveFile(file, settings), settings), settings).release(settings.fs)
 }
 
 /** The synchronous form of {@link unlock}. */
 export function unlockSync(file: string, options?: UnlockOptions): void {
   const settings = resolveOptions(file, options)
-  findHeldLock(runSync(resolveFile(file, settings), settings.fs), settings).releaseSync()
+  findHeldLock(runSync(resolveFile(file, settings), settings.fs), settings).releaseSync(settings.fs)
 }
 
 /** Resolves to the holder of a file's lock, or to null if the lock is free. Writes nothing. */

@@ -1,10 +1,11 @@
-/** Finds direct evidence that the thread that wrote a claim is alive or dead. This always uses `node:fs`, because it asks the kernel. */
+/** Finds direct evidence that the hold behind a claim continues or has ended. Questions to the kernel bypass the `fs` option. */
 
-import { closeSync, constants, openSync, readFileSync, readlinkSync } from 'node:fs'
-import { hostname } from 'node:os'
-import { hasCode } from './steps.js'
+import fs, { type Stats } from 'node:fs'
+import { hostname, tmpdir } from 'node:os'
+import { basename, dirname, join } from 'node:path'
+import { call, hasCode, orNull, type Steps } from './steps.js'
 
-export interface Identity {
+interface Identity {
   readonly pid: number
   readonly hostname: string
   /** Process IDs and start times are comparable only within one scope. Absent if it is unknown. */
@@ -14,8 +15,28 @@ export interface Identity {
   readonly start?: string
 }
 
-/** Opens a file exclusively: `UV_FS_O_EXLOCK` on Windows, and `O_EXLOCK` on macOS. Node.js exports neither. */
-const EXCLUSIVE_FLAG = ({ win32: 0x10000000, darwin: 0x20 | constants.O_NONBLOCK } as Record<string, number>)[process.platform]
+/** The members of a claim that {@link judge} uses. They come from a file, and may have any type. */
+export interface Evidence extends Partial<Identity> {
+  /** Where the claim was published. Version 3.1.0 records neither this nor a handle. */
+  readonly dir?: string
+  readonly handle?: Handle['name']
+}
+
+/** Something that is open for exactly as long as one hold lasts. */
+export interface Handle {
+  /** On Linux, a file descriptor of the claim's directory. On Windows, the directory that contains the `.open` file. */
+  readonly name?: number | string | undefined
+  close(claimPath: string): Steps<void>
+}
+
+/** `void`: the claim is a copy or a leftover, and says nothing about the lock. `unknown`: it is a lease. */
+type Verdict = 'alive' | 'dead' | 'void' | 'unknown'
+
+/**
+ * The flags with which the holder opens its `.open` file, and those that then fail. Node.js exports none of them: `UV_FS_O_TEMPORARY` and
+ * `UV_FS_O_EXLOCK` on Windows, and `O_EXLOCK` and `O_SHLOCK`, each with `O_NONBLOCK`, on macOS.
+ */
+const FLAGS = ({ win32: [0x40, 0x10000000], darwin: [0x24, 0x14] } as Record<string, [hold: number, probe: number]>)[process.platform]
 export const OPEN_SUFFIX = '.open'
 
 let identity: Identity | undefined
@@ -27,47 +48,81 @@ export function getIdentity(): Identity {
 
 function readIdentity(): Identity {
   const own = { pid: process.pid, hostname: hostname() }
-  if (EXCLUSIVE_FLAG !== undefined) return { ...own, scope: `${process.platform} ${own.hostname}` }
+  if (FLAGS !== undefined) return { ...own, scope: `${process.platform} ${own.hostname}` }
   try {
     // This /proc may belong to another PID namespace.
-    if (readlinkSync('/proc/self') !== `${own.pid}`) return own
+    if (fs.readlinkSync('/proc/self') !== `${own.pid}`) return own
     // An asynchronous read would describe a thread of the pool.
     const { tid, start } = readThread('thread-self')
-    const bootId = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
+    const bootId = fs.readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()
     // Time namespaces shift start times, and exist since Linux 5.6.
-    const namespaces = [readlinkSync('/proc/self/ns/pid'), attempt(() => readlinkSync('/proc/self/ns/time')).result]
+    const namespaces = [fs.readlinkSync('/proc/self/ns/pid'), attempt(() => fs.readlinkSync('/proc/self/ns/time')).result]
     return { ...own, scope: [own.hostname, bootId, ...namespaces].join(' '), tid, start }
   } catch {
     return own
   }
 }
 
-/** Returns undefined without evidence. The members of the claim come from a file, and may have any type. */
-export function isAlive({ scope, pid, tid, start }: Partial<Identity>, claimPath: string): boolean | undefined {
-  if (scope === undefined || scope !== getIdentity().scope || !isId(pid)) return undefined
-  if (EXCLUSIVE_FLAG !== undefined) {
-    const { error } = attempt(() => closeSync(openSync(claimPath + OPEN_SUFFIX, EXCLUSIVE_FLAG)))
-    if (hasCode(error, 'EBUSY', 'EAGAIN')) return true
-  } else if (isId(tid) && start !== undefined) {
-    const { result: thread, error } = attempt(() => readThread(`${pid}/task/${tid}`))
-    if (thread !== undefined) return thread.start === `${start}` && !thread.isZombie
-    // The `hidepid` mount option hides whole processes, so a missing thread counts only if its process is visible.
-    if (hasCode(error, 'ENOENT', 'ESRCH') && attempt(() => readThread(`${pid}`)).result !== undefined) return false
-  }
-  return hasCode(attempt(() => process.kill(pid, 0)).error, 'ESRCH') ? false : undefined
+export function* judge({ scope, pid, tid, start, dir, handle }: Evidence, claimPath: string): Steps<Verdict> {
+  if (scope === undefined || scope !== getIdentity().scope || !isId(pid)) return 'unknown'
+  if (hasCode(attempt(() => process.kill(pid, 0)).error, 'ESRCH')) return 'dead'
+  const verdict = FLAGS === undefined ? judgeThread(pid, tid, start) : judgeOpenFile(claimPath, handle, FLAGS[1])
+  if (verdict !== 'alive' || typeof dir !== 'string') return verdict
+  const { result: opened, error } = attempt(() => (isId(handle) ? fs.statSync(`/proc/${pid}/fd/${handle}`) : undefined))
+  if (hasCode(error, 'ENOENT')) return 'void'
+  // The file descriptors of other users are hidden. The path still tells a copied or renamed directory from the original.
+  const held = opened ?? (yield* orNull(call<Stats>('stat', dir), 'ENOENT', 'ENOTDIR', 'EACCES'))
+  const found = yield* orNull(call<Stats>('stat', dirname(claimPath)), 'ENOENT')
+  if (found !== null && held?.ino === found.ino && held.dev === found.dev) return 'alive'
+  return opened === undefined ? 'unknown' : 'void'
 }
 
-/** On Windows and macOS, keeps a file open to show that this thread is alive. Returns a function that closes it. */
-export function openLivenessFile(claimPath: string): (() => void) | undefined {
-  if (EXCLUSIVE_FLAG === undefined) return undefined
-  // If the file system does not support that, the claim is a lease.
-  const { result: fd } = attempt(() => openSync(claimPath + OPEN_SUFFIX, constants.O_CREAT | constants.O_RDWR | EXCLUSIVE_FLAG))
-  return () => fd !== undefined && closeSync(fd)
+function judgeThread(pid: number, tid: unknown, start: unknown): Verdict {
+  if (!isId(tid) || start === undefined) return 'unknown'
+  const { result: thread, error } = attempt(() => readThread(`${pid}/task/${tid}`))
+  if (thread !== undefined) return thread.start === `${start}` && !thread.isZombie ? 'alive' : 'dead'
+  if (!hasCode(error, 'ENOENT', 'ESRCH', 'EACCES', 'EPERM')) throw error
+  // The `hidepid` mount option hides whole processes, so a missing thread counts only if its process is visible.
+  return hasCode(error, 'ENOENT', 'ESRCH') && attempt(() => readThread(`${pid}`)).result !== undefined ? 'dead' : 'unknown'
+}
+
+function judgeOpenFile(claimPath: string, handle: unknown, flags: number): Verdict {
+  const { error } = attempt(() => fs.closeSync(fs.openSync(getOpenPath(claimPath, handle), flags)))
+  if (hasCode(error, 'EBUSY', 'EAGAIN')) return 'alive'
+  return handle !== undefined && hasCode(error, 'ENOENT') ? 'void' : 'unknown'
+}
+
+/** Returns undefined if the system does not support it. */
+export function* openHandle(claimPath: string): Steps<Handle | undefined> {
+  if (FLAGS !== undefined) return attempt(() => createOpenFile(claimPath, FLAGS[0])).result
+  const dir = dirname(claimPath)
+  const fd = getIdentity().scope === undefined ? null : yield* orNull(call<number>('open', dir, 'r'))
+  if (fd === null) return undefined
+  // The runtime or the `fs` option may have numbers of its own.
+  const isReal = attempt(() => fs.readlinkSync(`/proc/self/fd/${fd}`)).result?.endsWith(basename(dir))
+  return { name: isReal ? fd : undefined, close: () => call('close', fd) }
+}
+
+function createOpenFile(claimPath: string, flags: number): Handle {
+  // Windows can neither rename nor delete a directory that contains an open file.
+  const name = process.platform === 'win32' ? tmpdir() : undefined
+  const fd = fs.openSync(getOpenPath(claimPath, name), fs.constants.O_CREAT | flags)
+  return {
+    name,
+    *close(path) {
+      fs.closeSync(fd)
+      yield* call('unlink', getOpenPath(path, name))
+    },
+  }
+}
+
+function getOpenPath(claimPath: string, dir: unknown): string {
+  return (typeof dir === 'string' ? join(dir, basename(claimPath)) : claimPath) + OPEN_SUFFIX
 }
 
 /** See proc_pid_stat(5). The second field is the command name in parentheses, which may contain any character. */
 function readThread(path: string): { tid: number; start: string; isZombie: boolean } {
-  const text = readFileSync(`/proc/${path}/stat`, 'utf8')
+  const text = fs.readFileSync(`/proc/${path}/stat`, 'utf8')
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ')
   return { tid: Number.parseInt(text, 10), start: `${fields[19]}`, isZombie: fields[0] === 'Z' || fields[0] === 'X' }
 }

@@ -1,94 +1,132 @@
 /**
- * The empty directory `<file>.lock`, which excludes proper-lockfile. Its mtime shows that the holder is alive.
- *
- * Our holders set an mtime that proper-lockfile never does: the mark. They also own the claim while they use the directory. A process that owns
- * the claim therefore knows that a marked directory is abandoned, even if it is not stale yet.
+ * The empty directory `<file>.lock`, which is the lock itself, as in proper-lockfile. Its mtime is the lease. Its atime is the holder's
+ * *tag*, a random time that the claim also contains, so that a dead claim can end the lease of no other holder.
  */
 
 import type { Stats } from 'node:fs'
-import { call, orNull, type Steps } from './steps.js'
+import { dirname, join } from 'node:path'
+import { createError } from './options.js'
+import { call, hasCode, orNull, retryOnce, type Steps } from './steps.js'
 
-/** Marks are odd multiples of 1/16 s. These are exact in binary, and are never whole milliseconds. */
+/** Version 3.1.0 has no tags. It recognizes a holder with a claim by an mtime that is an odd multiple of 1/16 s: the *mark*. */
 const MARK_PERIOD_MS = 125
 /** Windows rounds times. */
 const TOLERANCE_MS = 0.005
+/** A tag is one to two times this far in the future, because listing a directory replaces an atime that is in the past. */
+const TAG_RANGE_SECONDS = 2 ** 25
 
 const toMarkMs = (timeMs: number): number => (Math.floor(timeMs / MARK_PERIOD_MS) + 0.5) * MARK_PERIOD_MS
 const isSameTime = (aMs: number, bMs: number): boolean => Math.abs(aMs - bMs) < TOLERANCE_MS
+const isTagged = ({ atimeMs, ctimeMs }: Stats): boolean => (atimeMs - ctimeMs) / 1_000 > TAG_RANGE_SECONDS / 2
+
+/** Whether the directory was created by the holder with this tag. */
+export function belongsTo(stats: Stats, tagSeconds: number | undefined): boolean {
+  const { atimeMs, mtimeMs, ctimeMs } = stats
+  if (tagSeconds !== undefined) return isSameTime(atimeMs, tagSeconds * 1_000)
+  // A new directory can have a marked time by chance, but then it has the same ctime.
+  return isSameTime(mtimeMs, toMarkMs(mtimeMs)) && mtimeMs !== ctimeMs && !isTagged(stats)
+}
 
 export class LockDirectory {
-  private mtimeMs = Number.NaN
+  readonly tagSeconds = Math.floor(Date.now() / 1_000 + (1 + Math.random()) * TAG_RANGE_SECONDS)
+  private times = { atimeMs: Number.NaN, mtimeMs: Number.NaN }
   /** Added to every mtime on a file system that truncates it to seconds. The lock would otherwise become stale early. */
   private aheadMs = 0
 
   constructor(
-    private readonly path: string,
-    private readonly staleMs: number,
+    readonly path: string,
+    readonly staleMs: number,
   ) {}
 
-  /** Creates the directory, in place of an abandoned one. The caller must own the claim. Returns false if proper-lockfile has the lock. */
-  *tryCreate(): Steps<boolean> {
+  /** Creates the directory, in place of an abandoned one. Returns false if the lock is held. Only a claim makes the replacement safe. */
+  *tryCreate(hasClaim: boolean): Steps<boolean> {
     if ((yield* orNull(call('mkdir', this.path), 'EEXIST')) === null) {
-      const status = yield* this.getStatus()
-      if (status === 'held') return false
-      if (status === 'abandoned') yield* this.remove()
+      const { stats, isFresh } = yield* this.read()
+      if (stats !== null) {
+        const isDead = (yield* orNull(call('unlink', this.getTombstonePath(stats)))) !== null
+        if (isFresh && !isDead) return false
+        if ((yield* orNull(this.remove(), 'EPERM')) === null) throw this.createPermissionError()
+      }
       if ((yield* orNull(call('mkdir', this.path), 'EEXIST')) === null) return false
     }
     try {
       // Another process that found the same stale directory may have removed the new one.
-      return (yield* orNull(this.mark(), 'ENOENT')) !== null
+      return (yield* retryOnce(() => orNull(this.touch(hasClaim), 'ENOENT'))) !== null
     } catch (error) {
       yield* orNull(this.remove())
       throw error
     }
   }
 
-  /** The status of the directory, given that no other process has a valid claim. */
-  *getStatus(): Steps<'missing' | 'held' | 'abandoned'> {
-    const nowMs = Date.now()
-    const stats = yield* readStats(this.path)
-    if (stats === null) return 'missing'
-    const { mtimeMs, ctimeMs } = stats
-    // A new directory can have a marked time by chance, but then it has the same ctime.
-    const isMarked = isSameTime(mtimeMs, toMarkMs(mtimeMs)) && mtimeMs !== ctimeMs
-    return isMarked || mtimeMs < nowMs - this.staleMs ? 'abandoned' : 'held'
+  *read(): Steps<Lease> {
+    return yield* readLease(this.path, this.staleMs)
   }
 
-  /** Whether the directory is as {@link mark} left it. */
-  *isOurs(): Steps<boolean> {
-    const stats = yield* readStats(this.path)
-    return stats !== null && isSameTime(stats.mtimeMs, this.mtimeMs)
+  /** Where the claim of this directory's dead holder is moved, so that the evidence reaches the process that publishes the next claim. */
+  getTombstonePath({ ino, atimeMs }: Stats): string {
+    return join(dirname(this.path), `.lock-${ino}-${Math.round(atimeMs)}`)
   }
 
-  /** The mtime for a renewal, in seconds. */
-  get timeSeconds(): number {
-    return toMarkMs(Date.now() + this.aheadMs) / 1_000
+  /** Returns why the directory is no longer as {@link touch} left it. */
+  *findLoss(): Steps<Error | undefined> {
+    try {
+      const stats = yield* readStats(this.path)
+      const isOurs = isSameTime(getMtimeMs(stats), this.times.mtimeMs) && (!isTagged(stats) || belongsTo(stats, this.times.atimeMs / 1_000))
+      return isOurs ? undefined : new Error('Unable to update lock within the stale threshold')
+    } catch (error) {
+      if (hasCode(error, 'ENOENT')) return error as Error
+      throw error
+    }
   }
 
-  *mark(): Steps<void> {
-    const { timeSeconds } = this
-    yield* call('utimes', this.path, timeSeconds, timeSeconds)
-    // The first assignment stands if the time cannot be read back.
-    this.mtimeMs = timeSeconds * 1_000
-    this.mtimeMs = (yield* call<Stats>('stat', this.path)).mtimeMs
-    if (this.mtimeMs % 1_000 !== 0 || this.aheadMs > 0) return
+  /** The mtime for a renewal. */
+  get nowMs(): number {
+    return Date.now() + this.aheadMs
+  }
+
+  /** @param hasClaim version 3.1.0 would take over a marked directory that has none */
+  *touch(hasClaim: boolean): Steps<void> {
+    // Never a whole second, which indicates truncation.
+    const mtimeMs = toMarkMs(this.nowMs) - (hasClaim ? 0 : 0.5)
+    yield* call('utimes', this.path, this.tagSeconds, mtimeMs / 1_000)
+    // The first assignment stands if the times cannot be read back.
+    this.times = { atimeMs: this.tagSeconds * 1_000, mtimeMs }
+    const stats = yield* call<Stats>('stat', this.path)
+    this.times = { atimeMs: stats.atimeMs, mtimeMs: getMtimeMs(stats) }
+    if (this.times.mtimeMs % 1_000 !== 0 || this.aheadMs > 0) return
     this.aheadMs = 1_000
-    yield* this.mark()
+    yield* this.touch(hasClaim)
   }
 
   *remove(): Steps<void> {
     yield* orNull(call('rmdir', this.path), 'ENOENT')
   }
+
+  createPermissionError(): Error {
+    const { path } = this
+    const advice = 'Have its owner remove it, or set lockfilePath to a directory without the sticky bit'
+    return createError('EPERM', `EPERM: not permitted to remove the abandoned lock ${path}. ${advice}`, { path })
+  }
 }
 
-/** Returns null if the path does not exist. An NFS client may answer `stat` from its cache, but asks the server on `open`. */
-export function* readStats(path: string): Steps<Stats | null> {
+type Lease = { readonly stats: null; readonly isFresh: false } | { readonly stats: Stats; readonly isFresh: boolean }
+
+export function* readLease(path: string, staleMs: number): Steps<Lease> {
+  // Read first, so that a pause of this process does not count against the holder.
+  const nowMs = Date.now()
+  const stats = yield* orNull(readStats(path), 'ENOENT')
+  return stats === null ? { stats, isFresh: false } : { stats, isFresh: getMtimeMs(stats) >= nowMs - staleMs }
+}
+
+/** An `fs` option that was written for proper-lockfile may provide only `mtime`. */
+function getMtimeMs(stats: Stats): number {
+  return stats.mtimeMs ?? Number(stats.mtime)
+}
+
+/** An NFS client may answer `stat` from its cache, but asks the server on `open`. That needs read permission and a file descriptor. */
+export function* readStats(path: string): Steps<Stats> {
   const fd = yield* orNull(call<number>('open', path, 'r'))
-  // Opening needs read permission and a free file descriptor.
-  if (fd === null) return yield* orNull(call<Stats>('stat', path), 'ENOENT')
-  try {
-    return yield* orNull(call<Stats>('fstat', fd), 'ENOENT', 'ESTALE')
-  } finally {
-    yield* call('close', fd)
-  }
+  const stats = fd === null ? null : yield* orNull(call<Stats>('fstat', fd))
+  if (fd !== null) yield* orNull(call('close', fd))
+  return stats ?? (yield* call<Stats>('stat', path))
 }

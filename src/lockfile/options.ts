@@ -1,6 +1,7 @@
 /** Validates the arguments. What works with proper-lockfile stays valid: durations are clamped, and unknown options are ignored. */
 
 import { resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { attempt } from './liveness.js'
 import { monotonicMs } from './steps.js'
 import type { LockOptions, RetryOptions } from './types.js'
@@ -35,27 +36,27 @@ function ensure(isValid: boolean, name: string, requirement: string): void {
 
 /** @param isLockSync `retries` is not available */
 export function resolveOptions(file: unknown, input: LockOptions | undefined, isLockSync = false): Settings {
-  const options = input ?? {}
+  // `files.map(lock)` passes an index.
+  const options = (typeof input !== 'number' && input) || {}
   ensure(typeof options === 'object', 'options', 'an object')
   // proper-lockfile treats `realpath: undefined` as false, and both libraries must find the same lock.
   const { realpath, lockfilePath, fs, stale, update, retries, waitMs, onCompromised, signal, metadata } = { realpath: true, ...options }
   // `fs.realpath()` also accepts a URL or a Buffer, and rejects other objects.
-  ensure(Boolean(file) && (typeof file === 'string' || (Boolean(realpath) && typeof file === 'object')), 'file', 'a non-empty path')
-  ensure(!realpath || realpath === true, 'realpath', 'a boolean')
-  ensure(!lockfilePath || typeof lockfilePath === 'string', 'lockfilePath', 'a string')
+  ensure(typeof file === 'string' || Boolean(file && realpath && typeof file === 'object'), 'file', 'a path')
+  ensure(!realpath || typeof realpath !== 'string', 'realpath', 'a boolean')
   ensure(!fs || typeof fs === 'object', 'fs', 'an object like node:fs')
   ensure(!onCompromised || typeof onCompromised === 'function', 'onCompromised', 'a function')
   ensure(!signal || typeof signal.addEventListener === 'function', 'signal', 'an AbortSignal')
   // JSON has no Infinity.
-  const staleMs = Math.min(Math.max(toNumber('stale', stale ?? 10_000), MIN_STALE_MS), Number.MAX_SAFE_INTEGER)
+  const staleMs = Math.min(Math.max(toNumber('stale', (stale ?? 10_000) || 0), MIN_STALE_MS), Number.MAX_SAFE_INTEGER)
   return {
     realpath: Boolean(realpath),
     // The working directory may change while the lock is held.
-    lockfilePath: lockfilePath ? resolve(lockfilePath) : undefined,
+    lockfilePath: lockfilePath ? resolve(toLockPath(lockfilePath)) : undefined,
     fs: fs || undefined,
     staleMs,
-    updateMs: Math.max(Math.min(toNumber('update', update ?? staleMs), staleMs / 2), MIN_UPDATE_MS),
-    getDelayMs: waitMs === undefined ? toBackoff(retries ?? 0, isLockSync) : toPolling(toNumber('waitMs', waitMs)),
+    updateMs: Math.max(Math.min(toNumber('update', (update ?? staleMs) || 0), staleMs / 2), MIN_UPDATE_MS),
+    getDelayMs: waitMs === undefined ? toBackoff(retries || 0, isLockSync) : toPolling(toNumber('waitMs', waitMs)),
     unref: waitMs === undefined && Boolean((retries as RetryOptions | undefined)?.unref),
     onCompromised: onCompromised || undefined,
     signal: signal || undefined,
@@ -69,6 +70,13 @@ export function copyMetadata(metadata: unknown): unknown {
   const { result, error } = attempt(() => JSON.parse(JSON.stringify(metadata)))
   ensure(error === undefined, 'metadata', 'serializable as JSON')
   return result
+}
+
+/** proper-lockfile passes the option to `node:fs`, which also accepts a Buffer or a URL. */
+function toLockPath(value: unknown): string {
+  const path = typeof value === 'string' || Buffer.isBuffer(value) ? `${value}` : attempt(() => fileURLToPath(value as URL)).result
+  ensure(path !== undefined, 'lockfilePath', 'a path')
+  return path as string
 }
 
 /** Accepts the text of an environment variable, and `false` for 0. */
@@ -94,7 +102,7 @@ function toPolling(waitMs: number): Backoff {
 
 function toBackoff(retries: NonNullable<LockOptions['retries']>, isLockSync: boolean): Backoff {
   const options = typeof retries === 'object' ? (retries as RetryOptions) : { retries: toNumber('retries', retries) }
-  const read = (name: keyof RetryOptions, fallback: number) => toNumber(`retries.${name}`, options[name] ?? fallback)
+  const read = (name: keyof RetryOptions, fallback: number) => toNumber(`retries.${name}`, (options[name] ?? fallback) || 0)
   if (isLockSync) {
     if (read('retries', 0) > 0) throw createError('ESYNC', 'Cannot use retries with the sync api')
     return () => undefined

@@ -1,5 +1,7 @@
 /** The protocol is written once, as generators that yield file system calls and delays. This module runs them in either call style. */
 
+import nodeFs from 'node:fs'
+
 type Call = readonly [method: string, ...args: unknown[]]
 
 /** A number is a delay in milliseconds. */
@@ -40,6 +42,15 @@ export function* orNull<Result>(steps: Steps<Result>, ...codes: readonly string[
   } catch (error) {
     if (codes.length === 0 || hasCode(error, ...codes)) return null
     throw error
+  }
+}
+
+/** For calls that proper-lockfile does not make, so that a transient error fails no more operations than it would there. */
+export function* retryOnce<Result>(start: () => Steps<Result>): Steps<Result> {
+  try {
+    return yield* start()
+  } catch {
+    return yield* start()
   }
 }
 
@@ -108,26 +119,30 @@ function callAsync(fs: object | undefined, [method, ...args]: Call): Promise<unk
 }
 
 function invoke(fs: object | undefined, method: string, args: readonly unknown[]): unknown {
-  const target = fs !== undefined && Reflect.get(fs, method) !== undefined ? fs : process.getBuiltinModule('node:fs')
+  const target = fs !== undefined && Reflect.get(fs, method) !== undefined ? fs : nodeFs
   return Reflect.apply(Reflect.get(target, method), target, args)
 }
 
 function sleep(delayMs: number, { signal, unref }: AsyncOptions): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {
-      clearTimeout(timer)
+      cancel()
       signal?.removeEventListener('abort', end)
       resolve()
     }
-    const timer = startTimer(end, delayMs, unref === true)
+    const cancel = startTimer(end, delayMs, unref === true)
     signal?.addEventListener('abort', end)
   })
 }
 
-export function startTimer(callback: () => void, delayMs: number, unref: boolean): NodeJS.Timeout {
+type Timers = Pick<typeof globalThis, 'setTimeout' | 'clearTimeout'>
+
+/** Returns a function that cancels the timer. */
+export function startTimer(callback: () => void, delayMs: number, unref: boolean, timers: Timers = globalThis): () => void {
+  const { setTimeout, clearTimeout } = timers
   // A longer delay would overflow, and fire at once.
   const timer = setTimeout(callback, Math.min(delayMs, 2 ** 31 - 1))
   // In Electron's renderer, a timer is a number.
   if (unref) timer.unref?.()
-  return timer
+  return () => clearTimeout(timer)
 }

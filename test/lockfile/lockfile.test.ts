@@ -1,6 +1,7 @@
 import fs from 'node:fs'
 import { hostname } from 'node:os'
 import { dirname, join } from 'node:path'
+import { pathToFileURL } from 'node:url'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import * as entry from '../../src/lockfile/index.js'
 import { resolveOptions } from '../../src/lockfile/options.js'
@@ -31,15 +32,23 @@ const replace = (name: string, sync: (...args: any[]) => unknown) => ({
   [name]: (...args: any[]) => void (async () => sync(...args.slice(0, -1)))().then((result) => args.at(-1)(null, result), args.at(-1)),
 })
 
-/** Leaves the claim of this thread, with changes, and no lock directory. */
+/** Leaves the claim of this thread as another user sees it, with changes, and no lock directory. */
 function plantClaim(changes: object | string, ageSeconds: number): void {
   const release = lockfile.lockSync(file)
   const path = getClaimPath()
   const record = JSON.parse(fs.readFileSync(path, 'utf8'))
   release()
   fs.mkdirSync(dirname(path))
-  fs.writeFileSync(path, typeof changes === 'string' ? changes : `${JSON.stringify({ ...record, ...changes })}\n`)
+  fs.writeFileSync(path, typeof changes === 'string' ? changes : `${JSON.stringify({ ...record, handle: undefined, ...changes })}\n`)
   setAge(path, ageSeconds)
+}
+
+/** Makes the current claim that of a dead process, and returns a function that puts it back. */
+function killClaim(): () => void {
+  const path = getClaimPath()
+  const text = JSON.stringify({ ...JSON.parse(fs.readFileSync(path, 'utf8')), pid: 2 ** 22 + 1 })
+  fs.writeFileSync(path, text)
+  return () => fs.writeFileSync(path, text)
 }
 
 describe.each(['', 'Sync'] as const)('lock%s', (style) => {
@@ -114,7 +123,7 @@ describe.each(['', 'Sync'] as const)('lock%s', (style) => {
 
   test.each<[string, unknown]>([
     ['stale', '10s'],
-    ['update', Number.NaN],
+    ['update', 'often'],
     ['waitMs', null],
     ['retries', true],
     ['realpath', 'false'],
@@ -131,9 +140,100 @@ describe.each(['', 'Sync'] as const)('lock%s', (style) => {
     expect(list()).toEqual(['data'])
   })
 
-  test.each(['mkdir', 'writeFile', 'rename', 'utimes'])('reports a permanent EPERM of %s as itself, and cleans up', async (name) => {
+  test.each(['mkdir', 'utimes'])('reports a permanent EPERM of %s as itself, and cleans up', async (name) => {
     await expect(lock({ fs: replace(name, fail('EPERM')) })).rejects.toMatchObject({ code: 'EPERM' })
     expect(list()).toEqual(['data'])
+  })
+
+  test.each([
+    ['rename', 'ENOTSUP'],
+    ['rename', 'ENOTEMPTY'],
+    ['rename', 'EPERM'],
+    ['writeFile', 'ENOSPC'],
+  ])('falls back to the lease if %s always fails with %s', async (name, code) => {
+    const failing = vi.fn<(path: string) => void>(fail(code))
+    const release = await lock({ fs: replace(name, failing) })
+    expect([list(), new Set(failing.mock.calls.map(([path]) => path)).size]).toEqual([['data', 'data.lock'], 1])
+    await release.setMetadata(1)
+    await expect(lock()).rejects.toMatchObject({ code: 'ELOCKED' })
+    await release()
+    expect(list()).toEqual(['data'])
+  })
+
+  test('does not give up its claim because it loses every race', async () => {
+    const rename = (from: string, to: string) => {
+      using _ = lockfile.lockSync(file)
+      fs.renameSync(from, to)
+    }
+    await expect(lock({ fs: replace('rename', rename) })).rejects.toMatchObject({ code: 'ELOCKED' })
+    expect(list()).toEqual(['data'])
+  })
+
+  test('does not replace a blocked holder whose claim it fails to read', async () => {
+    using _ = lockfile.lockSync(file)
+    setAge(`${file}.lock`, 60)
+    await expect(lock({ fs: replace('readFile', fail('EMFILE')) })).rejects.toMatchObject({ code: 'EMFILE' })
+  })
+
+  test.each<[string, () => void]>([
+    ['deleted', () => fs.rmSync(getClaimPath())],
+    ['deleted with its directory', () => fs.rmSync(`${file}.lock.owner`, { recursive: true })],
+    ['truncated', () => fs.truncateSync(getClaimPath())],
+  ])('keeps and renews a lock whose claim was %s', async (_, interfere) => {
+    useFakeTime()
+    const release = await lock()
+    interfere()
+    await expect(lock()).rejects.toMatchObject({ code: 'ELOCKED' })
+    await vi.advanceTimersByTimeAsync(60_000)
+    expect(await getHolder()).toEqual({})
+    await release()
+    expect([release.signal.aborted, list()]).toEqual([false, ['data']])
+  })
+
+  test("a dead claim ends the lease of its own holder, and not a successor's", async () => {
+    useFakeTime()
+    const first = await lock()
+    const restoreClaim = killClaim()
+    fs.readdirSync(`${file}.lock`)
+    const second = await lock()
+    await first()
+    expect([first.signal.aborted, list()]).toEqual([true, ['data', 'data.lock', 'data.lock.owner']])
+    fs.rmSync(getClaimPath())
+    restoreClaim()
+    await expect(lock()).rejects.toMatchObject({ code: 'ELOCKED' })
+    await second()
+  })
+
+  test.runIf(process.platform === 'linux')('ignores a claim that its release could not remove', async () => {
+    await (await lock({ fs: replace('unlink', fail('EIO')) }))()
+    await (await lock())()
+    expect(list()).toEqual(['data'])
+  })
+
+  test('accepts the arguments that proper-lockfile accepts', async () => {
+    for (const lockfilePath of [`${file}.lock`, pathToFileURL(`${file}.lock`), Buffer.from(`${file}.lock`)]) {
+      const release = await lock({ lockfilePath, retries: Number.NaN }, '')
+      expect(await getHolder()).toMatchObject({ pid: process.pid })
+      await release()
+    }
+    const longPath = join(dirname(file), 'x'.repeat(250))
+    const release = await lock({ realpath: false }, longPath)
+    await expect(lock({ realpath: false }, longPath)).rejects.toMatchObject({ code: 'ELOCKED' })
+    await release()
+    expect(list()).toEqual(['data'])
+  })
+
+  test('unlocks with the fs option of that call', async () => {
+    await lock()
+    await expect(unlock({ fs: replace('rmdir', fail('EIO')) })).rejects.toMatchObject({ code: 'EIO' })
+  })
+
+  test.each(['runAllTimers', 'runAllTimersAsync'] as const)('lets %s() end', async (method) => {
+    useFakeTime()
+    const release = await lock()
+    await vi[method]()
+    expect([vi.getTimerCount(), release.signal.aborted]).toEqual([0, false])
+    await release()
   })
 
   test('acquires the lock after a transient EPERM, and a rename that succeeded but reported an error', async () => {
@@ -154,13 +254,13 @@ describe.each(['', 'Sync'] as const)('lock%s', (style) => {
   test.each([
     ['.lock', 'ENOTDIR'],
     ['.lock/notes', 'ENOTEMPTY'],
-    ['.lock.owner', 'ENOTDIR'],
-    ['.lock.owner/notes', 'EEXIST'],
+    ['.lock.owner', undefined],
+    ['.lock.owner/notes', undefined],
   ])('does not delete the foreign file data%s', async (suffix, code) => {
     fs.mkdirSync(dirname(file + suffix), { recursive: true })
     fs.writeFileSync(file + suffix, 'mine')
     for (const path of [file + suffix, dirname(file + suffix)]) setAge(path, 60)
-    await expect(lock()).rejects.toMatchObject({ code })
+    expect(await lock().then(dispose, (error) => error.code)).toBe(code)
     expect([fs.readFileSync(file + suffix, 'utf8'), list().length]).toEqual(['mine', 2])
   })
 
@@ -168,15 +268,14 @@ describe.each(['', 'Sync'] as const)('lock%s', (style) => {
     fs.symlinkSync(createTempDir(), `${file}.lock.owner`)
     fs.writeFileSync(`${file}.lock.owner/insurance.claim`, 'mine')
     setAge(getClaimPath(), 60)
-    await expect(lock()).rejects.toThrow('is not part of a lock')
+    await (await lock())()
     expect(fs.readFileSync(getClaimPath(), 'utf8')).toBe('mine')
   })
 
-  test.each<[string, () => void]>([
-    ['its directory was deleted', () => fs.rmdirSync(`${file}.lock`)],
-    ['proper-lockfile has taken over', () => setAge(`${file}.lock`, 1)],
-    ['its claim was deleted', () => fs.rmSync(getClaimPath())],
-  ])('withdraws the claim and reports the loss if %s', async (_, interfere) => {
+  test.each<[string, () => void, string]>([
+    ['its directory was deleted', () => fs.rmdirSync(`${file}.lock`), 'ENOENT'],
+    ['proper-lockfile has taken over', () => setAge(`${file}.lock`, 1), 'stale threshold'],
+  ])('withdraws the claim and reports the loss if %s', async (_, interfere, cause) => {
     useFakeTime()
     const onCompromised = vi.fn(() => fs.existsSync(`${file}.lock.owner`))
     const release = await lock({ onCompromised })
@@ -184,7 +283,7 @@ describe.each(['', 'Sync'] as const)('lock%s', (style) => {
     for (const path of [`${file}.lock`, getClaimPath()]) expect(Date.now() - fs.statSync(path).mtimeMs).toBeLessThan(100)
     interfere()
     await vi.advanceTimersByTimeAsync(5_000)
-    expect(release.signal.reason).toMatchObject({ code: 'ECOMPROMISED' })
+    expect(release.signal.reason).toMatchObject({ code: 'ECOMPROMISED', message: expect.stringContaining(cause) })
     expect(onCompromised).toHaveBeenCalledExactlyOnceWith(release.signal.reason)
     expect([onCompromised.mock.results[0]?.value, vi.getTimerCount()]).toEqual([false, 0])
     await expect(async () => release()).rejects.toMatchObject({ code: 'ERELEASED' })
@@ -200,6 +299,7 @@ describe.each(['', 'Sync'] as const)('lock%s', (style) => {
 
 test.runIf(process.platform === 'linux').each<[string, object | string, number, boolean]>([
   ['a live thread, however old', { future: 1 }, 3_600, true],
+  ['a live thread that locked another directory, when it is stale', { dir: '/' }, 60, false],
   ['a reused PID', { start: '1' }, 0, false],
   ['a thread that has ended', { tid: 2 ** 22 + 1 }, 0, false],
   ['another scope, while it is fresh', { scope: 'other', start: '1' }, 0, true],
@@ -207,7 +307,7 @@ test.runIf(process.platform === 'linux').each<[string, object | string, number, 
   ['another scope, within its own stale', { scope: 'other', stale: 600_000 }, 60, true],
   ['an invalid PID, when it is stale', { pid: 0 }, 60, false],
   ['another format, while it is fresh', { v: 2, start: '1' }, 0, true],
-  ['invalid text, when it is stale', 'null\n{', 60, false],
+  ['invalid text', 'null\n{', 0, false],
 ])('judges a claim of %s', (_, changes, ageSeconds, isValid) => {
   plantClaim(changes, ageSeconds)
   expect([lockfile.checkSync(file), list()]).toEqual([isValid, ['data', 'data.lock.owner']])
@@ -280,6 +380,7 @@ test.each<[unknown, (number | undefined)[]]>([
 test.each([
   [{ stale: 0, unknown: 1 }, 2_000, 1_000],
   [{ stale: '8000', update: 9_000 }, 8_000, 4_000],
+  [{ stale: Number.NaN, update: Number.NaN }, 2_000, 1_000],
   [{ update: false }, 10_000, 1_000],
 ])('clamps %j as proper-lockfile does', (options, staleMs, updateMs) => {
   expect(resolveOptions(file, options as object)).toMatchObject({ staleMs, updateMs })

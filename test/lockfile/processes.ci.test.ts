@@ -1,11 +1,11 @@
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, chownSync, readdirSync } from 'node:fs'
+import { chmodSync, chownSync, readdirSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Worker } from 'node:worker_threads'
 import { beforeEach, expect, test } from 'vitest'
-import { checkSync } from '../../src/lockfile/index.js'
+import { checkSync, lockSync } from '../../src/lockfile/index.js'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { until } from '../support/util/until.js'
 
@@ -56,6 +56,26 @@ test.runIf(process.platform === 'linux')('frees the lock of a terminated worker 
   expect(isLocked()).toBe(true)
   await worker.terminate()
   await until(() => !isLocked())
+})
+
+test('npm packs nothing of a held lock', () => {
+  writeFileSync(join(dir, 'package.json'), '{ "name": "app", "version": "1.0.0" }')
+  using _ = lockSync(join(dir, 'package.json'))
+  const { stdout } = spawnSync('npm', ['pack', '--dry-run', '--json'], { cwd: dir, encoding: 'utf8' })
+  expect(Object.values(JSON.parse(stdout))).toMatchObject([{ files: [{ path: 'package.json' }] }])
+})
+
+test.runIf(IS_LINUX_ROOT)('a blocked holder keeps its lock against another user', () => {
+  chmodSync(dir, 0o777)
+  using _ = lockSync(join(dir, 'a'), OPTIONS)
+  for (const path of readdirSync(dir, { recursive: true })) utimesSync(join(dir, `${path}`), 1, 1)
+  expect(run('process.setuid(40001); lockSync(file, options)').stderr).toContain('ELOCKED')
+})
+
+test.runIf(IS_LINUX_ROOT)("explains why another user's lock stays in a sticky directory", () => {
+  chmodSync(dir, 0o1777)
+  run("process.setuid(40001); lockSync(file, options); process.kill(process.pid, 'SIGINT')")
+  expect(run('process.setuid(40002); lockSync(file, options)').stderr).toMatch(/EPERM.*a\.lock\. Have its owner remove it.*sticky/)
 })
 
 test.runIf(IS_LINUX_ROOT).each([

@@ -66,6 +66,12 @@ describe.each(SINCE_3_1)('$commit and the current version', (release) => {
     })
   })
 
+  test('the released version respects a holder that cannot write a claim', () => {
+    using _ = current.lockSync(file, { fs: { writeFileSync: () => writeFileSync(dir, '') } })
+    expect(readdirSync(dir)).toEqual(['data', 'data.lock'])
+    expect(() => older.lockfile.lockSync(file)).toThrow('already being held')
+  })
+
   test('lose no update while they contend, and are killed as holders', async () => {
     const code = `console.log('ready'); process.stdin.on('data', () => {
       for (let i = 0; i < 100; i++) {

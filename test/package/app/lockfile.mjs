@@ -86,6 +86,15 @@ function createAbandonedFile() {
   return file
 }
 
+/** Leaves a fresh lock whose claim names a process that does not exist. */
+function createFileOfDeadHolder() {
+  const file = createFile()
+  lockSync(file, { fs: { rmdirSync() {}, unlinkSync() {} } })()
+  const path = join(`${file}.lock.owner`, fs.readdirSync(`${file}.lock.owner`).sort()[0])
+  fs.writeFileSync(path, fs.readFileSync(path, 'utf8').replace(/"pid":\d+/, `"pid":${2 ** 30}`))
+  return file
+}
+
 function tryLock(file, options) {
   try {
     return lockSync(file, options)
@@ -111,20 +120,18 @@ const TESTS = {
     await until(() => fs.existsSync(`${file}.ready`))
     child.kill('SIGKILL')
     await exited
-    // Deno cannot set the mark.
-    if (IS_DENO) expire(`${file}.lock`)
     assert.equal(getHolderSync(file, LONG), null)
     lockSync(file, LONG)()
   },
   async 'the lock is recovered after a kill before any call'() {
-    let unmarkedCount = 0
+    let untaggedCount = 0
     for (let index = 0; ; index++) {
       const file = createAbandonedFile()
       await start('crash', file, `${index}`).exited
-      if (fs.existsSync(`${file}.completed`)) return assert.ok(index > 20 && (IS_DENO || unmarkedCount === 1), `${index} ${unmarkedCount}`)
-      // Only a kill between creating the directory and marking it leaves a lock that has to become stale.
+      if (fs.existsSync(`${file}.completed`)) return assert.ok(index > 20 && untaggedCount === 1, `${index} ${untaggedCount}`)
+      // Only a kill between creating the directory and tagging it leaves a lock that has to become stale.
       if (checkSync(file, LONG)) {
-        unmarkedCount += 1
+        untaggedCount += 1
         expire(`${file}.lock`)
       }
       lockSync(file, LONG)()
@@ -135,14 +142,47 @@ const TESTS = {
     }
   },
   'an abandoned lock has one winner, wherever the slower one pauses'() {
-    for (let index = 0, results = []; results.length !== 1; index++) {
-      const file = createAbandonedFile()
-      results = []
-      results.push(tryLock(file, { fs: beforeCall(index, () => results.length === 0 && results.push(tryLock(file))) }))
-      assert.equal(results.filter(Boolean).length, 1, `paused before call ${index}`)
-      assert.ok(results.length === 2 || index > 10)
-      results.find(Boolean)()
+    for (const create of [createAbandonedFile, createFileOfDeadHolder])
+      for (let index = 0, results = []; results.length !== 1; index++) {
+        const file = create()
+        results = []
+        results.push(tryLock(file, { fs: beforeCall(index, () => results.length === 0 && results.push(tryLock(file))) }))
+        assert.equal(results.filter(Boolean).length, 1, `paused before call ${index}`)
+        assert.ok(results.length === 2 || index > 10)
+        results.find(Boolean)()
+      }
+  },
+  'a holder whose claim was deleted keeps its lock'() {
+    const file = createFile()
+    const release = lockSync(file, LONG)
+    fs.rmSync(`${file}.lock.owner`, { recursive: true })
+    assert.equal(tryLock(file, LONG), undefined)
+    release()
+    lockSync(file, LONG)()
+  },
+  'a locked directory can be copied, renamed and deleted, and the lock does not follow it'() {
+    const dir = dirname(createFile())
+    const lockWhenStale = (other) => {
+      for (const name of fs.readdirSync(join(other, 'data.lock.owner'))) expire(join(other, 'data.lock.owner', name))
+      expire(join(other, 'data.lock'))
+      const release = lockSync(join(other, 'data'), LONG)
+      fs.rmSync(other, { recursive: true })
+      release()
     }
+    const release = lockSync(join(dir, 'data'), LONG)
+    fs.cpSync(dir, `${dir}-copy`, { recursive: true })
+    lockWhenStale(`${dir}-copy`)
+    fs.renameSync(dir, `${dir}-renamed`)
+    release()
+    lockWhenStale(`${dir}-renamed`)
+  },
+  'a lock is granted while a virus scanner keeps its draft from being renamed'() {
+    const file = createFile()
+    const renameSync = () => assert.fail(Object.assign(new Error('EPERM'), { code: 'EPERM' }))
+    const release = lockSync(file, { ...LONG, fs: { renameSync } })
+    assert.equal(tryLock(file, LONG), undefined)
+    release()
+    assert.deepEqual(fs.readdirSync(dirname(file)), ['data'])
   },
   async 'no increment is lost between both call styles and proper-lockfile'() {
     const file = createFile()

@@ -1,0 +1,65 @@
+/** Finds out who holds a lock, from its claims and its lock directory. Writes nothing. */
+
+import type { Stats } from 'node:fs'
+import { join } from 'node:path'
+import { attempt, type Evidence, judge } from './liveness.js'
+import { belongsTo, type LockDirectory, readLease, readStats } from './lock-directory.js'
+import { call, orNull, type Steps } from './steps.js'
+import type { Holder } from './types.js'
+
+/** One line of JSON in a claim. The last complete line counts, and unknown members are ignored. */
+export interface ClaimRecord extends Evidence, Holder {
+  readonly v?: number
+  readonly stale?: number
+  readonly tag?: number
+}
+
+interface Inspection {
+  readonly holder: Holder | null
+  /** If the lock is free: the entries of `.owner`, or null if it is not a directory. */
+  readonly entries?: readonly string[] | null
+  /** The claim that proves a fresh lock directory abandoned, and the path of its tombstone. */
+  readonly move?: readonly [from: string, to: string]
+}
+
+export const FORMAT = 1
+export const CLAIM_SUFFIX = '.claim'
+export const OWNER_SUFFIX = '.owner'
+
+/** These errors show that there is no claim, or none that this process will ever read. After any other, its holder may be alive. */
+const NO_CLAIM = ['ENOENT', 'ESTALE', 'ENOTDIR', 'EISDIR', 'ELOOP', 'ENAMETOOLONG', 'EACCES']
+
+export function* inspect(directory: LockDirectory): Steps<Inspection> {
+  const dir = directory.path + OWNER_SUFFIX
+  // A process without a free file descriptor cannot list a directory, but can see that there is none.
+  const entries = (yield* orNull(readStats(dir), ...NO_CLAIM)) && (yield* orNull(call<string[]>('readdir', dir), ...NO_CLAIM))
+  const dead: [path: string, record: ClaimRecord][] = []
+  for (const entry of entries?.filter((name) => name.endsWith(CLAIM_SUFFIX)) ?? []) {
+    const path = join(dir, entry)
+    const record = parseClaim((yield* orNull(call<string>('readFile', path, 'utf8'), ...NO_CLAIM)) ?? '')
+    if (record === undefined) continue
+    const verdict = yield* judge(record, path)
+    if (verdict === 'dead') dead.push([path, record])
+    const staleMs = Math.max(directory.staleMs, Number(record.stale) || 0)
+    if (verdict === 'alive' || (verdict === 'unknown' && (yield* readLease(path, staleMs)).isFresh)) return { holder: toHolder(record) }
+  }
+  const { stats, isFresh } = yield* directory.read()
+  if (!isFresh) return { holder: null, entries }
+  const tombstone = directory.getTombstonePath(stats)
+  const proof = dead.find(([, { tag }]) => belongsTo(stats, tag))
+  if (proof !== undefined) return { holder: null, entries, move: [proof[0], tombstone] }
+  return { holder: (yield* orNull(call<Stats>('lstat', tombstone))) === null ? {} : null, entries }
+}
+
+/** Returns undefined for a damaged claim, and no members for one of a later format. */
+function parseClaim(text: string): ClaimRecord | undefined {
+  for (const line of text.split('\n').reverse()) {
+    const record: ClaimRecord | undefined = line === '' ? undefined : attempt(() => JSON.parse(line)).result
+    if (record?.v !== undefined) return record.v === FORMAT ? record : {}
+  }
+  return undefined
+}
+
+function toHolder({ pid, hostname, acquiredAt, metadata }: ClaimRecord): Holder {
+  return Object.fromEntries(Object.entries({ pid, hostname, acquiredAt, metadata }).filter(([, value]) => value !== undefined))
+}
