@@ -16,7 +16,9 @@ const PROGRAMS = [
   'lease/halocksmith-thread',
 ]
 /** Bundled separately, because one small file loads faster than the shared chunks. */
-const STANDALONE = ['cli/process/command-thread', 'lockfile/index']
+const COMMAND_THREAD = 'cli/process/command-thread'
+/** Bundled separately, because it is also a package of its own (scripts/pack-lockfile.mjs). */
+const LOCKFILE = 'lockfile/index'
 
 /**
  * The root modules of each chunk. A chunk also contains their static imports, unless an earlier chunk does. By default rolldown emits many
@@ -86,8 +88,9 @@ export async function bundle(root, dist) {
       generatedCode: { symbols: false },
     },
   })
-  await build(createOptions([...entryPoints.filter((module) => !STANDALONE.includes(module)), ...PROGRAMS], { groups }))
-  for (const module of STANDALONE) await build(createOptions([module], false))
+  await build(createOptions([...entryPoints.filter((module) => module !== LOCKFILE), ...PROGRAMS], { groups }))
+  await build(createOptions([COMMAND_THREAD], false))
+  await build({ ...createOptions([LOCKFILE], false), plugins: [lockfileBuiltins] })
 }
 
 /**
@@ -120,4 +123,25 @@ const builtinsWithoutRequire = {
     imports
       .filter((id) => id.startsWith('node:'))
       .reduce((text, id) => text.replaceAll(`require("${id}")`, `process.getBuiltinModule("${id}")`), code),
+}
+
+const REPLACEABLE_FS = '\0replaceable-fs'
+
+/**
+ * Loads Node's modules for the lock files, which also run on versions without `process.getBuiltinModule`.
+ *
+ * - `fs` comes from `require('fs')`, so that the mocks and aliases that apply to proper-lockfile apply here too. In an ES module bundle,
+ *   esbuild defines a `require` that throws, so `typeof require` cannot replace the `try`. Only the default import is provided.
+ * - Other modules bypass mocks where possible, because a test's partial mock of `os` does not affect proper-lockfile.
+ *
+ * @type {import('rolldown').Plugin}
+ */
+const lockfileBuiltins = {
+  name: 'lockfile-builtins',
+  resolveId: (id) => (id === 'node:fs' ? REPLACEABLE_FS : null),
+  load: (id) =>
+    id === REPLACEABLE_FS
+      ? "let fs; try { fs = require('fs') } catch { fs = process.getBuiltinModule('fs') } export { fs as default }"
+      : null,
+  renderChunk: (code) => code.replace(/require\("node:(\w+)"\)/g, '(process.getBuiltinModule?.("$1") ?? require("$1"))'),
 }
