@@ -1,6 +1,6 @@
 /** Packs the package and installs it as a user does. */
 
-import { cp, mkdtemp, realpath, rm, symlink, writeFile } from 'node:fs/promises'
+import { cp, mkdtemp, readFile, realpath, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -17,6 +17,10 @@ declare module 'vitest' {
     app: string
     /** A copy of `app` that can also resolve the packages in `tools/`. */
     appWithTools: string
+    /** The packed file of halocksmith-lockfile. */
+    lockfileTarball: string
+    /** Like `app`, with halocksmith-lockfile as its only package. */
+    lockfileApp: string
   }
 }
 
@@ -43,6 +47,8 @@ async function install(project: TestProject, dir: string): Promise<void> {
     packing.then(({ filename }) => installApp(app, join(dir, filename))),
     npm(tools, 'ci', '--ignore-scripts', '--prefer-offline'),
     installRuntimes(project),
+    // Packing builds dist/ if it is outdated.
+    packing.then(() => installLockfileApp(project, dir)),
   ])
   // Reuse the project's vitest instead of downloading it again.
   await symlink(join(root, 'node_modules/vitest'), join(tools, 'node_modules/vitest'), 'junction')
@@ -52,6 +58,16 @@ async function install(project: TestProject, dir: string): Promise<void> {
   project.provide('packed', files.map(({ path }: { path: string }) => path).sort())
   project.provide('app', app)
   project.provide('appWithTools', appWithTools)
+}
+
+async function installLockfileApp(project: TestProject, dir: string): Promise<void> {
+  const app = join(dir, 'lockfile-app')
+  const tarball = join(dir, (await npm(root, 'run', '--silent', 'pack:lockfile', '--', dir)).trim())
+  await installApp(app, tarball)
+  const program = join(app, 'lockfile.mjs')
+  await writeFile(program, (await readFile(program, 'utf8')).replaceAll('halocksmith/lockfile', 'halocksmith-lockfile'))
+  project.provide('lockfileTarball', tarball)
+  project.provide('lockfileApp', app)
 }
 
 /** Commits the current working tree to a new repository. */

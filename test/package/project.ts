@@ -18,6 +18,7 @@ const SOURCES = [
   source('better-sqlite3', (dir) => installPinned(dir, BUILD_ENV)),
   source('../support/databases', installPinned),
   source('../support/databases/prisma', installPrisma),
+  source('lockfile-users', installPinned),
   source('orms', installPinned),
   source('record-libraries', installPinned),
 ]

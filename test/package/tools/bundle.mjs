@@ -1,11 +1,12 @@
 // Bundles a program for Node.js as each tool's documentation shows, and prints the tool's warnings.
 //
-//   node bundle.mjs <tool> <cjs|esm> <program> <output file>
+//   node bundle.mjs <tool> <cjs|esm> <program> <output file> [<file that replaces fs>]
 
 import { basename, dirname, resolve } from 'node:path'
 import { promisify } from 'node:util'
 
-const [tool, format, program, outfile] = process.argv.slice(2)
+const [tool, format, program, outfile, fsAlias] = process.argv.slice(2)
+const alias = fsAlias === undefined ? {} : { fs: fsAlias }
 
 const TOOLS = {
   async esbuild() {
@@ -19,10 +20,16 @@ const TOOLS = {
       platform: 'node',
       format,
       outfile,
+      alias,
       banner: { js },
       logLevel: 'silent',
     })
     for (const { text } of warnings) console.log(text)
+  },
+  async rolldown() {
+    const { build } = await import('rolldown')
+    const onLog = (_level, { message }) => console.log(message)
+    await build({ input: program, platform: 'node', resolve: { alias }, onLog, output: { format, file: outfile } })
   },
   async vite() {
     const { build, createLogger } = await import('vite')
@@ -30,6 +37,7 @@ const TOOLS = {
       configFile: false,
       logLevel: 'warn',
       customLogger: { ...createLogger('warn'), warn: console.log, warnOnce: console.log },
+      resolve: { alias },
       ssr: { noExternal: true },
       build: {
         ssr: program,
@@ -41,13 +49,16 @@ const TOOLS = {
   },
   async webpack() {
     const { default: webpack } = await import('webpack')
-    const output = { path: dirname(outfile), filename: basename(outfile) }
+    const output = { path: dirname(outfile), filename: basename(outfile), module: format === 'esm' }
     // Without minification, which takes most of the time.
     const stats = await promisify(webpack)({
       mode: 'production',
       target: 'node',
       entry: resolve(program),
       output,
+      experiments: { outputModule: output.module },
+      // Aliases do not apply to Node's modules, which are external.
+      externals: fsAlias === undefined ? {} : { fs: `node-commonjs ${fsAlias}` },
       optimization: { minimize: false },
     })
     const { errors, warnings } = stats.toJson('errors-warnings')
