@@ -7,7 +7,7 @@
 //
 // Entry points are read from package.json and exports from the compiled modules, so there is no list to maintain here.
 
-import { readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
 
@@ -29,6 +29,7 @@ export function writeFacades(root, dist) {
     const undeclared = values.filter((name) => !declared.has(name))
     if (undeclared.length > 0) throw new Error(`${module}: exports missing from the type declarations: ${undeclared.join(', ')}`)
     const files = declared.delete('default') ? callableFacade(entry, values, [...declared]) : esmFacade(basename(module), values)
+    if (entry === './lockfile') Object.assign(files, inlineLockfileFacade(join(dist, `${module}.js`), values))
     for (const [file, text] of Object.entries(files)) writeFileSync(join(dist, dirname(module), file), BANNER + text)
   }
 }
@@ -71,6 +72,22 @@ export = halocksmith
 `,
     'index.mjs': withDefault + named['index.mjs'],
     'index.d.mts': withDefault + named['index.d.mts'],
+  }
+}
+
+/**
+ * Makes index.js itself add the properties to `lock`. The ES module then needs no default import of CommonJS, for which bundlers add 600
+ * bytes of helpers, and loads one file less.
+ *
+ * @param {string} file the path of index.js
+ * @param {string[]} values
+ * @returns {Record<string, string>} file name -> text
+ */
+function inlineLockfileFacade(file, values) {
+  appendFileSync(file, '\nconst { default: callable, ...functions } = exports;\nObject.assign(callable, functions);\n')
+  return {
+    'main.cjs': `'use strict'\nmodule.exports = require('./index.js').lock\n`,
+    'index.mjs': `export { lock as default, ${values.join(', ')} } from './index.js'\n`,
   }
 }
 
