@@ -37,7 +37,7 @@ function* acquireOnce(file: string, settings: Settings, isSync: boolean): Steps<
   try {
     const holder = yield* claim.tryPublish(settings.metadata)
     if (holder !== null) throw createLockedError(holder)
-    if (!(yield* directory.tryCreate(claim.isPublished))) throw createLockedError({})
+    if (!(yield* directory.tryCreate(claim))) throw createLockedError({})
     if (settings.signal?.aborted) yield* directory.remove()
     throwIfAborted(settings.signal)
   } catch (error) {

@@ -66,6 +66,12 @@ export class Claim {
     return null
   }
 
+  /** Whether another claim has joined or replaced this one. On mounts of object storage, a rename merges directories. */
+  *hasRival(): Steps<boolean> {
+    const names = this.isPublished ? yield* orNull(call<string[]>('readdir', this.ownerDir)) : null
+    return names?.some((name) => name.endsWith(CLAIM_SUFFIX) && name !== this.name) === true
+  }
+
   /** Returns whether there still is a claim. */
   *touch(): Steps<boolean> {
     const timeSeconds = this.directory.nowMs / 1_000

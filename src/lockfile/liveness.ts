@@ -3,7 +3,7 @@
 import fs, { type Stats } from 'node:fs'
 import { hostname, tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
-import { call, hasCode, orNull, type Steps } from './steps.js'
+import { call, hasCode, orNull, retryOnce, type Steps } from './steps.js'
 
 interface Identity {
   readonly pid: number
@@ -68,22 +68,24 @@ export function* judge({ scope, pid, tid, start, dir, handle }: Evidence, claimP
   if (hasCode(attempt(() => process.kill(pid, 0)).error, 'ESRCH')) return 'dead'
   const verdict = FLAGS === undefined ? judgeThread(pid, tid, start) : judgeOpenFile(claimPath, handle, FLAGS[1])
   if (verdict !== 'alive' || typeof dir !== 'string') return verdict
-  const { result: opened, error } = attempt(() => (isId(handle) ? fs.statSync(`/proc/${pid}/fd/${handle}`) : undefined))
-  if (hasCode(error, 'ENOENT')) return 'void'
-  // The file descriptors of other users are hidden. The path still tells a copied or renamed directory from the original.
-  const held = opened ?? (yield* orNull(call<Stats>('stat', dir), 'ENOENT', 'ENOTDIR', 'EACCES'))
   const found = yield* orNull(call<Stats>('stat', dirname(claimPath)), 'ENOENT')
-  if (found !== null && held?.ino === found.ino && held.dev === found.dev) return 'alive'
-  return opened === undefined ? 'unknown' : 'void'
+  const isFound = (stats: Stats | null): boolean => found !== null && stats?.ino === found.ino && stats.dev === found.dev
+  if (isId(handle)) {
+    // A copy has another inode, and a renamed directory is no longer at the holder's path.
+    const { result, error } = ask(() => [`fd/${handle}`, `root${dir}`].every((path) => isFound(fs.statSync(`/proc/${pid}/${path}`))))
+    if (error === undefined || hasCode(error, 'ENOENT')) return result ? 'alive' : 'void'
+  }
+  // Those entries are hidden from other users. A path that leads elsewhere proves nothing, because the holder may have other mounts.
+  return isFound(yield* orNull(call<Stats>('stat', dir), 'ENOENT', 'ENOTDIR', 'EACCES')) ? 'alive' : 'unknown'
 }
 
 function judgeThread(pid: number, tid: unknown, start: unknown): Verdict {
   if (!isId(tid) || start === undefined) return 'unknown'
-  const { result: thread, error } = attempt(() => readThread(`${pid}/task/${tid}`))
+  const { result: thread, error } = ask(() => readThread(`${pid}/task/${tid}`))
   if (thread !== undefined) return thread.start === `${start}` && !thread.isZombie ? 'alive' : 'dead'
   if (!hasCode(error, 'ENOENT', 'ESRCH', 'EACCES', 'EPERM')) throw error
   // The `hidepid` mount option hides whole processes, so a missing thread counts only if its process is visible.
-  return hasCode(error, 'ENOENT', 'ESRCH') && attempt(() => readThread(`${pid}`)).result !== undefined ? 'dead' : 'unknown'
+  return hasCode(error, 'ENOENT', 'ESRCH') && ask(() => readThread(`${pid}`)).result !== undefined ? 'dead' : 'unknown'
 }
 
 function judgeOpenFile(claimPath: string, handle: unknown, flags: number): Verdict {
@@ -96,10 +98,10 @@ function judgeOpenFile(claimPath: string, handle: unknown, flags: number): Verdi
 export function* openHandle(claimPath: string): Steps<Handle | undefined> {
   if (FLAGS !== undefined) return attempt(() => createOpenFile(claimPath, FLAGS[0])).result
   const dir = dirname(claimPath)
-  const fd = getIdentity().scope === undefined ? null : yield* orNull(call<number>('open', dir, 'r'))
+  const fd = getIdentity().scope === undefined ? null : yield* orNull(retryOnce(() => call<number>('open', dir, 'r')))
   if (fd === null) return undefined
   // The runtime or the `fs` option may have numbers of its own.
-  const isReal = attempt(() => fs.readlinkSync(`/proc/self/fd/${fd}`)).result?.endsWith(basename(dir))
+  const isReal = ask(() => fs.readlinkSync(`/proc/self/fd/${fd}`)).result?.endsWith(basename(dir))
   return { name: isReal ? fd : undefined, close: () => call('close', fd) }
 }
 
@@ -129,6 +131,12 @@ function readThread(path: string): { tid: number; start: string; isZombie: boole
 
 function isId(value: unknown): value is number {
   return Number.isInteger(value) && (value as number) > 0
+}
+
+/** Asks the kernel again after an error, because without an answer, a claim that nobody holds would block until it is stale. */
+function ask<Result>(question: () => Result): { result?: Result; error?: unknown } {
+  const answer = attempt(question)
+  return answer.error === undefined ? answer : attempt(question)
 }
 
 export function attempt<Result>(action: () => Result): { result?: Result; error?: unknown } {

@@ -29,7 +29,10 @@ export function belongsTo(stats: Stats, tagSeconds: number | undefined): boolean
 
 export class LockDirectory {
   readonly tagSeconds = Math.floor(Date.now() / 1_000 + (1 + Math.random()) * TAG_RANGE_SECONDS)
-  private times = { atimeMs: Number.NaN, mtimeMs: Number.NaN }
+  private atimeMs = 0
+  private mtimeMs = 0
+  /** Whether the file system stores an mtime unchanged. */
+  private isExact = false
   /** Added to every mtime on a file system that truncates it to seconds. The lock would otherwise become stale early. */
   private aheadMs = 0
 
@@ -39,8 +42,9 @@ export class LockDirectory {
   ) {}
 
   /** Creates the directory, in place of an abandoned one. Returns false if the lock is held. Only a claim makes the replacement safe. */
-  *tryCreate(hasClaim: boolean): Steps<boolean> {
+  *tryCreate(claim: { readonly isPublished: boolean; hasRival(): Steps<boolean> }): Steps<boolean> {
     if ((yield* orNull(call('mkdir', this.path), 'EEXIST')) === null) {
+      if (yield* claim.hasRival()) return false
       const { stats, isFresh } = yield* this.read()
       if (stats !== null) {
         const isDead = (yield* orNull(call('unlink', this.getTombstonePath(stats)))) !== null
@@ -51,7 +55,7 @@ export class LockDirectory {
     }
     try {
       // Another process that found the same stale directory may have removed the new one.
-      return (yield* retryOnce(() => orNull(this.touch(hasClaim), 'ENOENT'))) !== null
+      return (yield* retryOnce(() => orNull(this.touch(claim.isPublished), 'ENOENT'))) !== null
     } catch (error) {
       yield* orNull(this.remove())
       throw error
@@ -71,7 +75,7 @@ export class LockDirectory {
   *findLoss(): Steps<Error | undefined> {
     try {
       const stats = yield* readStats(this.path)
-      const isOurs = isSameTime(getMtimeMs(stats), this.times.mtimeMs) && (!isTagged(stats) || belongsTo(stats, this.times.atimeMs / 1_000))
+      const isOurs = isSameTime(getMtimeMs(stats), this.mtimeMs) && (!isTagged(stats) || isSameTime(stats.atimeMs, this.atimeMs))
       return isOurs ? undefined : new Error('Unable to update lock within the stale threshold')
     } catch (error) {
       if (hasCode(error, 'ENOENT')) return error as Error
@@ -90,10 +94,14 @@ export class LockDirectory {
     const mtimeMs = toMarkMs(this.nowMs) - (hasClaim ? 0 : 0.5)
     yield* call('utimes', this.path, this.tagSeconds, mtimeMs / 1_000)
     // The first assignment stands if the times cannot be read back.
-    this.times = { atimeMs: this.tagSeconds * 1_000, mtimeMs }
+    this.mtimeMs = mtimeMs
+    // After a pause, a renewal would read the times of a successor, and never notice its loss.
+    if (this.isExact) return
     const stats = yield* call<Stats>('stat', this.path)
-    this.times = { atimeMs: stats.atimeMs, mtimeMs: getMtimeMs(stats) }
-    if (this.times.mtimeMs % 1_000 !== 0 || this.aheadMs > 0) return
+    this.atimeMs ||= stats.atimeMs
+    this.mtimeMs = getMtimeMs(stats)
+    this.isExact = isSameTime(this.mtimeMs, mtimeMs)
+    if (this.mtimeMs % 1_000 !== 0 || this.aheadMs > 0) return
     this.aheadMs = 1_000
     yield* this.touch(hasClaim)
   }

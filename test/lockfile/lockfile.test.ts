@@ -313,6 +313,48 @@ test.runIf(process.platform === 'linux').each<[string, object | string, number, 
   expect([lockfile.checkSync(file), list()]).toEqual([isValid, ['data', 'data.lock.owner']])
 })
 
+describe.runIf(process.platform === 'linux')('the claim of a living holder', () => {
+  test('does not lock the directory under a new name', () => {
+    using _ = lockfile.lockSync(file)
+    const renamed = join(createTempDir(), 'renamed')
+    fs.renameSync(dirname(file), renamed)
+    setAge(join(renamed, 'data.lock'), 60)
+    expect(lockfile.checkSync(join(renamed, 'data'))).toBe(false)
+  })
+
+  test.each([
+    ['openSync', /\.lock-/],
+    ['readlinkSync', /^\/proc.*fd/],
+    ['readFileSync', /^\/proc.*task/],
+    ['statSync', /^\/proc/],
+  ] as const)('does not lock a copy if %s fails once', (name, pattern) => {
+    const original: (...args: any[]) => any = fs[name]
+    let count = 0
+    using _spy = vi
+      .spyOn(fs, name)
+      .mockImplementation((...args: any[]) => (pattern.test(args[0]) && count++ === 0 ? fail('EACCES')() : original(...args)))
+    using _ = lockfile.lockSync(file)
+    fs.cpSync(`${file}.lock.owner`, `${file}-copy.lock.owner`, { recursive: true })
+    expect([lockfile.checkSync(`${file}-copy`, { realpath: false }), count > 0]).toEqual([false, true])
+  })
+})
+
+test('replaces no stale lock if a rename has merged its claim with another', () => {
+  fs.mkdirSync(`${file}.lock`)
+  setAge(`${file}.lock`, 60)
+  const merge = (from: string, to: string) => [fs.renameSync(from, to), fs.writeFileSync(join(to, 'rival.claim'), '')]
+  expect(() => lockfile.lockSync(file, { fs: replace('rename', merge) })).toThrow('already being held')
+})
+
+test('reports a takeover that happened during a renewal', async () => {
+  useFakeTime()
+  const utimes = vi.fn(fs.utimesSync)
+  const { signal } = lockfile.lockSync(file, { fs: replace('utimes', utimes), onCompromised() {} })
+  utimes.mockImplementation((path) => fs.utimesSync(path, 0, Math.floor(Date.now() / 1_000) + 20.005))
+  await vi.advanceTimersByTimeAsync(10_000)
+  expect(signal.aborted).toBe(true)
+})
+
 test('loses the lock only when renewals have failed for stale', async () => {
   useFakeTime()
   const utimes = vi.fn(fs.utimesSync)

@@ -11,6 +11,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 import lockfile, { checkSync, getHolderSync, lock, lockSync } from 'halocksmith/lockfile'
 
 const IS_DENO = 'Deno' in globalThis
+/** A mount of object storage cannot append to a file, and has no atime for the tag. */
+const IS_OBJECT_STORAGE = process.env.LOCKFILE_MOUNT === 'object-storage'
 const LONG = { stale: 600_000 }
 const SHORT = { stale: 2_000 }
 const INCREMENTS = 25
@@ -33,8 +35,8 @@ function beforeCall(index, action) {
 
 const ROLES = {
   async block(file) {
-    const release = await lock(file, { ...SHORT, metadata: 'first' })
-    await release.setMetadata({ url: 'second' })
+    const release = await lock(file, { ...SHORT, metadata: IS_OBJECT_STORAGE ? { url: 'second' } : 'first' })
+    if (!IS_OBJECT_STORAGE) await release.setMetadata({ url: 'second' })
     fs.writeFileSync(`${file}.ready`, '')
     for (let waitedMs = 0; !fs.existsSync(`${file}.go`) && waitedMs < TIMEOUT_MS; waitedMs += 20) block(20)
     const { mtimeMs } = fs.statSync(`${file}.lock`)
@@ -92,6 +94,7 @@ function createFileOfDeadHolder() {
   lockSync(file, { fs: { rmdirSync() {}, unlinkSync() {} } })()
   const path = join(`${file}.lock.owner`, fs.readdirSync(`${file}.lock.owner`).sort()[0])
   fs.writeFileSync(path, fs.readFileSync(path, 'utf8').replace(/"pid":\d+/, `"pid":${2 ** 30}`))
+  if (IS_OBJECT_STORAGE) expire(`${file}.lock`)
   return file
 }
 
@@ -120,6 +123,7 @@ const TESTS = {
     await until(() => fs.existsSync(`${file}.ready`))
     child.kill('SIGKILL')
     await exited
+    if (IS_OBJECT_STORAGE) expire(`${file}.lock`)
     assert.equal(getHolderSync(file, LONG), null)
     lockSync(file, LONG)()
   },
@@ -128,7 +132,8 @@ const TESTS = {
     for (let index = 0; ; index++) {
       const file = createAbandonedFile()
       await start('crash', file, `${index}`).exited
-      if (fs.existsSync(`${file}.completed`)) return assert.ok(index > 20 && untaggedCount === 1, `${index} ${untaggedCount}`)
+      if (fs.existsSync(`${file}.completed`))
+        return assert.ok(index > 20 && (IS_OBJECT_STORAGE || untaggedCount === 1), `${index} ${untaggedCount}`)
       // Only a kill between creating the directory and tagging it leaves a lock that has to become stale.
       if (checkSync(file, LONG)) {
         untaggedCount += 1
@@ -151,6 +156,25 @@ const TESTS = {
         assert.ok(results.length === 2 || index > 10)
         results.find(Boolean)()
       }
+  },
+  async 'an abandoned lock has one winner if a claim is published during the takeover'() {
+    const file = createAbandonedFile()
+    const startUntil = (method, suffix) =>
+      new Promise((resolve) => {
+        let isPaused = false
+        const pause = (...args) => {
+          if (isPaused || !args.at(-2).endsWith(suffix)) return fs[method](...args)
+          isPaused = true
+          resolve(() => {
+            fs[method](...args)
+            return result
+          })
+        }
+        const result = lock(file, { ...LONG, fs: { [method]: pause } }).catch((error) => error)
+      })
+    const [resumeLate, resumeWinner] = [await startUntil('rename', '.owner'), await startUntil('rmdir', '.lock')]
+    assert.equal((await resumeLate()).code, 'ELOCKED')
+    await (await resumeWinner())()
   },
   'a holder whose claim was deleted keeps its lock'() {
     const file = createFile()
