@@ -45,7 +45,8 @@ export default defineConfig({
       project('tidy', 'tidy/*', { exclude: [] }),
       project('ci', '**/*.ci', on('memory|sqlite|redis|postgres')),
       project('ci-api', 'api/**/*', { ...FAST, ...on('postgres') }),
-      project('matrix', '**/*.matrix'),
+      project('matrix', '**/*.matrix', { exclude: [...OTHER_DIRECTORIES, 'test/lockfile/**'] }),
+      project('matrix-lockfile', 'lockfile/**/*.matrix', { testTimeout: 1_200_000 }),
       project('matrix-api', 'api/**/*', { ...QUIET, exclude: ['test/api/released/**'], ...on('(mysql|mongodb)-.*') }),
       // These depend on real time or keep both cores busy, so each runs alone.
       project('timing', '**/*.timing', { maxWorkers: 1, sequence: { groupOrder: 1 } }),
