@@ -36,7 +36,7 @@ function* acquireOnce(file: string, settings: Settings, isSync: boolean): Steps<
   const createLockedError = (holder: Holder) => createError('ELOCKED', 'Lock file is already being held', { file, holder })
   try {
     const holder = yield* claim.tryPublish(settings.metadata)
-    if (holder !== null) throw createLockedError(holder)
+    if (holder) throw createLockedError(holder)
     if (!(yield* directory.tryCreate(claim))) throw createLockedError({})
     if (settings.signal?.aborted) yield* directory.remove()
     throwIfAborted(settings.signal)

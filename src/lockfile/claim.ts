@@ -9,7 +9,7 @@ import fs, { type Stats } from 'node:fs'
 import { dirname, join, sep } from 'node:path'
 import { CLAIM_SUFFIX, type ClaimRecord, FORMAT, inspect, OWNER_SUFFIX } from './inspect.js'
 import { getIdentity, type Handle, OPEN_SUFFIX, openHandle } from './liveness.js'
-import { type LockDirectory, readStats } from './lock-directory.js'
+import { createPermissionError, type LockDirectory, readStats } from './lock-directory.js'
 import { call, hasCode, orNull, retryOnce, type Steps } from './steps.js'
 import type { Holder } from './types.js'
 
@@ -19,46 +19,48 @@ const MAX_ROUNDS = 10
 export class Claim {
   /** Otherwise, the holder has only the lease of the lock directory. */
   isPublished = false
-  private readonly id = `${process.pid}-${process.hrtime.bigint().toString(36)}-${Math.random().toString(36).slice(2)}`
+  readonly #id = `${process.pid}-${process.hrtime.bigint().toString(36)}-${Math.random().toString(36).slice(2)}`
   /** Package managers never pack a file with this prefix. */
-  private readonly name = `._${this.id}${CLAIM_SUFFIX}`
-  private readonly acquiredAt = Date.now()
-  private readonly ownerDir: string
+  readonly #name = `._${this.#id}${CLAIM_SUFFIX}`
+  readonly #acquiredAt = Date.now()
+  readonly #directory: LockDirectory
+  readonly #ownerDir: string
   /** The directory that contains the claim: first a draft, and then `.owner`. */
-  private dir: string | undefined
-  private handle: Handle | undefined
+  #dir: string | undefined
+  #handle: Handle | undefined
 
-  constructor(private readonly directory: LockDirectory) {
-    this.ownerDir = directory.path + OWNER_SUFFIX
+  constructor(directory: LockDirectory) {
+    this.#directory = directory
+    this.#ownerDir = directory.path + OWNER_SUFFIX
   }
 
-  private get path(): string {
-    return this.dir + sep + this.name
+  get #path(): string {
+    return this.#dir + sep + this.#name
   }
 
   /** Returns the holder, or null if the claim was published or cannot be. Call it only once: others may have condemned the ID since. */
   *tryPublish(metadata: unknown): Steps<Holder | null> {
     // The directory is usually missing, and an error takes longer to create than this call.
-    const seemsFree = !(yield* orNull(call<Stats | undefined>('lstat', this.ownerDir, { throwIfNoEntry: false })))
+    const seemsFree = !(yield* orNull(call<Stats | undefined>('lstat', this.#ownerDir, { throwIfNoEntry: false })))
     for (let round = 1; round <= MAX_ROUNDS; round++) {
-      const { holder = null, entries, move } = round === 1 && seemsFree ? {} : yield* retryOnce(() => inspect(this.directory))
-      if (holder !== null) return holder
+      const { holder, entries, move } = round === 1 && seemsFree ? {} : yield* retryOnce(() => inspect(this.#directory))
+      if (holder) return holder
       try {
-        if (entries && !(yield* this.removeAbandoned(entries, move))) break
-        if (this.dir === undefined) yield* this.writeDraft(metadata)
+        if (entries && !(yield* this.#removeAbandoned(entries, move))) break
+        if (!this.#dir) yield* this.#writeDraft(metadata)
       } catch (error) {
         // The dead holder's lock directory has the same owner as its claim, so waiting until it is stale would not help.
-        if (round === MAX_ROUNDS && move !== undefined && hasCode(error, 'EPERM')) throw this.directory.createPermissionError()
+        if (round === MAX_ROUNDS && move && hasCode(error, 'EPERM')) throw createPermissionError(this.#directory.path)
         yield* this.withdraw()
         continue
       }
-      const error = yield* this.renameDraft(this.ownerDir)
-      this.isPublished = error === undefined
+      const error = yield* this.#renameDraft(this.#ownerDir)
+      this.isPublished = !error
       if (this.isPublished) return null
       // A clean-up has removed the draft, or something else has the name.
       if (hasCode(error, 'ENOENT', 'ENOTDIR', 'ENAMETOOLONG')) yield* this.withdraw()
       // If another name is accepted, the errors came from other claims. Their codes do not tell.
-      else if (round === MAX_ROUNDS && (yield* this.renameDraft(`${this.dir}-2`)) === undefined) return {}
+      else if (round === MAX_ROUNDS && (yield* this.#renameDraft(`${this.#dir}-2`)) === undefined) return {}
       // On Windows, a virus scanner may have the draft open, and a deleted claim remains until its last reader has closed it.
       else if (round > 1 && hasCode(error, 'EPERM', 'EBUSY', 'EACCES')) yield Math.random() * 4 * round
     }
@@ -68,22 +70,22 @@ export class Claim {
 
   /** Whether another claim has joined or replaced this one. On mounts of object storage, a rename merges directories. */
   *hasRival(): Steps<boolean> {
-    const names = this.isPublished ? yield* orNull(call<string[]>('readdir', this.ownerDir)) : null
-    return names?.some((name) => name.endsWith(CLAIM_SUFFIX) && name !== this.name) === true
+    const names = this.isPublished ? yield* orNull(call<string[]>('readdir', this.#ownerDir)) : null
+    return names?.some((name) => name.endsWith(CLAIM_SUFFIX) && name !== this.#name) === true
   }
 
   /** Returns whether there still is a claim. */
   *touch(): Steps<boolean> {
-    const timeSeconds = this.directory.nowMs / 1_000
-    return this.isPublished && (yield* orNull(call('utimes', this.path, timeSeconds, timeSeconds))) !== null
+    const timeSeconds = this.#directory.nowMs / 1_000
+    return this.isPublished && (yield* orNull(call('utimes', this.#path, timeSeconds, timeSeconds))) !== null
   }
 
   /** Without `O_CREAT`, because the directory may have a new owner. The first newline ends a line that a failed write has left. */
   *setMetadata(metadata: unknown): Steps<void> {
     if (!this.isPublished) return
-    const fd = yield* call<number>('open', this.path, fs.constants.O_WRONLY | fs.constants.O_APPEND)
+    const fd = yield* call<number>('open', this.#path, fs.constants.O_WRONLY | fs.constants.O_APPEND)
     try {
-      yield* call('writeFile', fd, `\n${this.toLine(metadata)}`)
+      yield* call('writeFile', fd, `\n${this.#toLine(metadata)}`)
     } finally {
       yield* call('close', fd)
     }
@@ -91,20 +93,20 @@ export class Claim {
 
   /** Never fails: a claim that stays behind is void once its handle is closed, or else becomes stale. */
   *withdraw(): Steps<void> {
-    const { dir, path, handle } = this
-    if (dir === undefined) return
-    this.dir = this.handle = undefined
-    if (handle !== undefined) yield* orNull(handle.close(path))
+    const [dir, path, handle] = [this.#dir, this.#path, this.#handle]
+    if (!dir) return
+    this.#dir = this.#handle = undefined
+    if (handle) yield* orNull(handle.close(path))
     yield* orNull(retryOnce(() => call('unlink', path)))
     // A successor may have replaced the empty directory.
     yield* orNull(call('rmdir', dir))
   }
 
   /** Returns false if `.owner` is a link or has other files, which are not ours to delete. */
-  private *removeAbandoned(entries: readonly string[], move: readonly string[] | undefined): Steps<boolean> {
-    const { ownerDir } = this
+  *#removeAbandoned(entries: readonly string[], move: readonly string[] | undefined): Steps<boolean> {
+    const ownerDir = this.#ownerDir
     if ((yield* orNull(call<Stats>('lstat', ownerDir), 'ENOENT'))?.isSymbolicLink()) return false
-    if (move !== undefined) yield* orNull(call('rename', ...move))
+    if (move) yield* orNull(call('rename', ...move))
     // An NFS client renames a deleted file until its last reader has closed it.
     const names = entries.filter(
       (name) => name.endsWith(CLAIM_SUFFIX) || name.endsWith(CLAIM_SUFFIX + OPEN_SUFFIX) || name.startsWith('.nfs'),
@@ -115,31 +117,38 @@ export class Claim {
     return names.length === entries.length
   }
 
-  private *writeDraft(metadata: unknown): Steps<void> {
-    this.dir = join(dirname(this.ownerDir), `.lock-${this.id}`)
-    yield* orNull(call('mkdir', this.dir), 'EEXIST')
-    this.handle = yield* openHandle(this.path)
-    yield* call('writeFile', this.path, this.toLine(metadata), { encoding: 'utf8', flag: 'wx' })
-    yield* orNull(shareDraft(this.path))
+  *#writeDraft(metadata: unknown): Steps<void> {
+    this.#dir = join(dirname(this.#ownerDir), `.lock-${this.#id}`)
+    yield* orNull(call('mkdir', this.#dir), 'EEXIST')
+    this.#handle = yield* openHandle(this.#path)
+    yield* call('writeFile', this.#path, this.#toLine(metadata), { encoding: 'utf8', flag: 'wx' })
+    yield* orNull(shareDraft(this.#path))
   }
 
   /** Returns the error. */
-  private *renameDraft(dir: string): Steps<unknown> {
+  *#renameDraft(dir: string): Steps<unknown> {
     try {
       // Not through `call`, which would retry on Windows while another claim is there.
-      yield ['rename', this.dir, dir]
+      yield ['rename', this.#dir, dir]
     } catch (error) {
       // NFS repeats a request whose reply was lost, and then reports the failure of the repetition.
-      if ((yield* orNull(readStats(dir + sep + this.name))) === null) return error
+      if ((yield* orNull(readStats(dir + sep + this.#name))) === null) return error
     }
-    this.dir = dir
+    this.#dir = dir
     return undefined
   }
 
-  private toLine(metadata: unknown): string {
-    const { acquiredAt, ownerDir: dir, handle } = this
-    const { staleMs: stale, tagSeconds: tag } = this.directory
-    const record: ClaimRecord = { v: FORMAT, ...getIdentity(), dir, handle: handle?.name, tag, acquiredAt, stale, metadata }
+  #toLine(metadata: unknown): string {
+    const record: ClaimRecord = {
+      v: FORMAT,
+      ...getIdentity(),
+      dir: this.#ownerDir,
+      handle: this.#handle?.name,
+      tag: this.#directory.tagSeconds,
+      acquiredAt: this.#acquiredAt,
+      stale: this.#directory.staleMs,
+      metadata,
+    }
     return `${JSON.stringify(record)}\n`
   }
 }

@@ -17,30 +17,36 @@ const heldLocks = new Set<HeldLock>()
 export function findHeldLock(file: string, { lockfilePath }: Settings): HeldLock {
   const locks = [...heldLocks].filter((lock) => lock.file === file)
   const lock = locks.find(({ settings }) => settings.lockfilePath === lockfilePath) ?? locks.at(-1)
-  if (lock === undefined) throw createError('ENOTACQUIRED', 'Lock is not acquired/owned by you')
+  if (!lock) throw createError('ENOTACQUIRED', 'Lock is not acquired/owned by you')
   return lock
 }
 
 export class HeldLock {
-  private cancelRenewal: (() => void) | undefined
-  private renewalCount = 0
-  private renewedAtMs = Date.now()
+  readonly #claim: Claim
+  readonly #directory: LockDirectory
+  readonly #isSync: boolean
+  #cancelRenewal: (() => void) | undefined
+  #renewalCount = 0
+  #renewedAtMs = Date.now()
   /** The last asynchronous operation in flight. A release must follow it, or a late renewal could touch the directory of a successor. */
-  private pending: Promise<unknown> | undefined
-  private hasFiles = true
-  private controller: AbortController | undefined
+  #pending: Promise<unknown> | undefined
+  #hasFiles = true
+  #controller: AbortController | undefined
 
   /** @param isSync whether the lock came from `lockSync()` */
   constructor(
     readonly file: string,
     readonly settings: Settings,
-    private readonly claim: Claim,
-    private readonly directory: LockDirectory,
-    private readonly isSync: boolean,
+    claim: Claim,
+    directory: LockDirectory,
+    isSync: boolean,
   ) {
+    this.#claim = claim
+    this.#directory = directory
+    this.#isSync = isSync
     heldLocks.add(this)
-    addCleanUp(this.onExit)
-    this.scheduleRenewal(settings.updateMs)
+    addCleanUp(this.#onExit)
+    this.#scheduleRenewal(settings.updateMs)
   }
 
   get isHeld(): boolean {
@@ -48,114 +54,114 @@ export class HeldLock {
   }
 
   get signal(): AbortSignal {
-    return this.getController().signal
+    return this.#getController().signal
   }
 
   async release(fs = this.settings.fs): Promise<void> {
-    this.end()
-    await this.run(this.removeFiles(), fs)
+    this.#end()
+    await this.#run(this.#removeFiles(), fs)
   }
 
   releaseSync(fs = this.settings.fs): void {
-    this.end()
-    if (this.pending === undefined) runSync(this.removeFiles(), fs)
-    else this.run(this.removeFiles(), fs).catch((error) => process.emitWarning(error))
+    this.#end()
+    if (!this.#pending) runSync(this.#removeFiles(), fs)
+    else this.#run(this.#removeFiles(), fs).catch((error) => process.emitWarning(error))
   }
 
   async setMetadata(metadata: unknown): Promise<void> {
-    this.assertHeld()
-    await this.run(this.claim.setMetadata(copyMetadata(metadata)))
+    this.#assertHeld()
+    await this.#run(this.#claim.setMetadata(copyMetadata(metadata)))
   }
 
   setMetadataSync(metadata: unknown): void {
-    this.assertHeld()
-    runSync(this.claim.setMetadata(copyMetadata(metadata)), this.settings.fs)
+    this.#assertHeld()
+    runSync(this.#claim.setMetadata(copyMetadata(metadata)), this.settings.fs)
   }
 
-  private assertHeld(): void {
+  #assertHeld(): void {
     if (!this.isHeld) throw createError('ERELEASED', 'Lock is already released')
   }
 
-  private end(): void {
-    this.assertHeld()
+  #end(): void {
+    this.#assertHeld()
     heldLocks.delete(this)
-    removeCleanUp(this.onExit)
-    this.cancelRenewal?.()
+    removeCleanUp(this.#onExit)
+    this.#cancelRenewal?.()
   }
 
   /** The lock still counts as held, because libraries such as signal-exit run their callbacks even later, and these may release it. */
-  private readonly onExit = (): void => {
-    if (this.pending === undefined) runSync(orNull(this.removeFiles()), this.settings.fs)
+  readonly #onExit = (): void => {
+    if (!this.#pending) runSync(orNull(this.#removeFiles()), this.settings.fs)
   }
 
-  private run(steps: Steps<void>, fs = this.settings.fs): Promise<void> {
+  #run(steps: Steps<void>, fs = this.settings.fs): Promise<void> {
     // The caller may exit without awaiting a release.
     const start = () => runAsync(steps, { fs, startsSync: true })
-    const running: Promise<void> = (this.pending?.then(start, start) ?? start()).finally(() => {
-      if (this.pending === running) this.pending = undefined
+    const running: Promise<void> = (this.#pending?.then(start, start) ?? start()).finally(() => {
+      if (this.#pending === running) this.#pending = undefined
     })
-    this.pending = running
+    this.#pending = running
     return running
   }
 
-  private *removeFiles(): Steps<void> {
-    if (!this.hasFiles) return
-    this.hasFiles = false
+  *#removeFiles(): Steps<void> {
+    if (!this.#hasFiles) return
+    this.#hasFiles = false
     try {
-      const loss = yield* this.directory.findLoss()
-      if (loss === undefined) yield* this.directory.remove()
-      else this.abort(loss)
+      const loss = yield* this.#directory.findLoss()
+      if (!loss) yield* this.#directory.remove()
+      else this.#abort(loss)
     } finally {
-      yield* this.claim.withdraw()
+      yield* this.#claim.withdraw()
     }
   }
 
-  private scheduleRenewal(delayMs: number): void {
+  #scheduleRenewal(delayMs: number): void {
     const { fs } = this.settings
     // Synchronous where possible, so that `unlockSync()` finds no renewal in flight.
-    const renew = () => (this.isSync || fs === undefined ? runSync(this.renew(), fs) : void this.run(this.renew()))
-    const timers = ++this.renewalCount % MAX_FAKE_RENEWALS === 0 ? initialTimers : undefined
-    if (this.isHeld) this.cancelRenewal = startTimer(renew, delayMs, true, timers)
+    const renew = () => (this.#isSync || !fs ? runSync(this.#renew(), fs) : void this.#run(this.#renew()))
+    const timers = ++this.#renewalCount % MAX_FAKE_RENEWALS === 0 ? initialTimers : undefined
+    if (this.isHeld) this.#cancelRenewal = startTimer(renew, delayMs, true, timers)
   }
 
-  private *renew(): Steps<void> {
-    const { claim, directory, settings } = this
+  *#renew(): Steps<void> {
+    const { updateMs, staleMs } = this.settings
     const startedAtMs = Date.now()
     try {
-      const loss = yield* directory.findLoss()
-      if (loss !== undefined) return yield* this.lose(loss)
-      yield* directory.touch(yield* claim.touch())
-      this.renewedAtMs = startedAtMs
-      this.scheduleRenewal(settings.updateMs)
+      const loss = yield* this.#directory.findLoss()
+      if (loss) return yield* this.#lose(loss)
+      yield* this.#directory.touch(yield* this.#claim.touch())
+      this.#renewedAtMs = startedAtMs
+      this.#scheduleRenewal(updateMs)
     } catch (error) {
-      if (hasCode(error, 'ENOENT') || Date.now() - this.renewedAtMs > settings.staleMs) yield* this.lose(error as Error)
-      else this.scheduleRenewal(MIN_UPDATE_MS)
+      if (hasCode(error, 'ENOENT') || Date.now() - this.#renewedAtMs > staleMs) yield* this.#lose(error as Error)
+      else this.#scheduleRenewal(MIN_UPDATE_MS)
     }
   }
 
   /** Withdraws the claim first, so that the callback can acquire the lock again. */
-  private *lose(cause: Error): Steps<void> {
+  *#lose(cause: Error): Steps<void> {
     if (!this.isHeld) return
-    this.end()
-    yield* this.claim.withdraw()
-    const error = this.abort(cause)
+    this.#end()
+    yield* this.#claim.withdraw()
+    const error = this.#abort(cause)
     const { onCompromised } = this.settings
     // Outside the steps, so that an error is an uncaught exception in both call styles.
     queueMicrotask(() => {
-      if (onCompromised === undefined) throw error
+      if (!onCompromised) throw error
       onCompromised(error)
     })
   }
 
-  private abort(cause: Error): Error {
+  #abort(cause: Error): Error {
     const error = Object.assign(cause, { code: 'ECOMPROMISED', file: this.file })
-    this.getController().abort(error)
+    this.#getController().abort(error)
     return error
   }
 
   /** Created on demand, because loading the class takes as long as acquiring a lock. */
-  private getController(): AbortController {
-    this.controller ??= new AbortController()
-    return this.controller
+  #getController(): AbortController {
+    this.#controller ??= new AbortController()
+    return this.#controller
   }
 }

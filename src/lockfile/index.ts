@@ -2,6 +2,8 @@
  * A mutex beside a file, with the API and the lock directory of proper-lockfile. It uses no other part of the package.
  *
  * `require('halocksmith/lockfile')` and the default export are {@link lock}, with all functions as its properties.
+ *
+ * The classes have `#` members, whose names a minifier can shorten.
  */
 
 import { acquire, findHolder, resolveFile } from './acquire.js'

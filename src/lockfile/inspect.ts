@@ -3,7 +3,7 @@
 import type { Stats } from 'node:fs'
 import { join } from 'node:path'
 import { attempt, type Evidence, judge } from './liveness.js'
-import { belongsTo, type LockDirectory, readLease, readStats } from './lock-directory.js'
+import { belongsTo, getTombstonePath, type LockDirectory, readLease, readStats } from './lock-directory.js'
 import { call, orNull, type Steps } from './steps.js'
 import type { Holder } from './types.js'
 
@@ -37,7 +37,7 @@ export function* inspect(directory: LockDirectory): Steps<Inspection> {
   for (const entry of entries?.filter((name) => name.endsWith(CLAIM_SUFFIX)) ?? []) {
     const path = join(dir, entry)
     const record = parseClaim((yield* orNull(call<string>('readFile', path, 'utf8'), ...NO_CLAIM)) ?? '')
-    if (record === undefined) continue
+    if (!record) continue
     const verdict = yield* judge(record, path)
     if (verdict === 'dead') dead.push([path, record])
     const staleMs = Math.max(directory.staleMs, Number(record.stale) || 0)
@@ -45,16 +45,16 @@ export function* inspect(directory: LockDirectory): Steps<Inspection> {
   }
   const { stats, isFresh } = yield* directory.read()
   if (!isFresh) return { holder: null, entries }
-  const tombstone = directory.getTombstonePath(stats)
+  const tombstone = getTombstonePath(directory.path, stats)
   const proof = dead.find(([, { tag }]) => belongsTo(stats, tag))
-  if (proof !== undefined) return { holder: null, entries, move: [proof[0], tombstone] }
-  return { holder: (yield* orNull(call<Stats>('lstat', tombstone))) === null ? {} : null, entries }
+  if (proof) return { holder: null, entries, move: [proof[0], tombstone] }
+  return { holder: (yield* orNull(call<Stats>('lstat', tombstone))) ? null : {}, entries }
 }
 
 /** Returns undefined for a damaged claim, and no members for one of a later format. */
 function parseClaim(text: string): ClaimRecord | undefined {
   for (const line of text.split('\n').reverse()) {
-    const record: ClaimRecord | undefined = line === '' ? undefined : attempt(() => JSON.parse(line)).result
+    const record: ClaimRecord | undefined = line && attempt(() => JSON.parse(line)).result
     if (record?.v !== undefined) return record.v === FORMAT ? record : {}
   }
   return undefined

@@ -48,7 +48,7 @@ export function getIdentity(): Identity {
 
 function readIdentity(): Identity {
   const own = { pid: process.pid, hostname: hostname() }
-  if (FLAGS !== undefined) return { ...own, scope: `${process.platform} ${own.hostname}` }
+  if (FLAGS) return { ...own, scope: `${process.platform} ${own.hostname}` }
   try {
     // This /proc may belong to another PID namespace.
     if (fs.readlinkSync('/proc/self') !== `${own.pid}`) return own
@@ -64,16 +64,16 @@ function readIdentity(): Identity {
 }
 
 export function* judge({ scope, pid, tid, start, dir, handle }: Evidence, claimPath: string): Steps<Verdict> {
-  if (scope === undefined || scope !== getIdentity().scope || !isId(pid)) return 'unknown'
+  if (!scope || scope !== getIdentity().scope || !isId(pid)) return 'unknown'
   if (hasCode(attempt(() => process.kill(pid, 0)).error, 'ESRCH')) return 'dead'
-  const verdict = FLAGS === undefined ? judgeThread(pid, tid, start) : judgeOpenFile(claimPath, handle, FLAGS[1])
+  const verdict = FLAGS ? judgeOpenFile(claimPath, handle, FLAGS[1]) : judgeThread(pid, tid, start)
   if (verdict !== 'alive' || typeof dir !== 'string') return verdict
   const found = yield* orNull(call<Stats>('stat', dirname(claimPath)), 'ENOENT')
   const isFound = (stats: Stats | null): boolean => found !== null && stats?.ino === found.ino && stats.dev === found.dev
   if (isId(handle)) {
     // A copy has another inode, and a renamed directory is no longer at the holder's path.
     const { result, error } = ask(() => [`fd/${handle}`, `root${dir}`].every((path) => isFound(fs.statSync(`/proc/${pid}/${path}`))))
-    if (error === undefined || hasCode(error, 'ENOENT')) return result ? 'alive' : 'void'
+    if (!error || hasCode(error, 'ENOENT')) return result ? 'alive' : 'void'
   }
   // Those entries are hidden from other users. A path that leads elsewhere proves nothing, because the holder may have other mounts.
   return isFound(yield* orNull(call<Stats>('stat', dir), 'ENOENT', 'ENOTDIR', 'EACCES')) ? 'alive' : 'unknown'
@@ -82,10 +82,10 @@ export function* judge({ scope, pid, tid, start, dir, handle }: Evidence, claimP
 function judgeThread(pid: number, tid: unknown, start: unknown): Verdict {
   if (!isId(tid) || start === undefined) return 'unknown'
   const { result: thread, error } = ask(() => readThread(`${pid}/task/${tid}`))
-  if (thread !== undefined) return thread.start === `${start}` && !thread.isZombie ? 'alive' : 'dead'
+  if (thread) return thread.start === `${start}` && !thread.isZombie ? 'alive' : 'dead'
   if (!hasCode(error, 'ENOENT', 'ESRCH', 'EACCES', 'EPERM')) throw error
   // The `hidepid` mount option hides whole processes, so a missing thread counts only if its process is visible.
-  return hasCode(error, 'ENOENT', 'ESRCH') && ask(() => readThread(`${pid}`)).result !== undefined ? 'dead' : 'unknown'
+  return hasCode(error, 'ENOENT', 'ESRCH') && ask(() => readThread(`${pid}`)).result ? 'dead' : 'unknown'
 }
 
 function judgeOpenFile(claimPath: string, handle: unknown, flags: number): Verdict {
@@ -96,9 +96,9 @@ function judgeOpenFile(claimPath: string, handle: unknown, flags: number): Verdi
 
 /** Returns undefined if the system does not support it. */
 export function* openHandle(claimPath: string): Steps<Handle | undefined> {
-  if (FLAGS !== undefined) return attempt(() => createOpenFile(claimPath, FLAGS[0])).result
+  if (FLAGS) return attempt(() => createOpenFile(claimPath, FLAGS[0])).result
   const dir = dirname(claimPath)
-  const fd = getIdentity().scope === undefined ? null : yield* orNull(retryOnce(() => call<number>('open', dir, 'r')))
+  const fd = getIdentity().scope ? yield* orNull(retryOnce(() => call<number>('open', dir, 'r'))) : null
   if (fd === null) return undefined
   // The runtime or the `fs` option may have numbers of its own.
   const isReal = ask(() => fs.readlinkSync(`/proc/self/fd/${fd}`)).result?.endsWith(basename(dir))
@@ -136,7 +136,7 @@ function isId(value: unknown): value is number {
 /** Asks the kernel again after an error, because without an answer, a claim that nobody holds would block until it is stale. */
 function ask<Result>(question: () => Result): { result?: Result; error?: unknown } {
   const answer = attempt(question)
-  return answer.error === undefined ? answer : attempt(question)
+  return answer.error ? attempt(question) : answer
 }
 
 export function attempt<Result>(action: () => Result): { result?: Result; error?: unknown } {

@@ -29,12 +29,12 @@ export function belongsTo(stats: Stats, tagSeconds: number | undefined): boolean
 
 export class LockDirectory {
   readonly tagSeconds = Math.floor(Date.now() / 1_000 + (1 + Math.random()) * TAG_RANGE_SECONDS)
-  private atimeMs = 0
-  private mtimeMs = 0
+  #atimeMs = 0
+  #mtimeMs = 0
   /** Whether the file system stores an mtime unchanged. */
-  private isExact = false
+  #isExact = false
   /** Added to every mtime on a file system that truncates it to seconds. The lock would otherwise become stale early. */
-  private aheadMs = 0
+  #aheadMs = 0
 
   constructor(
     readonly path: string,
@@ -46,10 +46,10 @@ export class LockDirectory {
     if ((yield* orNull(call('mkdir', this.path), 'EEXIST')) === null) {
       if (yield* claim.hasRival()) return false
       const { stats, isFresh } = yield* this.read()
-      if (stats !== null) {
-        const isDead = (yield* orNull(call('unlink', this.getTombstonePath(stats)))) !== null
+      if (stats) {
+        const isDead = (yield* orNull(call('unlink', getTombstonePath(this.path, stats)))) !== null
         if (isFresh && !isDead) return false
-        if ((yield* orNull(this.remove(), 'EPERM')) === null) throw this.createPermissionError()
+        if ((yield* orNull(this.remove(), 'EPERM')) === null) throw createPermissionError(this.path)
       }
       if ((yield* orNull(call('mkdir', this.path), 'EEXIST')) === null) return false
     }
@@ -62,20 +62,15 @@ export class LockDirectory {
     }
   }
 
-  *read(): Steps<Lease> {
-    return yield* readLease(this.path, this.staleMs)
-  }
-
-  /** Where the claim of this directory's dead holder is moved, so that the evidence reaches the process that publishes the next claim. */
-  getTombstonePath({ ino, atimeMs }: Stats): string {
-    return join(dirname(this.path), `.lock-${ino}-${Math.round(atimeMs)}`)
+  read(): Steps<Lease> {
+    return readLease(this.path, this.staleMs)
   }
 
   /** Returns why the directory is no longer as {@link touch} left it. */
   *findLoss(): Steps<Error | undefined> {
     try {
       const stats = yield* readStats(this.path)
-      const isOurs = isSameTime(getMtimeMs(stats), this.mtimeMs) && (!isTagged(stats) || isSameTime(stats.atimeMs, this.atimeMs))
+      const isOurs = isSameTime(getMtimeMs(stats), this.#mtimeMs) && (!isTagged(stats) || isSameTime(stats.atimeMs, this.#atimeMs))
       return isOurs ? undefined : new Error('Unable to update lock within the stale threshold')
     } catch (error) {
       if (hasCode(error, 'ENOENT')) return error as Error
@@ -85,7 +80,7 @@ export class LockDirectory {
 
   /** The mtime for a renewal. */
   get nowMs(): number {
-    return Date.now() + this.aheadMs
+    return Date.now() + this.#aheadMs
   }
 
   /** @param hasClaim version 3.1.0 would take over a marked directory that has none */
@@ -94,27 +89,31 @@ export class LockDirectory {
     const mtimeMs = toMarkMs(this.nowMs) - (hasClaim ? 0 : 0.5)
     yield* call('utimes', this.path, this.tagSeconds, mtimeMs / 1_000)
     // The first assignment stands if the times cannot be read back.
-    this.mtimeMs = mtimeMs
+    this.#mtimeMs = mtimeMs
     // After a pause, a renewal would read the times of a successor, and never notice its loss.
-    if (this.isExact) return
+    if (this.#isExact) return
     const stats = yield* call<Stats>('stat', this.path)
-    this.atimeMs ||= stats.atimeMs
-    this.mtimeMs = getMtimeMs(stats)
-    this.isExact = isSameTime(this.mtimeMs, mtimeMs)
-    if (this.mtimeMs % 1_000 !== 0 || this.aheadMs > 0) return
-    this.aheadMs = 1_000
+    this.#atimeMs ||= stats.atimeMs
+    this.#mtimeMs = getMtimeMs(stats)
+    this.#isExact = isSameTime(this.#mtimeMs, mtimeMs)
+    if (this.#mtimeMs % 1_000 !== 0 || this.#aheadMs > 0) return
+    this.#aheadMs = 1_000
     yield* this.touch(hasClaim)
   }
 
   *remove(): Steps<void> {
     yield* orNull(call('rmdir', this.path), 'ENOENT')
   }
+}
 
-  createPermissionError(): Error {
-    const { path } = this
-    const advice = 'Have its owner remove it, or set lockfilePath to a directory without the sticky bit'
-    return createError('EPERM', `EPERM: not permitted to remove the abandoned lock ${path}. ${advice}`, { path })
-  }
+/** Where the claim of a lock directory's dead holder is moved, so that the evidence reaches the process that publishes the next claim. */
+export function getTombstonePath(path: string, { ino, atimeMs }: Stats): string {
+  return join(dirname(path), `.lock-${ino}-${Math.round(atimeMs)}`)
+}
+
+export function createPermissionError(path: string): Error {
+  const advice = 'Have its owner remove it, or set lockfilePath to a directory without the sticky bit'
+  return createError('EPERM', `EPERM: not permitted to remove the abandoned lock ${path}. ${advice}`, { path })
 }
 
 type Lease = { readonly stats: null; readonly isFresh: false } | { readonly stats: Stats; readonly isFresh: boolean }
@@ -123,7 +122,7 @@ export function* readLease(path: string, staleMs: number): Steps<Lease> {
   // Read first, so that a pause of this process does not count against the holder.
   const nowMs = Date.now()
   const stats = yield* orNull(readStats(path), 'ENOENT')
-  return stats === null ? { stats, isFresh: false } : { stats, isFresh: getMtimeMs(stats) >= nowMs - staleMs }
+  return stats ? { stats, isFresh: getMtimeMs(stats) >= nowMs - staleMs } : { stats, isFresh: false }
 }
 
 /** An `fs` option that was written for proper-lockfile may provide only `mtime`. */

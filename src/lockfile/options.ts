@@ -68,7 +68,7 @@ export function resolveOptions(file: unknown, input: LockOptions | undefined, is
 export function copyMetadata(metadata: unknown): unknown {
   if (metadata === undefined) return undefined
   const { result, error } = attempt(() => JSON.parse(JSON.stringify(metadata)))
-  ensure(error === undefined, 'metadata', 'serializable as JSON')
+  ensure(!error, 'metadata', 'serializable as JSON')
   return result
 }
 

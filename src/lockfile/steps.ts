@@ -2,6 +2,7 @@
 
 import nodeFs from 'node:fs'
 
+type Methods = Record<string, (...args: unknown[]) => unknown>
 type Call = readonly [method: string, ...args: unknown[]]
 
 /** A number is a delay in milliseconds. */
@@ -89,7 +90,7 @@ export async function runAsync<Result>(steps: Steps<Result>, options: AsyncOptio
     try {
       const step = next.value
       if (typeof step === 'number') await sleep(step, options)
-      else if (fs === undefined && monotonicMs() < Math.max(syncUntilMs, ownUntilMs)) result = callSync(fs, step)
+      else if (!fs && monotonicMs() < Math.max(syncUntilMs, ownUntilMs)) result = callSync(fs, step)
       else {
         const untilMs = monotonicMs() + SYNC_BUDGET_MS
         result = await callAsync(fs, step).finally(() => (syncUntilMs = untilMs))
@@ -119,8 +120,8 @@ function callAsync(fs: object | undefined, [method, ...args]: Call): Promise<unk
 }
 
 function invoke(fs: object | undefined, method: string, args: readonly unknown[]): unknown {
-  const target = fs !== undefined && Reflect.get(fs, method) !== undefined ? fs : nodeFs
-  return Reflect.apply(Reflect.get(target, method), target, args)
+  const target = ((fs as Methods | undefined)?.[method] ? fs : nodeFs) as Methods
+  return (target[method] as Methods[string])(...args)
 }
 
 function sleep(delayMs: number, { signal, unref }: AsyncOptions): Promise<void> {
