@@ -1,6 +1,7 @@
 /** The documented time limits. Time during which a process is stalled does not count. */
 
 import { type Call, NEVER } from '../history.js'
+import { getOverlapMs } from '../world/world.js'
 import {
   formatMs,
   getRoundTripMs,
@@ -51,7 +52,7 @@ export const TIME_LIMITS: Record<string, Invariant> = {
       const { caller, calledAtMs, label } = request
       const endMs = getWaitEndMs(request)
       const wasInUse = caller.link.repliesMs.some((atMs) => atMs <= calledAtMs && atMs > calledAtMs - IN_USE_MS)
-      const decidedAtMs = calledAtMs + getRunningMs(caller, calledAtMs, endMs) - getRollbackMs(request) - HOLDER_LOOKUP_MS
+      const decidedAtMs = calledAtMs + getRunningMs(caller, calledAtMs, endMs) - getRollbackMs(request) - HOLDER_LOOKUP_MS - getGraceMs(request, endMs)
       if (wasInUse && outlastsSilence(request, calledAtMs, decidedAtMs))
         yield [endMs, `${label} waits ${formatMs(endMs - calledAtMs)} for a silent server`]
     }
@@ -60,7 +61,7 @@ export const TIME_LIMITS: Record<string, Invariant> = {
   *'release and close'({ calls }) {
     for (const call of calls) {
       const { caller, calledAtMs, settledAtMs, limitMs = NEVER, label, method } = call
-      const lateMs = getRunningMs(caller, calledAtMs, settledAtMs) - limitMs
+      const lateMs = getRunningMs(caller, calledAtMs, settledAtMs) - limitMs - getGraceMs(call, settledAtMs)
       const dueMs = Math.min(settledAtMs, caller.process.killedAtMs) - lateMs
       if (lateMs > TOLERANCE_MS && outlastsSilence(call, method === 'close' ? calledAtMs : dueMs - SILENCE_LIMIT_MS, settledAtMs))
         yield [settledAtMs, `${label} takes ${formatMs(settledAtMs - calledAtMs)}, with a limit of ${limitMs} ms`]
@@ -103,6 +104,11 @@ function getRollbackMs({ names }: Call): number {
 function getOverrunMs(request: Call): number {
   const attemptMs = request.names.length * FIRST_RESPONSE_MS + (request.names.length > 1 ? STEP_MS : 0)
   return 2 * attemptMs + STEP_MS + getRollbackMs(request) + HOLDER_LOOKUP_MS
+}
+
+/** The time that a call gets to read its reply after a stall. A stall while the timer is being set looks like one at its end. */
+function getGraceMs({ caller, calledAtMs }: Call, untilMs: number): number {
+  return Math.min(STEP_MS, getOverlapMs(caller.process.stalls, calledAtMs, untilMs))
 }
 
 /** Whether the process ran for longer than the limit without a reply, and without a stall. */
