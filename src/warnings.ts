@@ -38,31 +38,6 @@ export class Warnings {
     // A callback that throws or rejects must not affect a lock.
     new Promise((resolve) => resolve(this.onWarning?.({ code, message }))).catch(() => undefined)
   }
-
-  /** Makes this the {@link currentWarnings} while `work` runs synchronously. */
-  run<T>(work: () => T): T {
-    const outer = current
-    current = this
-    try {
-      return work()
-    } finally {
-      current = outer
-    }
-  }
 }
 
 export const processWarnings = new Warnings()
-let current = processWarnings
-
-/**
- * Returns the warnings of the locksmith that is being created, or whose arguments are being validated. A component that warns later must
- * call this in its constructor.
- */
-export function currentWarnings(): Warnings {
-  return current
-}
-
-/** Warns about a mistake in options or arguments, during their validation. See {@link Warnings.warnOnce}. */
-export function warnOnce(code: string, message: string, key?: string): void {
-  current.warnOnce(code, message, key)
-}

@@ -55,7 +55,7 @@ export class AcquireCoordinator {
     this.timeouts = new WaitTimeouts(store, clock, (pending, error) =>
       this.abort(pending, () => (error === undefined ? pending.resolve(null) : pending.reject(error))),
     )
-    this.outageReporter = new OutageReporter(store, clock, () => this.queues.values())
+    this.outageReporter = new OutageReporter(store, clock, context.warnings, () => this.queues.values())
     const { queues, canceller, outageReporter } = this
     this.requester = new AcquireRequester(context, { queues, canceller, outageReporter, onResult: this.onResult.bind(this) }, options)
   }

@@ -2,7 +2,7 @@
 
 import type { LockStore } from '../store/store.js'
 import { type Clock, STALL_THRESHOLD_MS, type Timer } from '../util/time/clock.js'
-import { currentWarnings } from '../warnings.js'
+import type { Warnings } from '../warnings.js'
 import type { WaitQueue } from './wait-queue.js'
 import { isResponding } from './wait-timeouts.js'
 
@@ -15,7 +15,6 @@ const MAX_PROMPT_CAUSES = 10
 const LATER_CAUSE_INTERVAL_MS = 60_000
 
 export class OutageReporter {
-  private readonly warnings = currentWarnings()
   private readonly reportedCauses = new Set<string>()
   private timer: Timer | undefined
   private outageMs = 0
@@ -25,6 +24,7 @@ export class OutageReporter {
   constructor(
     private readonly store: Pick<LockStore, 'hasAnswered' | 'lastReplyAtMs' | 'lastError' | 'load'>,
     private readonly clock: Clock,
+    private readonly warnings: Warnings,
     private readonly getQueues: () => readonly WaitQueue[],
   ) {}
 

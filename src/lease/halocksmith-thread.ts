@@ -26,7 +26,7 @@ const { source, session, port, startedAt, startedAtMs, version } = workerData as
 // A worker script from an earlier build may have been left next to a bundle.
 if (version !== WORKER_VERSION) throw new Error(`its script has version ${WORKER_VERSION} instead of ${version}. Rebuild the bundle`)
 // The main thread uses the same store, and reports its warnings.
-const store = new Warnings(() => {}).run(() => openWorkerStore(source))
+const store = openWorkerStore(source, new Warnings(() => {}))
 
 /** How far the worker's clock is behind the main thread's. The offset is constant, even if the machine is suspended. */
 const clockOffsetMs = startedAtMs + elapsedSinceMs(startedAt) - systemClock.now()

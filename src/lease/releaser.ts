@@ -10,7 +10,7 @@ import { type ReleaseRetryResult, releaseWithRetry } from '../store/release-with
 import { type CachedResult, type LockStore, type ReleaseOptions, StoreFailure } from '../store/store.js'
 import { CompactingMap } from '../util/collections/compacting-map.js'
 import { type Clock, missedMs, type Timer } from '../util/time/clock.js'
-import { currentWarnings } from '../warnings.js'
+import type { Warnings } from '../warnings.js'
 import type { Lease } from './lease.js'
 import type { SharedGrant } from './shared-grant.js'
 import type { SilenceMonitor } from './silence-monitor.js'
@@ -23,7 +23,6 @@ const CANCEL: ReleaseOptions = { withdraw: true }
 type ReleaseResult = ReturnType<Lease['finishRelease']>
 
 export class Releaser {
-  private readonly warnings = currentWarnings()
   /** The releases of held locks that are in flight. */
   readonly releases = new CompactingMap<Lease, Promise<ReleaseResult>>()
   /** The cancellations of abandoned requests that are in flight. They never reject. */
@@ -33,6 +32,7 @@ export class Releaser {
     private readonly store: LockStore,
     private readonly clock: Clock,
     private readonly silenceMonitor: SilenceMonitor,
+    private readonly warnings: Warnings,
   ) {}
 
   /** Releases a held lock. See {@link ReleaseOptions} for `keepMs` and `outcome`. */

@@ -13,7 +13,7 @@ import { CompactingMap, CompactingSet } from '../util/collections/compacting-map
 import type { Clock, Timer } from '../util/time/clock.js'
 import { timestamp } from '../util/time/native-timers.js'
 import { LIBRARY, WORKER_VERSION } from '../version.js'
-import { currentWarnings } from '../warnings.js'
+import type { Warnings } from '../warnings.js'
 import type { RenewalWorkerData } from './halocksmith-thread.js'
 import type { Lease } from './lease.js'
 import type { RenewalReport, TrackedLease } from './renewal-worker.js'
@@ -38,7 +38,6 @@ interface RunningWorker {
 }
 
 export class RenewalWorkerClient {
-  private readonly warnings = currentWarnings()
   private running: RunningWorker | undefined
   private readonly tracked = new CompactingMap<string, TrackedLease>()
   /** Recently released ids that the worker still tracks. After a handoff, the next holder uses the same id. */
@@ -53,6 +52,7 @@ export class RenewalWorkerClient {
     private readonly source: WorkerStoreConfig,
     private readonly session: string,
     private readonly clock: Clock,
+    private readonly warnings: Warnings,
   ) {}
 
   /** Called when a lock was acquired or renewed. Removes the lock from the worker if it is no longer to be renewed. */

@@ -165,7 +165,7 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
 
   async extend(ttlMs: number = this.#lease.terms.ttlMs): Promise<void> {
     this.#services.assertSameRequest?.()
-    const checkedMs = this.warnings.run(() => checkTtlMs(ttlMs))
+    const checkedMs = checkTtlMs(ttlMs, this.warnings)
     this.assertNotLost()
     const { name, minReplicas } = this.#lease.terms
     const leaseMs = this.#lease.clampTtlMs(checkedMs)

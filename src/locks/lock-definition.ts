@@ -88,11 +88,12 @@ export interface ClaimRunner {
 export function parseSectionArgs<Options, T>(
   first: Options | CriticalSection<T>,
   second: CriticalSection<T> | undefined,
+  warnings: Warnings,
 ): [Options | undefined, CriticalSection<T>] {
   if (typeof first !== 'function') {
     readOption('options', first, () => {
       if (second === undefined && isPromise(first)) checkCallback(first)
-      if (first !== undefined) checkRequestOptions(first)
+      if (first !== undefined) checkRequestOptions(first, warnings)
     })
     return [first, second as CriticalSection<T>]
   }
@@ -118,29 +119,26 @@ export function createLockDefinition<Options extends AcquireOptions>(
   defaults: AcquireOptions | undefined,
   toClaim: (options: Options | undefined) => [LockMode, AcquireOptions | undefined],
 ): LockDefinition<Options> {
+  const { warnings } = runner
   const merge = (options: Options | undefined, isTry = false, extra?: unknown): [LockMode, AcquireOptions | undefined] =>
     readOption('options', options, () => {
       if (typeof extra === 'function') throw createUnusedCallbackError(extra)
-      if (options !== undefined) checkRequestOptions(options)
+      if (options !== undefined) checkRequestOptions(options, warnings)
       if (defaults === undefined) return toClaim(options)
-      checkRequestOptions(defaults)
+      checkRequestOptions(defaults, warnings)
       return toClaim(options === undefined && !isTry ? (defaults as Options) : applyDefaults(defaults, options, isTry))
     })
-  const acquire = (options: Options | undefined, extra: unknown) => runner.acquire(name, ...merge(options, false, extra))
-  const tryAcquire = (options: Options | undefined, extra: unknown) => runner.acquire(name, ...merge(options, true, extra), true)
   const run = <T>(first: Options | CriticalSection<T>, second: CriticalSection<T> | undefined, isTry: boolean) => {
-    const [options, fn] = parseSectionArgs(first, second)
+    const [options, fn] = parseSectionArgs(first, second, warnings)
     return runner.run(name, ...merge(options, isTry), fn, isTry)
   }
-  const { warnings } = runner
   // These are async, so that invalid options reject like all other failures.
   return Object.freeze({
     name,
     [INSPECT]: inspectMutex,
-    acquire: async (options?: Options, extra?: unknown) => warnings.run(() => acquire(options, extra)),
-    tryAcquire: async (options?: Options, extra?: unknown) => warnings.run(() => tryAcquire(options, extra)),
-    using: async <T>(first: Options | CriticalSection<T>, second?: CriticalSection<T>) =>
-      (await warnings.run(() => run(first, second, false))).value as T,
-    tryUsing: async <T>(first: Options | CriticalSection<T>, second?: CriticalSection<T>) => warnings.run(() => run(first, second, true)),
+    acquire: async (options?: Options, extra?: unknown) => runner.acquire(name, ...merge(options, false, extra)),
+    tryAcquire: async (options?: Options, extra?: unknown) => runner.acquire(name, ...merge(options, true, extra), true),
+    using: async <T>(first: Options | CriticalSection<T>, second?: CriticalSection<T>) => (await run(first, second, false)).value as T,
+    tryUsing: async <T>(first: Options | CriticalSection<T>, second?: CriticalSection<T>) => run(first, second, true),
   })
 }

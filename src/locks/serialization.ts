@@ -66,7 +66,7 @@ export function parseSerializedLocks(serialized: unknown): SerializedLock[] {
     return {
       name: checkName(name),
       id,
-      ttlMs: checkTtlMs(ttlMs),
+      ttlMs: checkTtlMs(ttlMs, undefined),
       autoExtend,
       fencingToken: fencingToken as number,
       ...(minReplicas !== undefined && { minReplicas: checkMinReplicas(minReplicas) }),

@@ -33,7 +33,7 @@ import { withProcessAlive } from '../util/process/keep-alive.js'
 import { IS_WORKERD } from '../util/runtime.js'
 import { nextSequenceNumber } from '../util/sequence.js'
 import type { Clock } from '../util/time/clock.js'
-import { currentWarnings } from '../warnings.js'
+import type { Warnings } from '../warnings.js'
 import { acquireAll } from './acquire-all.js'
 import { DeadlockDetector } from './diagnostics/deadlock-detector.js'
 import { HolderLookup } from './diagnostics/holder-lookup.js'
@@ -75,7 +75,7 @@ interface LockManagerOptions extends Pick<LockServices, 'assertSameRequest'> {
 }
 
 export class LockManager implements ClaimRunner {
-  readonly warnings = currentWarnings()
+  readonly warnings: Warnings
   readonly clock: Clock
   /** Every lock must reach its caller through this. */
   readonly starter: HolderStarter
@@ -94,8 +94,10 @@ export class LockManager implements ClaimRunner {
     const { store, clock, defaults, identity, handoffLimits, createWorker, stallHint, assertSameRequest } = options
     // 128 random bits. The session must stay secret, because it allows releasing this locksmith's locks.
     const session = randomBytes(16).toString('base64url')
+    this.warnings = defaults.warnings
     const silenceMonitor = new SilenceMonitor(store, clock)
-    const context = { store, clock, session, silenceMonitor, releaser: new Releaser(store, clock, silenceMonitor), warnings: this.warnings }
+    const releaser = new Releaser(store, clock, silenceMonitor, this.warnings)
+    const context = { store, clock, session, silenceMonitor, releaser, warnings: this.warnings }
     this.store = store
     this.clock = clock
     this.starter = new HolderStarter(context, () => this.isClosed)
@@ -106,7 +108,7 @@ export class LockManager implements ClaimRunner {
     const query = (filter: StoreFilter) => this.query(filter)
     this.holderLookup = new HolderLookup(query, clock, identity)
     this.deadlockDetector = new DeadlockDetector(query, clock, () => this.coordinator, this.holderLookup)
-    const slowWaitReporter = new SlowWaitReporter(this.holderLookup, clock, query, () => this.leaseManager.leases)
+    const slowWaitReporter = new SlowWaitReporter(this.holderLookup, clock, this.warnings, query, () => this.leaseManager.leases)
     const waitObserver = new WaitMonitor(clock, [slowWaitReporter, this.deadlockDetector])
     this.coordinator = new AcquireCoordinator(context, { handoffLimits, notifications: this.subscription, waitObserver, appendClaimCount })
     const handOff = (name: string, sharedGrant: SharedGrant, nowMs: number) => this.coordinator.handOff(name, sharedGrant, nowMs)
@@ -123,7 +125,7 @@ export class LockManager implements ClaimRunner {
     isTry = false,
   ): Promise<HeldLock | null> {
     try {
-      if (isTry) warnIfWaitIgnored('tryAcquire', options)
+      if (isTry) warnIfWaitIgnored('tryAcquire', options, this.warnings)
       return this.claimOrTry(names, lockMode, resolveAcquireOptions(options, this.options.defaults), isTry, returnLock)
     } catch (error) {
       return Promise.reject(error)
@@ -139,7 +141,7 @@ export class LockManager implements ClaimRunner {
   ): Promise<{ ran: true; value: T } | SkippedResult> {
     checkCallback(fn)
     const resolved = resolveAcquireOptions(options, this.sectionDefaults)
-    if (isTry) warnIfWaitIgnored('tryUsing', options)
+    if (isTry) warnIfWaitIgnored('tryUsing', options, this.warnings)
     let busyName = ''
     const onSkip: BusyHandler = (name) => {
       busyName = name

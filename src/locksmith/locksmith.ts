@@ -13,7 +13,7 @@ import { createReadWriteLock, type ReadWriteLock } from '../locks/read-write-loc
 import { createSemaphore, type Semaphore } from '../locks/semaphore.js'
 import type { AcquireOptions, ResolvedAcquireOptions } from '../options/acquire.js'
 import { createUnusedCallbackError } from '../options/call-styles.js'
-import { type LocksmithOptions, type LocksmithSettings, resolveLocksmithOptions, resolveWarnings } from '../options/locksmith.js'
+import { type LocksmithOptions, type LocksmithSettings, resolveLocksmithOptions } from '../options/locksmith.js'
 import { checkName } from '../options/names.js'
 import type { OnceOptions } from '../options/once.js'
 import { supportsConditionalForget, supportsReleaseByHolder } from '../store/deprecated-names.js'
@@ -197,7 +197,7 @@ export function createLocksmith(options?: LocksmithOptions, second?: unknown): L
   if (typeof second === 'object' && second !== null) {
     throw new LockOptionError('options', second, 'must be a single object that includes the client: createLocksmith({ client, prefix, … })')
   }
-  return resolveWarnings(options).run(() => new StoreLocksmith(setUp(options)))
+  return new StoreLocksmith(setUp(options))
 }
 
 interface Setup extends LocksmithSettings {
@@ -277,7 +277,8 @@ class StoreLocksmith implements Locksmith {
     const identity = { label: setup.label, host: hostname(), pid: process.pid }
     const clock = store.clock ?? storeClock
     const { storeConfig, stallHint } = setup.renewInThread
-    const createWorker = storeConfig && ((session: string) => new (renewalWorker().RenewalWorkerClient)(storeConfig, session, clock))
+    const createWorker =
+      storeConfig && ((session: string) => new (renewalWorker().RenewalWorkerClient)(storeConfig, session, clock, defaults.warnings))
     const manager = new LockManager({
       store,
       clock,
@@ -302,16 +303,16 @@ class StoreLocksmith implements Locksmith {
 
   acquire(names: string | readonly string[], options?: AcquireOptions, extra?: unknown): Promise<HeldLock> {
     if (typeof extra === 'function') return Promise.reject(createUnusedCallbackError(extra))
-    return this.#manager.warnings.run(() => this.#manager.acquire(names, EXCLUSIVE, options))
+    return this.#manager.acquire(names, EXCLUSIVE, options)
   }
 
   tryAcquire(names: string | readonly string[], options?: AcquireOptions, extra?: unknown): Promise<HeldLock | null> {
     if (typeof extra === 'function') return Promise.reject(createUnusedCallbackError(extra))
-    return this.#manager.warnings.run(() => this.#manager.acquire(names, EXCLUSIVE, options, true))
+    return this.#manager.acquire(names, EXCLUSIVE, options, true)
   }
 
   async using<T>(names: string | readonly string[], first: AcquireOptions | CriticalSection<T>, second?: CriticalSection<T>): Promise<T> {
-    return (await this.#manager.warnings.run(() => this.#manager.run(names, EXCLUSIVE, ...parseSectionArgs(first, second)))).value as T
+    return (await this.#manager.run(names, EXCLUSIVE, ...parseSectionArgs(first, second, this.#manager.warnings))).value as T
   }
 
   async tryUsing<T>(
@@ -319,19 +320,19 @@ class StoreLocksmith implements Locksmith {
     first: AcquireOptions | CriticalSection<T>,
     second?: CriticalSection<T>,
   ): Promise<TryResult<T>> {
-    return this.#manager.warnings.run(() => this.#manager.run(names, EXCLUSIVE, ...parseSectionArgs(first, second), true))
+    return this.#manager.run(names, EXCLUSIVE, ...parseSectionArgs(first, second, this.#manager.warnings), true)
   }
 
   async once<T>(name: string, first: OnceOptions<T> | CriticalSection<T>, second?: CriticalSection<T>): Promise<T> {
-    return this.#manager.warnings.run(() => once(this.#manager, name, ...parseSectionArgs(first, second)))
+    return once(this.#manager, name, ...parseSectionArgs(first, second, this.#manager.warnings))
   }
 
   async tryOnce<T>(name: string, first: OnceOptions<T> | CriticalSection<T>, second?: CriticalSection<T>): Promise<TryResult<T>> {
-    return this.#manager.warnings.run(() => tryOnce(this.#manager, name, ...parseSectionArgs(first, second)))
+    return tryOnce(this.#manager, name, ...parseSectionArgs(first, second, this.#manager.warnings))
   }
 
   async lead(name: string, first: AcquireOptions | CriticalSection<void>, second?: CriticalSection<void>): Promise<void> {
-    return this.#manager.warnings.run(() => lead(this.#manager, name, ...parseSectionArgs(first, second)))
+    return lead(this.#manager, name, ...parseSectionArgs(first, second, this.#manager.warnings))
   }
 
   async forget(name: string, seen?: unknown): Promise<boolean> {
@@ -404,11 +405,11 @@ class StoreLocksmith implements Locksmith {
     return formatAs('Locksmith', this.toJSON(), depth, options)
   }
 
-  /** Sends a request to the store and converts its failures to lock errors. */
   static async getResultTtlMs(locksmith: StoreLocksmith, name: string): Promise<number> {
     return locksmith.callStore(async () => locksmith.#setup.store.getResultTtlMs?.(name) ?? 0, name)
   }
 
+  /** Sends a request to the store and converts its failures to lock errors. */
   private async callStore<T>(request: () => Promise<T>, key?: string): Promise<T> {
     this.#setup.assertSameRequest?.()
     if (this.closing !== undefined) throw new LockClosedError('The locksmith was closed. Create a new one', { key })

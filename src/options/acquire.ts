@@ -3,6 +3,7 @@
 import { checkBoolean, checkDuration, checkInteger, checkObject, readOption, rejectUnknownOptions } from '../checks.js'
 import { LockOptionError } from '../errors.js'
 import { safetyMarginMs } from '../util/time/lease-timing.js'
+import type { Warnings } from '../warnings.js'
 import { checkRequestOptions, REQUEST_REPLACEMENTS } from './call-styles.js'
 import { warnIfShortLease } from './unit-warning.js'
 
@@ -61,6 +62,7 @@ export interface AcquireOptions {
 }
 
 export interface ResolvedAcquireOptions {
+  readonly warnings: Warnings
   readonly ttlMs: number
   readonly waitMs: number
   readonly signal: AbortSignal | undefined
@@ -88,7 +90,7 @@ export interface ClaimPolicies {
   readonly skipHolderLookupOnTry: boolean
 }
 
-export const ACQUIRE_DEFAULTS: ResolvedAcquireOptions = Object.freeze({
+export const ACQUIRE_DEFAULTS: Omit<ResolvedAcquireOptions, 'warnings'> = Object.freeze({
   ttlMs: DEFAULT_TTL_MS,
   waitMs: Number.POSITIVE_INFINITY,
   signal: undefined,
@@ -110,12 +112,12 @@ export function resolveAcquireOptions(options: AcquireOptions | undefined, base:
 }
 
 function mergeOptions(options: AcquireOptions, base: ResolvedAcquireOptions): ResolvedAcquireOptions {
-  checkRequestOptions(options as unknown)
+  const { isSection, policies, warnings } = base
+  checkRequestOptions(options as unknown, warnings)
   // A semaphore has already removed this option. Anywhere else it would be silently ignored.
   if ('permits' in options) throw new LockOptionError('permits', options.permits, 'applies only to semaphores')
   rejectUnknownOptions(options, ACQUIRE_KEYS, 'a lock request', REQUEST_REPLACEMENTS)
-  const { isSection, policies } = base
-  const ttlMs = options.ttlMs === undefined ? base.ttlMs : checkTtlMs(options.ttlMs, 'ttlMs', policies?.skipUnitWarning)
+  const ttlMs = options.ttlMs === undefined ? base.ttlMs : checkTtlMs(options.ttlMs, policies?.skipUnitWarning ? undefined : warnings)
   const resolved: ResolvedAcquireOptions = Object.freeze({
     ttlMs,
     waitMs: options.waitMs === undefined ? base.waitMs : checkWaitMs(options.waitMs),
@@ -130,6 +132,7 @@ function mergeOptions(options: AcquireOptions, base: ResolvedAcquireOptions): Re
     metadata: options.metadata === undefined ? base.metadata : checkMetadata(options.metadata),
     isSection,
     policies,
+    warnings,
   })
   // Compares the values before rounding, which moves equal fractions apart.
   if ((options.minHoldMs ?? base.minHoldMs) > (options.maxHoldMs ?? base.maxHoldMs)) {
@@ -148,13 +151,14 @@ export function checkPermits(permits: unknown, limit: number): number {
   return checked
 }
 
-export function checkTtlMs(value: unknown, option = 'ttlMs', skipUnitWarning = false): number {
+/** @param warnings receives a warning if the value seems to be in seconds */
+export function checkTtlMs(value: unknown, warnings: Warnings | undefined, option = 'ttlMs'): number {
   if (typeof value === 'number' && value > 0 && Math.ceil(value) < MIN_TTL_MS) {
     const margin = safetyMarginMs(value).toFixed(1)
     throw new LockOptionError(option, value, `must be at least ${MIN_TTL_MS} ms, because ${margin} ms are reserved as a safety margin`)
   }
   const ttlMs = checkDuration(option, value, MIN_TTL_MS, Math.ceil)
-  if (!skipUnitWarning) warnIfShortLease(option, ttlMs)
+  if (warnings !== undefined) warnIfShortLease(option, ttlMs, warnings)
   return ttlMs
 }
 

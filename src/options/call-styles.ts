@@ -2,7 +2,7 @@
 
 import { checkObject, readOption } from '../checks.js'
 import { LockOptionError } from '../errors.js'
-import { warnOnce } from '../warnings.js'
+import type { Warnings } from '../warnings.js'
 
 const replaceWith = (replacement: string, names: readonly string[]) => Object.fromEntries(names.map((name) => [name, replacement]))
 
@@ -30,7 +30,7 @@ export const REQUEST_REPLACEMENTS = {
 const CALLBACK_REASON = 'is a callback, which acquire() and tryAcquire() do not run. Use using() or tryUsing()'
 
 /** Validates the options argument of a lock request. @throws LockOptionError if it is not an object */
-export function checkRequestOptions(options: unknown): asserts options is Record<string, unknown> {
+export function checkRequestOptions(options: unknown, warnings: Warnings): asserts options is Record<string, unknown> {
   if (typeof options === 'function') throw new LockOptionError('options', options, CALLBACK_REASON)
   if (typeof options === 'number') {
     const forms = `{ ttlMs: ${options} } for the lease, { waitMs: ${options} } for the wait, or { permits: ${options} } on a semaphore`
@@ -38,8 +38,10 @@ export function checkRequestOptions(options: unknown): asserts options is Record
   }
   checkObject('options', options)
   // Only warnings, because released versions accepted these objects as empty options.
-  if (typeof options.aborted === 'boolean') warnOnce('NO_EFFECT', 'An AbortSignal has no effect in place of the options. Pass { signal }')
-  if (isPromise(options)) warnOnce('NO_EFFECT', 'A promise has no effect in place of the options. Await it, or pass a function to using()')
+  if (typeof options.aborted === 'boolean')
+    warnings.warnOnce('NO_EFFECT', 'An AbortSignal has no effect in place of the options. Pass { signal }')
+  if (isPromise(options))
+    warnings.warnOnce('NO_EFFECT', 'A promise has no effect in place of the options. Await it, or pass a function to using()')
 }
 
 /** Creates the error for `acquire(name, options, fn)`, which would hold the lock and never call `fn`. */
@@ -63,9 +65,13 @@ export function isPromise(value: unknown): boolean {
 const WAITING_METHODS = { tryAcquire: 'acquire', tryUsing: 'using', tryOnce: 'once' } as const
 
 /** @param options those of the call itself: a default `waitMs` is meant for the methods that wait */
-export function warnIfWaitIgnored(method: keyof typeof WAITING_METHODS, options: { readonly waitMs?: unknown } | undefined): void {
+export function warnIfWaitIgnored(
+  method: keyof typeof WAITING_METHODS,
+  options: { readonly waitMs?: unknown } | undefined,
+  warnings: Warnings,
+): void {
   const waitMs = readOption('options', options, () => options?.waitMs)
   if (typeof waitMs !== 'number' || !(waitMs > 0)) return
   const remedy = `To wait, call ${WAITING_METHODS[method]}() and catch LOCK_TIMEOUT`
-  warnOnce('NO_EFFECT', `The waitMs option has no effect in ${method}(), which makes a single attempt. ${remedy}`)
+  warnings.warnOnce('NO_EFFECT', `The waitMs option has no effect in ${method}(), which makes a single attempt. ${remedy}`)
 }

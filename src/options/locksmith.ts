@@ -4,7 +4,7 @@ import { checkBoolean, checkDuration, checkInteger, checkObject, readOption, rej
 import { LockOptionError, REDACTED } from '../errors.js'
 import { detectClient, PROVIDERS, resolveStoreOptions, STORE_OPTIONS, type StoreConfig, type StoreOptions } from '../store/factory.js'
 import { relocateMisplacedOptions, toOptionsObject } from '../store/misplaced-options.js'
-import { type LockWarning, processWarnings, Warnings, warnOnce } from '../warnings.js'
+import { type LockWarning, processWarnings, Warnings } from '../warnings.js'
 import { ACQUIRE_DEFAULTS, checkMinReplicas, checkTtlMs, checkWaitMs, type ResolvedAcquireOptions } from './acquire.js'
 import { DURATION_REPLACEMENTS } from './call-styles.js'
 import { type RenewalWorkerSettings, resolveRenewInThread } from './renew-in-thread.js'
@@ -81,9 +81,7 @@ export interface LocksmithSettings {
   readonly renewInThread: RenewalWorkerSettings
 }
 
-/** Reads `onWarning` before the other options, whose warnings it receives. */
-export function resolveWarnings(options: LocksmithOptions | undefined): Warnings {
-  const onWarning = readOption('options', options, () => options?.onWarning)
+function resolveWarnings({ onWarning }: LocksmithOptions): Warnings {
   if (onWarning === undefined) return processWarnings
   if (typeof onWarning !== 'function') throw new LockOptionError('onWarning', onWarning, 'must be a function')
   return new Warnings(onWarning)
@@ -112,22 +110,24 @@ function toSettings(options: LocksmithOptions): LocksmithSettings {
   if (name !== undefined && (typeof name !== 'string' || name.length > 256)) {
     throw new LockOptionError('name', name, 'must be a string of at most 256 characters')
   }
+  const warnings = resolveWarnings(options)
   const defaults = Object.freeze({
     ...ACQUIRE_DEFAULTS,
-    ...(ttlMs !== undefined && { ttlMs: checkTtlMs(ttlMs) }),
+    warnings,
+    ...(ttlMs !== undefined && { ttlMs: checkTtlMs(ttlMs, warnings) }),
     ...(waitMs !== undefined && { waitMs: checkWaitMs(waitMs) }),
     ...(minReplicas !== undefined && { minReplicas: checkMinReplicas(minReplicas) }),
   })
-  warnIfShortWait('waitMs', defaults.waitMs)
+  warnIfShortWait('waitMs', defaults.waitMs, warnings)
   const handoffLimits = {
     maxCount: handOverLimit === undefined ? DEFAULT_HANDOFF_COUNT : checkInteger('handOverLimit', handOverLimit, 0, MAX_HANDOFF_COUNT),
     maxDurationMs: handOverMs === undefined ? DEFAULT_HANDOFF_MS : checkDuration('handOverMs', handOverMs, 1, Math.floor),
   }
   if (handoffLimits.maxCount === 0 && handOverMs !== undefined) {
-    warnOnce('NO_EFFECT', 'The handOverMs option has no effect with handOverLimit: 0, which disables local handoff. Remove it')
+    warnings.warnOnce('NO_EFFECT', 'The handOverMs option has no effect with handOverLimit: 0, which disables local handoff. Remove it')
   }
-  const storeConfig = resolveStoreOptions(options)
-  const renewInThread = resolveRenewInThread(options.renewInThread, options, storeConfig)
+  const storeConfig = resolveStoreOptions(options, warnings)
+  const renewInThread = resolveRenewInThread(options.renewInThread, options, storeConfig, warnings)
   return {
     defaults,
     label: name,

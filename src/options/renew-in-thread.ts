@@ -4,7 +4,7 @@ import { checkBoolean } from '../checks.js'
 import { LockOptionError } from '../errors.js'
 import type { StoreConfig, StoreOptions, WorkerStoreConfig } from '../store/factory.js'
 import { IS_WORKERD } from '../util/runtime.js'
-import { warnOnce } from '../warnings.js'
+import type { Warnings } from '../warnings.js'
 
 export interface RenewalWorkerSettings {
   /** Appended to the error of a lock lost during an event loop stall. Empty if `renewInThread` would not have helped. */
@@ -17,7 +17,12 @@ const STALL_HINT = '. Set renewInThread: true to keep locks while the event loop
 const NO_THREADS = 'needs a thread, which Cloudflare Workers cannot start. Remove it, and increase ttlMs'
 
 /** @throws LockOptionError if a worker cannot open this connection */
-export function resolveRenewInThread(value: unknown, options: StoreOptions, { provider, settings }: StoreConfig): RenewalWorkerSettings {
+export function resolveRenewInThread(
+  value: unknown,
+  options: StoreOptions,
+  { provider, settings }: StoreConfig,
+  warnings: Warnings,
+): RenewalWorkerSettings {
   const { name, toWorkerConfig } = provider
   const externalOption = (['client', 'store'] as const).find((option) => options[option] !== undefined)
   if (value === undefined || !checkBoolean('renewInThread', value)) {
@@ -29,6 +34,6 @@ export function resolveRenewInThread(value: unknown, options: StoreOptions, { pr
     throw new LockOptionError('renewInThread', true, reason)
   }
   const noEffect = `The renewInThread option has no effect with the ${name} store, whose locks survive a blocked event loop. Remove it`
-  if (toWorkerConfig === undefined) warnOnce('NO_EFFECT', noEffect)
+  if (toWorkerConfig === undefined) warnings.warnOnce('NO_EFFECT', noEffect)
   return { stallHint: '', storeConfig: toWorkerConfig && { name, ...toWorkerConfig(settings, options) } }
 }

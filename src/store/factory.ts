@@ -2,7 +2,7 @@
 
 import { checkObject, checkWellFormed, readOption } from '../checks.js'
 import { LockOptionError } from '../errors.js'
-import { warnOnce } from '../warnings.js'
+import type { Warnings } from '../warnings.js'
 import { adaptStore } from './deprecated-names.js'
 import { fileProvider } from './file/provider.js'
 import { type ClientDetector, findMissingStoreMethod, toUrlText } from './misplaced-options.js'
@@ -68,11 +68,11 @@ function findClientProvider(client: object): StoreProvider | undefined {
 }
 
 /** @throws {LockOptionError} if an option is invalid or conflicts with another */
-export function resolveStoreOptions(options: StoreOptions): StoreConfig {
+export function resolveStoreOptions(options: StoreOptions, warnings: Warnings): StoreConfig {
   const [source, other] = SOURCES.filter((name) => options[name] !== undefined)
   if (other !== undefined) throw new LockOptionError(other, 'both', `cannot be combined with ${source}: use only one of them`)
   const { url, client, store, prefix } = options
-  if (store !== undefined) return resolveStoreInstance(store, options)
+  if (store !== undefined) return resolveStoreInstance(store, options, warnings)
   const selected = client === undefined ? findUrlProvider(url) : readOption('client', client, () => findClientProvider(Object(client)))
   const provider: StoreProvider = selected ?? redisProvider
   for (const owner of PROVIDERS.filter((candidate) => candidate !== provider)) {
@@ -80,11 +80,11 @@ export function resolveStoreOptions(options: StoreOptions): StoreConfig {
     const reason = `applies only to ${owner.name}, not to the ${provider.name} store. Check the url or client`
     if (option !== undefined) throw new LockOptionError(option, options[option], reason)
   }
-  return { provider, settings: provider.resolve(options, checkPrefix(prefix ?? '__halocksmith:'), SUPPORTED), ownsStore: true }
+  return { provider, settings: provider.resolve(options, checkPrefix(prefix ?? '__halocksmith:'), warnings, SUPPORTED), ownsStore: true }
 }
 
-export function openWorkerStore(config: WorkerStoreConfig): LockStore {
-  const { settings } = 'options' in config ? resolveStoreOptions(config.options) : config
+export function openWorkerStore(config: WorkerStoreConfig, warnings: Warnings): LockStore {
+  const { settings } = 'options' in config ? resolveStoreOptions(config.options, warnings) : config
   return (PROVIDERS.find(({ name }) => name === config.name) as StoreProvider).open(settings)
 }
 
@@ -93,7 +93,7 @@ function findSetOptions(options: StoreOptions, names: readonly string[]): (keyof
 }
 
 /** Validates the `store` option. @throws {LockOptionError} if it is not a store, or an option is set that cannot affect it */
-function resolveStoreInstance(store: LockStore, options: StoreOptions): StoreConfig {
+function resolveStoreInstance(store: LockStore, options: StoreOptions, warnings: Warnings): StoreConfig {
   const [option] = findSetOptions(options, ['protocol', 'pollMs', 'batchLimit', 'prefix', 'redis'])
   if (option !== undefined) throw new LockOptionError(option, options[option], 'cannot be combined with store, which is already configured')
   checkObject('store', store)
@@ -101,7 +101,8 @@ function resolveStoreInstance(store: LockStore, options: StoreOptions): StoreCon
   if (missing !== undefined) throw new LockOptionError('store', store, `must be a LockStore: it has no ${missing}() method`)
   // Only a warning, because released versions accepted these options.
   const ignored = findSetOptions(options, STORE_OPTIONS).filter((name) => name !== 'store')
-  if (ignored.length > 0) warnOnce('NO_EFFECT', `These options have no effect with the store option: ${ignored.join(', ')}. Remove them`)
+  if (ignored.length > 0)
+    warnings.warnOnce('NO_EFFECT', `These options have no effect with the store option: ${ignored.join(', ')}. Remove them`)
   return { provider: { name: 'custom', open: adaptStore, describe: () => ({}) }, settings: store, ownsStore: false }
 }
 

@@ -1,5 +1,6 @@
 /** What the rest of the library knows about a store. Each store has a `provider.ts`, which loads its other modules on demand. */
 
+import type { Warnings } from '../warnings.js'
 import type { ClientDetector } from './misplaced-options.js'
 import type { LockStore } from './store.js'
 
@@ -47,7 +48,7 @@ export interface StoreProvider<Options = object, Settings = unknown, Name extend
   readonly urlPattern?: RegExp
   readonly detectClient?: ClientDetector
   /** @throws LockOptionError if an option is invalid */
-  resolve(options: CommonStoreOptions & Options, prefix: string, supported: SupportedSources): Settings
+  resolve(options: CommonStoreOptions & Options, prefix: string, warnings: Warnings, supported: SupportedSources): Settings
   open(settings: Settings): LockStore
   /** Describes the store for `console.log()` and JSON, without a URL or client, because these may contain a password. */
   describe(settings: Settings): object

@@ -1,7 +1,7 @@
 /** Finds the parameters of a URL that select the server or enable TLS, and that a driver would drop in silence. */
 
 import { LockOptionError, REDACTED } from '../errors.js'
-import { warnOnce } from '../warnings.js'
+import type { Warnings } from '../warnings.js'
 
 /** What a parameter selects. An `indirect` one refers to a file or a service that has the address. */
 export type LocationPart = 'host' | 'port' | 'socket' | 'database' | 'indirect'
@@ -48,11 +48,11 @@ export function createConflictError(option: string, part: LocationPart): LockOpt
  * @param mayBeSame the URL also names a server in a supported way, which can be the same one. Then this only warns
  * @throws LockOptionError otherwise
  */
-export function reportUnsupportedLocation(option: string, name: string, mayBeSame: boolean): void {
+export function reportUnsupportedLocation(option: string, name: string, mayBeSame: boolean, warnings: Warnings): void {
   const remedy = 'Write the server as host:port/database, and remove the parameter'
   if (!mayBeSame)
     throw new LockOptionError(option, REDACTED, `selects its server or database with the unsupported parameter ${name}. ${remedy}`)
-  warnOnce('NO_EFFECT', `The parameter ${name} of the ${option} option has no effect on where locks are stored. ${remedy}`)
+  warnings.warnOnce('NO_EFFECT', `The parameter ${name} of the ${option} option has no effect on where locks are stored. ${remedy}`)
 }
 
 /** @throws LockOptionError if {@link findWrongSeparator} finds one */

@@ -9,6 +9,7 @@ import { detectClient, findUrlProvider } from '../store/factory.js'
 import { copyInheritedOptions, isUrl, relocateMisplacedOptions, toOptionsObject } from '../store/misplaced-options.js'
 import type { NodeAddress } from '../store/redis/options/targets.js'
 import type { LockStore } from '../store/store.js'
+import { processWarnings } from '../warnings.js'
 
 /** Options of the v2 API, `halocksmith(options)`. Numeric options also accept strings, such as environment variables. */
 export interface HalocksmithOptions {
@@ -97,7 +98,7 @@ export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings 
   const ttlMs = toTtlMs(coerceNumber(timeout))
   const attempts = retries === Number.POSITIVE_INFINITY ? retries : checkInteger('retries', coerceNumber(retries), 0, MAX_DURATION_MS)
   const retryMs = checkDuration('retryTimeout', coerceNumber(retryTimeout), 0, Math.ceil)
-  warnIfShortWait('retryTimeout', retryMs)
+  warnIfShortWait('retryTimeout', retryMs, processWarnings)
   // Infinity × 0 would be NaN.
   const waitMs = retryMs === 0 ? 0 : attempts * retryMs
   const nonRedisUrl = [redis.url, ...(nodes ?? [])].find(findUrlProvider) as string | undefined
@@ -115,8 +116,8 @@ export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings 
 /** Validates a lease duration in seconds and returns it in milliseconds. */
 function toTtlMs(timeout: unknown): number {
   if (typeof timeout !== 'number' || !(timeout > 0)) throw new LockOptionError('timeout', timeout, 'must be a positive number of seconds')
-  const ttlMs = checkTtlMs(Math.round(timeout * 1000), 'timeout × 1000', true)
-  warnIfLongLease('timeout', timeout)
+  const ttlMs = checkTtlMs(Math.round(timeout * 1000), undefined, 'timeout × 1000')
+  warnIfLongLease('timeout', timeout, processWarnings)
   return ttlMs
 }
 

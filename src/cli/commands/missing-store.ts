@@ -3,13 +3,14 @@
 import type { Locksmith, QueryFilter } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { resolveStoreOptions } from '../../store/factory.js'
+import { processWarnings } from '../../warnings.js'
 import { printMessage } from '../output/terminal.js'
 
 type Snapshot = Awaited<ReturnType<Locksmith['query']>>
 
 /** If the options select a store that does not exist, returns a message that says so. */
 export function describeMissingStore(options: LocksmithOptions): string | undefined {
-  const { provider, settings } = resolveStoreOptions(options)
+  const { provider, settings } = resolveStoreOptions(options, processWarnings)
   return provider.describeMissing?.(settings)
 }
 

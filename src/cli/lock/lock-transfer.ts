@@ -12,6 +12,7 @@ import type { LocksmithOptions } from '../../options/locksmith.js'
 import { resolveStoreOptions } from '../../store/factory.js'
 import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { monotonicMs, setTimeout } from '../../util/time/native-timers.js'
+import { processWarnings } from '../../warnings.js'
 import { printMessage } from '../output/terminal.js'
 
 /** Passes the serialized lock to the watchdog. It is not an argument, because other users can read arguments. */
@@ -37,7 +38,7 @@ const SUSPENDED_LEASE_MS = 86_400_000
 
 /** Returns undefined unless the store's locks end with their process. */
 export function getFileStoreContext(options: LocksmithOptions, locksmith: Locksmith): FileStoreContext | undefined {
-  const { provider, settings } = resolveStoreOptions(options)
+  const { provider, settings } = resolveStoreOptions(options, processWarnings)
   return provider.getTransferUrl && { options: { url: provider.getTransferUrl(settings), prefix: options.prefix }, locksmith }
 }
 

@@ -14,6 +14,7 @@ import { withTimeout } from '../../util/async/timeout.js'
 import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { type Clock, systemClock } from '../../util/time/clock.js'
 import { renewalDueMs, retryDelayMs } from '../../util/time/lease-timing.js'
+import { processWarnings } from '../../warnings.js'
 
 /** Durations derived from `--ttl` and `--grace`. */
 export interface LeaseTerms {
@@ -34,7 +35,7 @@ const MIN_RENEWAL_TIMEOUT_MS = 250
 
 /** @throws LockOptionError if `ttlMs` is too short */
 export function computeLeaseTerms(ttlMs: number | undefined, graceMs: number): LeaseTerms {
-  const checkedMs = ttlMs === undefined ? ACQUIRE_DEFAULTS.ttlMs : checkTtlMs(ttlMs)
+  const checkedMs = ttlMs === undefined ? ACQUIRE_DEFAULTS.ttlMs : checkTtlMs(ttlMs, processWarnings)
   // A lease is limited to one year. If `ttlMs` is close to that limit, the reserve shrinks.
   const leaseMs = Math.min(MAX_DURATION_MS, checkedMs + graceMs + KILL_MS + CLOCK_DRIFT_MS)
   return { ttlMs: checkedMs, leaseMs, reserveMs: Math.max(0, leaseMs - checkedMs - CLOCK_DRIFT_MS) }

@@ -5,7 +5,7 @@ import type { Lease } from '../../lease/lease.js'
 import type { HolderRecord, StoreFilter, StoreSnapshot } from '../../store/store.js'
 import { getSessionId } from '../../util/claim-id.js'
 import type { Clock } from '../../util/time/clock.js'
-import { currentWarnings } from '../../warnings.js'
+import type { Warnings } from '../../warnings.js'
 import { type HolderLookup, SELF_DEADLOCK_HINT } from './holder-lookup.js'
 import type { SlowWait } from './wait-monitor.js'
 
@@ -25,7 +25,6 @@ const MAX_REPORTED_NAMES = 5
 const MAX_HELD_LOCKS = 5
 
 export class SlowWaitReporter {
-  private readonly warnings = currentWarnings()
   private hasReportedSelfDeadlock = false
   private readonly reportedNames = new Set<string>()
   /** For queues that were checked and not reported: the earliest time at which they can be stuck. */
@@ -34,6 +33,7 @@ export class SlowWaitReporter {
   constructor(
     private readonly holderLookup: Pick<HolderLookup, 'getHolders' | 'describeHolders'>,
     private readonly clock: Pick<Clock, 'now'>,
+    private readonly warnings: Warnings,
     private readonly query: (filter: StoreFilter) => Promise<StoreSnapshot>,
     private readonly getLeases: () => Iterable<Lease>,
   ) {}

@@ -15,7 +15,7 @@ import { checkName, toStoredName } from '../../options/names.js'
 import { getAbortReason } from '../../util/async/abort.js'
 import { waitAtMost } from '../../util/async/timeout.js'
 import { systemClock } from '../../util/time/clock.js'
-import { warnOnce } from '../../warnings.js'
+import type { Warnings } from '../../warnings.js'
 import type { LockManager } from '../lock-manager.js'
 import { runSection } from '../section/run-section.js'
 
@@ -107,7 +107,7 @@ export function createWebLockManager(
   return Object.freeze({
     request: async (...args: unknown[]) => {
       // Must precede the first await: the caller may modify its options, and requests are granted in call order.
-      const request = manager.warnings.run(() => readRequest(args))
+      const request = readRequest(args, manager.warnings)
       validateRequest(request)
       const acknowledge = trackRequest(unacknowledged)
       return (await runRequest(manager, request, acknowledge)) as never
@@ -140,7 +140,7 @@ function trackRequest(unacknowledged: Set<Promise<void>>): () => void {
 }
 
 /** Converts the arguments in the order and manner that Web IDL specifies. @throws TypeError if one is invalid */
-function readRequest(args: readonly unknown[]): Request {
+function readRequest(args: readonly unknown[], warnings: Warnings): Request {
   if (args.length < 2) {
     throw new TypeError(
       `locks.request() requires a name and a callback, but received ${args.length} argument${args.length === 1 ? '' : 's'}`,
@@ -148,19 +148,20 @@ function readRequest(args: readonly unknown[]): Request {
   }
   // String() would accept symbols.
   const name = `${args[0]}`
-  const options = readOptions(args.length === 2 ? undefined : args[1])
+  const options = readOptions(args.length === 2 ? undefined : args[1], warnings)
   const callback = args.length === 2 ? args[1] : args[2]
   if (typeof callback !== 'function') throw new TypeError('The callback of a lock request must be a function')
   return { name, ...options, callback: callback as WebLockCallback<unknown> }
 }
 
-function readOptions(value: unknown): Omit<Request, 'name' | 'callback'> {
+function readOptions(value: unknown, warnings: Warnings): Omit<Request, 'name' | 'callback'> {
   if (value !== undefined && value !== null && typeof value !== 'object' && typeof value !== 'function') {
     throw new TypeError('The options of a lock request must be an object')
   }
   const options = (value ?? {}) as WebLockOptions
   for (const name of IGNORED_OPTIONS) {
-    if (name in options) warnOnce('NO_EFFECT', `The ${name} option has no effect in locks.request(). Call using(), which has this option`)
+    if (name in options)
+      warnings.warnOnce('NO_EFFECT', `The ${name} option has no effect in locks.request(). Call using(), which has this option`)
   }
   return {
     ifAvailable: Boolean(options.ifAvailable),

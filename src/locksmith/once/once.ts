@@ -65,7 +65,7 @@ export async function tryOnce<T>(
   rawOptions: OnceOptions<T> | undefined,
   fn: CriticalSection<T>,
 ): Promise<TryResult<T>> {
-  warnIfWaitIgnored('tryOnce', rawOptions)
+  warnIfWaitIgnored('tryOnce', rawOptions, manager.warnings)
   const options = checkArguments(manager, name, rawOptions, fn)
   const calledAtMs = manager.clock.now()
   const acquire = (attempt: ResolvedAcquireOptions) => manager.acquireWithMode(name, ONCE, attempt, true)

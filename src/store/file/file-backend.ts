@@ -19,7 +19,7 @@ import { BUSY } from './database/lock-database.js'
 import { MutexRecovery } from './database/mutex-recovery.js'
 import type { DocumentRow, Tables } from './database/tables.js'
 import { TransactionQueue } from './database/transaction-queue.js'
-import { type DirectoryKind, prepareDirectory } from './directory/directory.js'
+import type { DirectoryKind } from './directory/directory.js'
 import { translateFileError } from './directory/failures.js'
 import { MoveDetector } from './directory/move-detector.js'
 import { DirectoryOpener, type OpenDirectory } from './directory-opener.js'
@@ -63,7 +63,7 @@ export class FileBackend implements DocumentBackend {
     private readonly dir: string,
     private readonly prefix: string,
     private readonly onSessionsEnded: SessionExitHandler,
-    prepare: (dir: string) => DirectoryKind = prepareDirectory,
+    prepare: (dir: string) => DirectoryKind,
   ) {
     const shared = schedulers.get(dir) ?? {
       queue: new TransactionQueue(dir, hrtimeClock),

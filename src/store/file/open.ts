@@ -1,7 +1,7 @@
 /** Creates the SQLite store for a `file:` URL. */
 
 import { hrtimeClock } from '../../util/time/clock.js'
-import { currentWarnings } from '../../warnings.js'
+import type { Warnings } from '../../warnings.js'
 import { DocumentStore, type DocumentStoreTimings } from '../documents/document-store.js'
 import type { LockStore } from '../store.js'
 import { prepareDirectory } from './directory/directory.js'
@@ -17,8 +17,7 @@ const TIMINGS: DocumentStoreTimings = { claimWindowMs: 5_000, checkEveryMs: 4_00
  * @param dir the absolute path of the lock directory
  * @param prefix prepended to every lock name in the database; locksmiths with a different prefix do not see these locks
  */
-export function openFileStore(dir: string, prefix: string): LockStore {
-  const warnings = currentWarnings()
-  const prepare = () => warnings.run(() => prepareDirectory(dir))
+export function openFileStore(dir: string, prefix: string, warnings: Warnings): LockStore {
+  const prepare = () => prepareDirectory(dir, warnings)
   return new DocumentStore((onSessionsEnded) => new FileBackend(dir, prefix, onSessionsEnded, prepare), hrtimeClock, TIMINGS)
 }

@@ -4,13 +4,13 @@ import { homedir } from 'node:os'
 import { isAbsolute, join } from 'node:path'
 import { LockOptionError } from '../../errors.js'
 import { type Platform, resolvePath, startsWithDrive } from '../../util/platform.js'
-import { warnOnce } from '../../warnings.js'
+import type { Warnings } from '../../warnings.js'
 import { toUrlText } from '../misplaced-options.js'
 
 const HOME_PREFIX = /^~(?=$|[/\\])/
 
 /** Returns an absolute path, because the working directory may change later. @throws LockOptionError the URL names no local directory */
-export function parseFileUrl(url: unknown, platform: Platform = process.platform): string {
+export function parseFileUrl(url: unknown, warnings: Warnings, platform: Platform = process.platform): string {
   const text = toUrlText(url) ?? ''
   const rest = text.slice('file:'.length)
   // In `file://C:\locks`, the drive is not a host.
@@ -30,7 +30,7 @@ export function parseFileUrl(url: unknown, platform: Platform = process.platform
     // Only a warning: released versions use this directory, and running processes may hold locks in it.
     if (mistake !== undefined) {
       const effect = `Locks are in ${JSON.stringify(dir)}, and do not exclude programs that use the intended directory`
-      warnOnce('DIRECTORY_NAME', `The URL ${JSON.stringify(text)} ${mistake}. ${effect}. Write the path in full`)
+      warnings.warnOnce('DIRECTORY_NAME', `The URL ${JSON.stringify(text)} ${mistake}. ${effect}. Write the path in full`)
     }
     return dir
   } catch (cause) {

@@ -3,6 +3,7 @@
 import { checkObject, rejectUnknownOptions } from '../../checks.js'
 import { LockOptionError, REDACTED } from '../../errors.js'
 import { optionalRequire } from '../../util/process/optional-require.js'
+import type { Warnings } from '../../warnings.js'
 import { toUrlText } from '../misplaced-options.js'
 import type { CommonStoreOptions } from '../provider.js'
 import { StoreFailure } from '../store.js'
@@ -29,7 +30,12 @@ const MISSING_DRIVER =
   'the MySQL store requires the "mysql2" package. Run "npm install mysql2". Bundles do not include it: in a bundle, pass a mysql2 pool as client instead of url'
 
 /** @throws LockOptionError if an option is unknown or invalid */
-export function resolveMysqlOptions({ url, client }: CommonStoreOptions, options: MysqlOptions = {}, prefix: string): MysqlSettings {
+export function resolveMysqlOptions(
+  { url, client }: CommonStoreOptions,
+  options: MysqlOptions = {},
+  prefix: string,
+  warnings: Warnings,
+): MysqlSettings {
   checkObject('mysql', options)
   rejectUnknownOptions(options, new Set(['table']), 'mysql')
   const { table = 'halocksmith' } = options
@@ -37,7 +43,7 @@ export function resolveMysqlOptions({ url, client }: CommonStoreOptions, options
     throw new LockOptionError('mysql.table', table, 'must be table or database.table, each with at most 64 letters, digits, _ or -')
   }
   const pool = url === undefined ? getCorePool(client) : undefined
-  const config = pool?.config.connectionConfig ?? parseMysqlUrl(toUrlText(url) as string)
+  const config = pool?.config.connectionConfig ?? parseMysqlUrl(toUrlText(url) as string, warnings)
   const [name = '', database = config.database] = table.split('.').reverse()
   if (!database) throw new LockOptionError(pool ? 'client' : 'url', REDACTED, 'must name a database, unless mysql.table is database.table')
   return {

@@ -5,6 +5,7 @@
 
 import { readFileSync } from 'node:fs'
 import { LockOptionError, REDACTED } from '../../errors.js'
+import type { Warnings } from '../../warnings.js'
 import { type DatabaseUrl, normalizeDatabaseUrl, splitDatabaseUrl } from '../database-url.js'
 import {
   checkSeparators,
@@ -36,7 +37,7 @@ function reject(reason: string, cause?: unknown): never {
 }
 
 /** @throws LockOptionError if the URL is invalid, or has a parameter for TLS or the server that cannot be honored */
-export function parseMysqlUrl(text: string): ConnectionConfig {
+export function parseMysqlUrl(text: string, warnings: Warnings): ConnectionConfig {
   const normalized = normalizeDatabaseUrl('url', text, FORM)
   const url = splitDatabaseUrl(normalized)
   const { parameters } = url
@@ -45,7 +46,7 @@ export function parseMysqlUrl(text: string): ConnectionConfig {
   const pick = (names: readonly string[], parse: (value: string) => unknown) =>
     Object.fromEntries([...parameters].filter(([name]) => names.includes(name)).map(([name, value]) => [name, parse(value)]))
   const options = {
-    ...toLocation(url),
+    ...toLocation(url, warnings),
     user: url.user || parameters.get('user'),
     password: url.password || parameters.get('password'),
     // Prisma's name.
@@ -58,7 +59,7 @@ export function parseMysqlUrl(text: string): ConnectionConfig {
 }
 
 /** Parameters supply the parts that the rest of the URL leaves out. A socket takes precedence over the host and port, as in mysql2. */
-function toLocation({ host, port, database, parameters }: DatabaseUrl): ConnectionConfig {
+function toLocation({ host, port, database, parameters }: DatabaseUrl, warnings: Warnings): ConnectionConfig {
   const location = { host, port, database, socket: '' }
   const unsupported: string[] = []
   for (const [name, value] of parameters) {
@@ -69,7 +70,7 @@ function toLocation({ host, port, database, parameters }: DatabaseUrl): Connecti
     else if (location[part] === '') location[part] = value
     else if (!isSameLocation(part, location[part], value)) throw createConflictError('url', part)
   }
-  for (const name of unsupported) reportUnsupportedLocation('url', name, location.host !== '' || location.socket !== '')
+  for (const name of unsupported) reportUnsupportedLocation('url', name, location.host !== '' || location.socket !== '', warnings)
   if (!/^\d*$/.test(location.port) || Number(location.port) > 65_535) reject('must have a port from 1 to 65535')
   return {
     host: location.host || 'localhost',

@@ -2,6 +2,7 @@
 
 import { checkObject, rejectUnknownOptions } from '../../checks.js'
 import { LockOptionError } from '../../errors.js'
+import type { Warnings } from '../../warnings.js'
 import type { PostgresSettings } from './connection/store-connections.js'
 import type { PostgresDriver } from './drivers/driver-connection.js'
 import { createDriverForClient, createDriverForUrl } from './drivers/drivers.js'
@@ -36,6 +37,7 @@ export function resolvePostgresOptions(
   source: { readonly url?: unknown; readonly client?: unknown },
   options: PostgresOptions = {},
   prefix: string,
+  warnings: Warnings,
 ): PostgresSettings {
   checkObject('postgres', options)
   rejectUnknownOptions(options, OPTION_NAMES, 'postgres')
@@ -43,10 +45,18 @@ export function resolvePostgresOptions(
   if (typeof create !== 'boolean') throw new LockOptionError('postgres.create', create, 'must be true or false')
   const { url, client } = source
   const driver =
-    url === undefined ? (createDriverForClient(client) as PostgresDriver) : createDriverForUrl(normalizePostgresUrl('url', url))
+    url === undefined ? (createDriverForClient(client) as PostgresDriver) : createDriverForUrl(normalizePostgresUrl('url', url, warnings))
   const listenDriver =
-    listenUrl === undefined ? undefined : createDriverForUrl(normalizePostgresUrl('postgres.listenUrl', listenUrl), 'listenUrl', client)
-  return { driver, listenDriver, table: new TableSetup(table === undefined ? undefined : checkTable(table), prefix), create, prefix }
+    listenUrl === undefined
+      ? undefined
+      : createDriverForUrl(normalizePostgresUrl('postgres.listenUrl', listenUrl, warnings), 'listenUrl', client)
+  return {
+    driver,
+    listenDriver,
+    table: new TableSetup(table === undefined ? undefined : checkTable(table), prefix, warnings),
+    create,
+    prefix,
+  }
 }
 
 function checkTable(table: unknown): string {

@@ -4,6 +4,7 @@ import { guard } from '../../../src/fence/index.js'
 import { createLocksmith } from '../../../src/index.js'
 import { MysqlBackend } from '../../../src/store/mysql/mysql-backend.js'
 import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
+import { processWarnings } from '../../../src/warnings.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
@@ -71,7 +72,7 @@ describe.each([
 
     async function openBackend() {
       const proxy = await PostgresProxy.start(target.server.port)
-      const backend = new MysqlBackend(resolveMysqlOptions({ url: target.server.url({ port: proxy.port }) }, {}, ''))
+      const backend = new MysqlBackend(resolveMysqlOptions({ url: target.server.url({ port: proxy.port }) }, {}, '', processWarnings))
       onTestFinished(() => backend.close())
       return { backend, proxy }
     }

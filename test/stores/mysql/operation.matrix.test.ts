@@ -1,6 +1,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { MysqlBackend } from '../../../src/store/mysql/mysql-backend.js'
 import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
+import { processWarnings } from '../../../src/warnings.js'
 import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { expectPermanentError } from '../../support/servers/postgres-locks.js'
 import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
@@ -9,7 +10,7 @@ import { type MysqlServer, useRecordServer } from '../../support/servers/record-
 /** Logins, maintenance and backups on servers with default settings. */
 
 function openBackend(url: string): MysqlBackend {
-  const backend = new MysqlBackend(resolveMysqlOptions({ url }, {}, ''))
+  const backend = new MysqlBackend(resolveMysqlOptions({ url }, {}, '', processWarnings))
   onTestFinished(() => backend.close())
   return backend
 }

@@ -7,6 +7,7 @@ import { guard } from '../../../src/fence/index.js'
 import { MysqlBackend } from '../../../src/store/mysql/mysql-backend.js'
 import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
 import { getStoreLabel } from '../../../src/util/labels.js'
+import { processWarnings } from '../../../src/warnings.js'
 import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
 import { expectNoSecret, expectPermanentError } from '../../support/servers/postgres-locks.js'
@@ -150,7 +151,7 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
   })
 
   test('prunes around the rows that a transaction has locked', async () => {
-    const backend = new MysqlBackend(resolveMysqlOptions(target, {}, ''))
+    const backend = new MysqlBackend(resolveMysqlOptions(target, {}, '', processWarnings))
     onTestFinished(() => backend.close())
     const lock = await create().acquire('k')
     await transactOnPool(openPool(target.url))(async ({ handle }) => {

@@ -7,6 +7,7 @@ import { checkPostgres } from '../../../src/cli/commands/doctor/postgres/checks.
 import { onLockEvent } from '../../../src/events.js'
 import type { Locksmith, LocksmithOptions } from '../../../src/index.js'
 import { resolvePostgresOptions } from '../../../src/store/postgres/options.js'
+import { processWarnings } from '../../../src/warnings.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { THIRD_RELEASE, unpackRelease } from '../../support/released.js'
 import { startPgBouncer } from '../../support/servers/pgbouncer.js'
@@ -43,7 +44,7 @@ function recordWarnings(): string[] {
 }
 
 async function doctor(url: string) {
-  const findings = await checkPostgres(createLocksmith({ url }), resolvePostgresOptions({ url }, {}, ''), { url })
+  const findings = await checkPostgres(createLocksmith({ url }), resolvePostgresOptions({ url }, {}, '', processWarnings), { url })
   return findings.filter(({ what }) => /lock table/.test(what))
 }
 

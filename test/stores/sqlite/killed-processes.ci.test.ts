@@ -50,7 +50,12 @@ test('keeps the files of a killed process until the removal of its sessions is c
     (await other.read("SELECT session FROM sessions WHERE session != ''")).map(({ session }) => session as string)
   const sessions = await readSessions()
   const snapshots: object[] = []
-  const engine = new FileBackend(dir, '', async () => void snapshots.push({ sessions: await readSessions(), files: listRemainingFiles() }))
+  const engine = new FileBackend(
+    dir,
+    '',
+    async () => void snapshots.push({ sessions: await readSessions(), files: listRemainingFiles() }),
+    () => 'local',
+  )
   onTestFinished(() => engine.close())
   expect(await engine.exits.check(sessions)).toBe(false)
 

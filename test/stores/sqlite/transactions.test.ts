@@ -5,7 +5,12 @@ import { createTempDir } from '../../support/file/temp-dir.js'
 /** Shared transactions, and the rows that a connection caches between transactions. */
 
 function open(dir: string): FileBackend {
-  const backend = new FileBackend(dir, '', async () => {})
+  const backend = new FileBackend(
+    dir,
+    '',
+    async () => {},
+    () => 'local',
+  )
   onTestFinished(() => backend.close())
   return backend
 }

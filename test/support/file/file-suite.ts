@@ -6,13 +6,14 @@ import { type DirectoryKind, prepareDirectory } from '../../../src/store/file/di
 import { FileBackend } from '../../../src/store/file/file-backend.js'
 import { storeConformance } from '../../../src/testing/index.js'
 import { hrtimeClock } from '../../../src/util/time/clock.js'
+import { processWarnings } from '../../../src/warnings.js'
 import { TEST_TIMINGS } from '../store/documents.js'
 import { ALL_CAPABILITIES } from '../store/store-cases.js'
 
 /** Opens a store in a directory that is treated as being of this kind. */
 export function openStoreAs(kind: DirectoryKind, dir: string, times = TEST_TIMINGS): DocumentStore {
   const prepare = () => {
-    prepareDirectory(dir)
+    prepareDirectory(dir, processWarnings)
     return kind
   }
   return new DocumentStore((onSessionsEnded) => new FileBackend(dir, '', onSessionsEnded, prepare), hrtimeClock, times)

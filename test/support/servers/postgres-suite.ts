@@ -5,6 +5,7 @@ import { resolvePostgresOptions } from '../../../src/store/postgres/options.js'
 import type { ConformanceCase } from '../../../src/testing/conformance/case.js'
 import type { StoreHarness } from '../../../src/testing/conformance/store/harness.js'
 import { storeConformance } from '../../../src/testing/index.js'
+import { processWarnings } from '../../../src/warnings.js'
 import { ALL_CAPABILITIES, openPair, TEST_TIMINGS } from '../store/store-cases.js'
 import type { TestPostgres } from './postgres.js'
 
@@ -19,7 +20,7 @@ export function postgresSuite(
 ): ConformanceCase[] {
   const open = (prefix: string): LockStore => {
     const { listenUrl, ...source } = getConnection()
-    return openPostgresStore(resolvePostgresOptions(source, { listenUrl }, prefix), TEST_TIMINGS)
+    return openPostgresStore(resolvePostgresOptions(source, { listenUrl }, prefix, processWarnings), TEST_TIMINGS)
   }
   return storeConformance({
     ...TEST_TIMINGS,

@@ -4,6 +4,7 @@ import { assert, onTestFinished } from 'vitest'
 import { openPostgresStore } from '../../../src/store/postgres/open.js'
 import { resolvePostgresOptions } from '../../../src/store/postgres/options.js'
 import type { ClaimRequest, Grant, LockStore } from '../../../src/store/store.js'
+import { processWarnings } from '../../../src/warnings.js'
 
 export const TTL_MS = 3_600_000
 
@@ -32,7 +33,11 @@ export async function expectGrant(store: LockStore, id: string, overrides?: Part
 
 /** Opens a store whose waiters need not poll. It is closed when the test ends. */
 export function openPostgres(url: string, claimWindowMs = 600_000): LockStore {
-  const store = openPostgresStore(resolvePostgresOptions({ url }, {}, ''), { claimWindowMs, checkEveryMs: 2_000, waiterLifeMs: TTL_MS })
+  const store = openPostgresStore(resolvePostgresOptions({ url }, {}, '', processWarnings), {
+    claimWindowMs,
+    checkEveryMs: 2_000,
+    waiterLifeMs: TTL_MS,
+  })
   onTestFinished(() => store.close())
   return store
 }

@@ -34,7 +34,14 @@ export function createLockManagerFixture(
 ): LockManagerFixture {
   const { clock = new FakeClock(), store = new FakeStore(), pid = 1, limits = HANDOFF_LIMITS } = overrides
   const identity = { label: undefined, host: 'h', pid }
-  const lockManager = new LockManager({ store, clock, defaults: ACQUIRE_DEFAULTS, identity, handoffLimits: limits, detectDeadlocks: true })
+  const lockManager = new LockManager({
+    store,
+    clock,
+    defaults: { ...ACQUIRE_DEFAULTS, warnings: processWarnings },
+    identity,
+    handoffLimits: limits,
+    detectDeadlocks: true,
+  })
   const granted = () => ({ status: 'granted' as const, fencingToken: 7, validUntilMs: clock.now() + TTL_MS })
   const serve = () => {
     store.autoReply('acquire', granted)
@@ -51,7 +58,7 @@ export function createContext(store: LockStore, clock: Clock): SessionContext {
     clock,
     session: 'session',
     silenceMonitor,
-    releaser: new Releaser(store, clock, silenceMonitor),
+    releaser: new Releaser(store, clock, silenceMonitor, processWarnings),
     warnings: processWarnings,
   }
 }

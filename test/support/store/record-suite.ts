@@ -10,6 +10,7 @@ import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
 import type { BuiltInBackend } from '../../../src/store/records/backend.js'
 import { openRecordStore } from '../../../src/store/records/record-engine.js'
 import { storeConformance } from '../../../src/testing/index.js'
+import { processWarnings } from '../../../src/warnings.js'
 import { useHttpServer } from '../dashboard/http.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../locksmiths.js'
 import { useCli } from '../processes/cli.js'
@@ -24,7 +25,7 @@ function useBackends(target: TestServer): () => BuiltInBackend {
   let client: MongoClient | undefined
   afterAll(() => client?.close())
   return () => {
-    if (target.url.startsWith('mysql')) return new MysqlBackend(resolveMysqlOptions(target, {}, ''))
+    if (target.url.startsWith('mysql')) return new MysqlBackend(resolveMysqlOptions(target, {}, '', processWarnings))
     client ??= new MongoClient(target.url)
     return new MongodbBackend(resolveMongodbOptions({ client }, {}, ''))
   }

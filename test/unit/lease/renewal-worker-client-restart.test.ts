@@ -6,6 +6,7 @@ import { RenewalWorkerClient } from '../../../src/lease/renewal-worker-client.js
 import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { WORKER_VERSION } from '../../../src/version.js'
+import { processWarnings } from '../../../src/warnings.js'
 import { createSharedGrant } from '../../support/lease/shared-grants.js'
 
 /** RenewalWorkerClient: how the worker is started and restarted. `Worker` is replaced with a fake, so no thread runs. */
@@ -38,7 +39,7 @@ let client: RenewalWorkerClient
 beforeEach(() => {
   vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   clock = new FakeClock()
-  client = new RenewalWorkerClient(source!, 's', clock)
+  client = new RenewalWorkerClient(source!, 's', clock, processWarnings)
   const terms = { name: 'a', claimId: 's.1', info: '', ttlMs: 1e6, autoExtend: true, maxHoldMs: Number.POSITIVE_INFINITY, minHoldMs: 0 }
   client.track(new Lease(terms, { sharedGrant: createSharedGrant(clock.now(), { id: 's.1', ttlMs: 1e6 }), fencingToken: 7 }, clock))
 })

@@ -6,6 +6,7 @@ import { Lease } from '../../../src/lease/lease.js'
 import { RenewalWorkerClient } from '../../../src/lease/renewal-worker-client.js'
 import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
+import { processWarnings } from '../../../src/warnings.js'
 import { createSharedGrant } from '../../support/lease/shared-grants.js'
 import { until } from '../../support/util/until.js'
 
@@ -20,7 +21,7 @@ let client: RenewalWorkerClient
 
 beforeEach(() => {
   clock = new FakeClock()
-  client = new RenewalWorkerClient(source!, 's', clock)
+  client = new RenewalWorkerClient(source!, 's', clock, processWarnings)
   process.on('worker', onWorker)
 })
 afterEach(async () => {

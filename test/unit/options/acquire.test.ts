@@ -5,7 +5,8 @@ import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
 import { checkNames } from '../../../src/options/names.js'
 import { expectOptionError } from '../../support/option-error.js'
 
-const resolve = (options: object) => resolveAcquireOptions(options, ACQUIRE_DEFAULTS)
+const DEFAULTS = resolveLocksmithOptions().defaults
+const resolve = (options: object) => resolveAcquireOptions(options, DEFAULTS)
 const YEAR = String(MAX_DURATION_MS)
 const INVALID_NUMBERS = [Number.NaN, '100', 2 ** 53, Number.NEGATIVE_INFINITY, null, true, [], 10n, Symbol('s')]
 
@@ -136,7 +137,7 @@ describe('other acquire options', () => {
   })
 
   test.each([null, 5, 'x', [], true])('rejects %j as the options object', (options) => {
-    expect(expectOptionError(() => resolveAcquireOptions(options as never, ACQUIRE_DEFAULTS)).option).toBe('options')
+    expect(expectOptionError(() => resolveAcquireOptions(options as never, DEFAULTS)).option).toBe('options')
   })
 
   test('limits metadata to 4,096 bytes of JSON', () => {
@@ -165,7 +166,7 @@ describe('other acquire options', () => {
 
 describe('resolveAcquireOptions()', () => {
   test('returns the defaults object itself if no options are given', () => {
-    expect(resolveAcquireOptions(undefined, ACQUIRE_DEFAULTS)).toBe(ACQUIRE_DEFAULTS)
+    expect(resolveAcquireOptions(undefined, DEFAULTS)).toBe(DEFAULTS)
     expect(ACQUIRE_DEFAULTS).toEqual({
       ttlMs: 30_000,
       waitMs: Number.POSITIVE_INFINITY,
@@ -183,7 +184,7 @@ describe('resolveAcquireOptions()', () => {
 
   test('treats undefined values as absent', () => {
     const options = Object.fromEntries(Object.keys(ACQUIRE_DEFAULTS).map((key) => [key, undefined]))
-    expect(resolve(options)).toEqual(ACQUIRE_DEFAULTS)
+    expect(resolve(options)).toEqual(DEFAULTS)
   })
 
   test('wraps an error from a getter or proxy as the cause of LOCK_OPTION', () => {

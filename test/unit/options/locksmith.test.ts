@@ -22,7 +22,7 @@ describe('locksmith options', () => {
     expect(setup).toEqual({
       store: memoryStore,
       ownsStore: false,
-      defaults: ACQUIRE_DEFAULTS,
+      defaults: expect.objectContaining(ACQUIRE_DEFAULTS),
       label: undefined,
       handoffLimits: { maxCount: 16, maxDurationMs: 50 },
       detectDeadlocks: true,

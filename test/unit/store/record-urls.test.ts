@@ -2,6 +2,7 @@ import { inspect } from 'node:util'
 import { expect, test } from 'vitest'
 import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
 import { parseMysqlUrl } from '../../../src/store/mysql/url.js'
+import { processWarnings } from '../../../src/warnings.js'
 import { expectOptionError } from '../../support/option-error.js'
 
 test.each([
@@ -36,5 +37,5 @@ test.each([
 })
 
 test.each(['ssl-mode=PREFERRED', 'useSSL=true', 'ssl_mode=required&ssl=false', 'tls=skip-verify', 'ssl={}'])('%s enables TLS', (query) => {
-  expect(parseMysqlUrl(`mysql://db/shop?${query}`)).toHaveProperty('ssl', expect.any(Object))
+  expect(parseMysqlUrl(`mysql://db/shop?${query}`, processWarnings)).toHaveProperty('ssl', expect.any(Object))
 })

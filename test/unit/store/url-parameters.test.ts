@@ -2,7 +2,7 @@ import { inspect } from 'node:util'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
 import { parseMysqlUrl } from '../../../src/store/mysql/url.js'
-import { Warnings } from '../../../src/warnings.js'
+import { processWarnings } from '../../../src/warnings.js'
 import { expectOptionError } from '../../support/option-error.js'
 
 beforeEach(() => {
@@ -13,7 +13,7 @@ beforeEach(() => {
 /** Validates the URL without connecting. */
 function getWarnings(url: string): string[] {
   const warnings: string[] = []
-  new Warnings(({ code, message }) => warnings.push(`${code}: ${message}`)).run(() => resolveLocksmithOptions({ url }))
+  resolveLocksmithOptions({ url, onWarning: ({ code, message }) => warnings.push(`${code}: ${message}`) })
   return warnings
 }
 
@@ -47,7 +47,7 @@ test.each([
   ['127.0.0.1:3307/shop?host=localhost&port=3307&db=shop&schema=public', { host: '127.0.0.1', port: 3307, database: 'shop' }],
   ['app@/shop?host=&unix_socket=', { host: 'localhost', port: 3306, socketPath: undefined }],
 ])('mysql://%s selects %j', (rest, location) => {
-  expect(parseMysqlUrl(`mysql://${rest}`)).toMatchObject(location)
+  expect(parseMysqlUrl(`mysql://${rest}`, processWarnings)).toMatchObject(location)
 })
 
 test.each([

@@ -50,7 +50,7 @@ export async function doctorCommand(locksmith: Locksmith, { values }: ParsedArgs
       warning(message, 'The store may not be configured as you intended.', `See docs/troubleshooting.md#${code.toLowerCase()}.`),
     ),
   )
-  const { provider, settings } = warnings.run(() => resolveStoreOptions(options))
+  const { provider, settings } = resolveStoreOptions(options, warnings)
   findings.push(...(await withProcessAlive(() => CHECKS[provider.name as keyof typeof CHECKS](locksmith, settings as never, options))))
   const code = Math.max(...findings.map(({ level }) => EXIT_CODES[level]))
   return { code, output: values.json ? toSafeJson(findings) : findings.map(formatFinding).join('\n') }

@@ -3,7 +3,7 @@
 import { existsSync, mkdirSync, rmdirSync, writeFileSync } from 'node:fs'
 import { dirname, extname, join } from 'node:path'
 import { getNetworkFileSystem, isHostMount } from '../../../util/platform.js'
-import { warnOnce } from '../../../warnings.js'
+import type { Warnings } from '../../../warnings.js'
 import { getSqliteDriver } from '../sqlite.js'
 import { findAccessProblem, findExistingPath } from './access.js'
 import { createAccessError, createDirectoryFailure } from './failures.js'
@@ -16,14 +16,14 @@ export type DirectoryKind = 'local' | 'shared'
 const LOCKING_A_FILE = 'To lock a file, use a dedicated directory such as file:.locks, and lockNameForPath(path) as the lock name'
 
 /** Creates the directory if it is missing, after all checks that do not need it. @throws StoreFailure it cannot be used */
-export function prepareDirectory(dir: string): DirectoryKind {
+export function prepareDirectory(dir: string, warnings: Warnings): DirectoryKind {
   const { path: existing, stats } = findExistingPath(dir)
   if (existing === dir && !stats.isDirectory()) {
     throw createDirectoryFailure('refused', dir, `the path is a file, but the URL must name a directory. ${LOCKING_A_FILE}`)
   }
   const kind = checkFileSystem(dir, existing)
   getSqliteDriver()
-  warnAboutLockFileName(dir)
+  warnAboutLockFileName(dir, warnings)
   if (existing === dir) return kind
   const problem = findAccessProblem(dir)
   if (problem !== undefined) throw createAccessError(dir, problem)
@@ -42,10 +42,10 @@ function checkFileSystem(dir: string, existing: string): DirectoryKind {
 }
 
 /** Only a warning, because released versions accepted such a name. */
-function warnAboutLockFileName(dir: string): void {
+function warnAboutLockFileName(dir: string, warnings: Warnings): void {
   if (extname(dir) !== '.lock' || existsSync(join(dir, DATABASE_FILE))) return
   const effect = 'It becomes a permanent directory for all locks, and blocks programs that use this path as their lock file'
-  warnOnce('DIRECTORY_NAME', `The file: URL names ${dir}, which looks like a lock file. ${effect}. ${LOCKING_A_FILE}`)
+  warnings.warnOnce('DIRECTORY_NAME', `The file: URL names ${dir}, which looks like a lock file. ${effect}. ${LOCKING_A_FILE}`)
 }
 
 /** Returns whether this process created the directory. A recursive `mkdirSync` hangs on ENOENT under an existing parent, as in /proc. */

@@ -1,6 +1,6 @@
 /** Finds or creates the lock table, so that all processes use the same one, and checks that it is usable. */
 
-import { currentWarnings } from '../../../warnings.js'
+import type { Warnings } from '../../../warnings.js'
 import { StoreFailure } from '../../store.js'
 import type { DriverConnection, PostgresRow } from '../drivers/driver-connection.js'
 import { findBackupProblem } from './backup-roles.js'
@@ -42,12 +42,12 @@ export class TableSetup {
   /** Where the table was found last. A dropped table is created in the same place, where older versions may expect it. */
   private location: TableLocation
   private hadTwoTables = false
-  private readonly warnings = currentWarnings()
 
   /** @param option `table` or `schema.table`, or undefined for the default table */
   constructor(
     option: string | undefined,
     private readonly prefix: string,
+    private readonly warnings: Warnings,
   ) {
     const [name = '', schema = 'public'] = option?.split('.').reverse() ?? []
     this.location = option === undefined ? IN_OWN_SCHEMA : { schema, name, createsSchema: false }

@@ -1,6 +1,6 @@
 /** Warns if the default Redis server is probably used by mistake. With a local server on each machine, the locks would exclude nobody. */
 
-import { warnOnce } from '../../../warnings.js'
+import type { Warnings } from '../../../warnings.js'
 
 const DEFAULT_SERVER = '127.0.0.1:6379'
 const DEFAULT_URL = /^((redis|valkey):\/\/)?(localhost|127\.0\.0\.1)(:6379)?(\/0?)?$/
@@ -9,7 +9,11 @@ const SELECTORS = ['url', 'nodes', 'sentinels', 'client', 'store'] as const
 const URL_VARIABLES = ['HALOCKSMITH_URL', 'REDIS_URL'] as const
 
 /** @param server the address that the options resolved to */
-export function warnIfDefaultServerUnintended(options: { redis?: object | undefined }, server: string | undefined): void {
+export function warnIfDefaultServerUnintended(
+  options: { redis?: object | undefined },
+  server: string | undefined,
+  warnings: Warnings,
+): void {
   if (server !== DEFAULT_SERVER || SELECTORS.some((option) => Reflect.get(options, option) !== undefined)) return
   const redis: { url?: unknown; host?: unknown; socket?: { host?: unknown } } | undefined = options.redis
   if ((redis?.url ?? redis?.host ?? redis?.socket?.host) !== undefined) return
@@ -19,9 +23,15 @@ export function warnIfDefaultServerUnintended(options: { redis?: object | undefi
   const variable = redis === undefined ? findUnusedVariable() : undefined
   if (variable !== undefined) {
     const unused = `${variable} is set, but createLocksmith() received no url and uses Redis on ${DEFAULT_SERVER}`
-    warnOnce('NO_EFFECT', `${unset.length > 0 ? `${cause}. ` : ''}${unused}. Pass url: process.env.${variable} to use it, or ${silence}`)
+    warnings.warnOnce(
+      'NO_EFFECT',
+      `${unset.length > 0 ? `${cause}. ` : ''}${unused}. Pass url: process.env.${variable} to use it, or ${silence}`,
+    )
   } else if (unset.length > 0) {
-    warnOnce('NO_EFFECT', `${cause}, so Redis on ${DEFAULT_SERVER} is used. Check for an unset environment variable, or pass ${silence}`)
+    warnings.warnOnce(
+      'NO_EFFECT',
+      `${cause}, so Redis on ${DEFAULT_SERVER} is used. Check for an unset environment variable, or pass ${silence}`,
+    )
   }
 }
 

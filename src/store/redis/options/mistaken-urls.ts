@@ -3,7 +3,7 @@
 import { type Stats, statSync } from 'node:fs'
 import { LockOptionError, REDACTED } from '../../../errors.js'
 import { type Platform, startsWithDrive } from '../../../util/platform.js'
-import { warnOnce } from '../../../warnings.js'
+import type { Warnings } from '../../../warnings.js'
 import { toUrlText } from '../../misplaced-options.js'
 import { hasUnknownScheme } from './addresses/connection-string.js'
 
@@ -31,16 +31,16 @@ const MISTAKES: readonly (readonly [pattern: RegExp, reason: string])[] = [
  * @param schemes those of all stores
  * @throws LockOptionError if the URL is certainly not that of a Redis server. If that is only likely, emits a warning
  */
-export function checkIntendedForRedis(url: unknown, schemes: string, platform: Platform = process.platform): void {
+export function checkIntendedForRedis(url: unknown, schemes: string, warnings: Warnings, platform: Platform = process.platform): void {
   const text = toUrlText(url) ?? ''
   if (/^(\.{1,2}|~)[/\\]/.test(text) || startsWithDrive(text, platform))
     throw new LockOptionError('url', url, `must start with file: to name a directory, as in file:${text}`)
   const [, reason] = MISTAKES.find(([pattern]) => pattern.test(text)) ?? []
   if (reason !== undefined) throw new LockOptionError('url', REDACTED, reason)
   checkScheme(text, schemes)
-  if (/^\/[^?,@]*$/.test(text)) checkSocketPath(text)
+  if (/^\/[^?,@]*$/.test(text)) checkSocketPath(text, warnings)
   // A host may have the same name as a directory, so the name must also suggest locks or a database.
-  else if (/^[\w.-]+$/.test(text) && /lock|\.db$/i.test(text) && stat(text) !== undefined) warnMissingScheme(text, 'a Redis host')
+  else if (/^[\w.-]+$/.test(text) && /lock|\.db$/i.test(text) && stat(text) !== undefined) warnMissingScheme(text, 'a Redis host', warnings)
 }
 
 /** Rejects what may have been meant for any store: an unknown scheme, or credentials or settings before any scheme. */
@@ -52,17 +52,17 @@ function checkScheme(text: string, schemes: string): void {
   throw new LockOptionError('url', REDACTED, `must start with ${schemes}. ${remedy}`)
 }
 
-function checkSocketPath(path: string): void {
+function checkSocketPath(path: string, warnings: Warnings): void {
   const stats = stat(path)
   if (stats?.isDirectory()) throw new LockOptionError('url', path, `must start with file: to name a directory, as in file:${path}`)
   if (stats?.isFile()) throw new LockOptionError('url', path, `is a regular file, not the socket of a Redis server. ${USE_FILE_URL}`)
   // The server may not have created its socket yet.
-  if (stats === undefined && !/sock|redis|valkey/i.test(path)) warnMissingScheme(path, 'a Redis socket, which does not exist')
+  if (stats === undefined && !/sock|redis|valkey/i.test(path)) warnMissingScheme(path, 'a Redis socket, which does not exist', warnings)
 }
 
-function warnMissingScheme(text: string, meaning: string): void {
+function warnMissingScheme(text: string, meaning: string, warnings: Warnings): void {
   const remedy = `For the SQLite store, write file:${text}. For Redis, write ${text.startsWith('/') ? 'unix' : 'redis'}://${text}`
-  warnOnce('MISSING_SCHEME', `The url ${JSON.stringify(text)} has no scheme, so it names ${meaning}. ${remedy}`)
+  warnings.warnOnce('MISSING_SCHEME', `The url ${JSON.stringify(text)} has no scheme, so it names ${meaning}. ${remedy}`)
 }
 
 /** Returns undefined if the path does not exist or may not be read. */

@@ -2,6 +2,7 @@
 
 import { checkDuration, checkInteger, checkObject, readOption } from '../../../checks.js'
 import { LockOptionError, REDACTED } from '../../../errors.js'
+import type { Warnings } from '../../../warnings.js'
 import { type ClientDetector, checkConnectionOptions, hasMethods, isUrl } from '../../misplaced-options.js'
 import type { CommonStoreOptions, SupportedSources } from '../../provider.js'
 import { explainUnknownClient } from '../../unsupported-clients.js'
@@ -108,8 +109,8 @@ export interface RedisServers {
   readonly primary: RedisTarget
 }
 
-export function resolveRedisOptions(options: RedisOptions, prefix: string, supported: SupportedSources): RedisSettings {
-  checkIntendedForRedis(options.url, supported.schemes)
+export function resolveRedisOptions(options: RedisOptions, prefix: string, warnings: Warnings, supported: SupportedSources): RedisSettings {
+  checkIntendedForRedis(options.url, supported.schemes, warnings)
   const batchLimit = options.batchLimit === undefined ? undefined : checkInteger('batchLimit', options.batchLimit, 1, MAX_BATCH_LIMIT)
   const pollMs = checkProtocol(options)
   const { client, protocol = 'queue', sentinelName } = options
@@ -126,7 +127,7 @@ export function resolveRedisOptions(options: RedisOptions, prefix: string, suppo
   } else if (sentinelName !== undefined && (servers === undefined || (servers.option === 'url' && servers.nodes.length === 1))) {
     throw new LockOptionError('sentinelName', sentinelName, 'has no effect without sentinels')
   }
-  warnIfDefaultServerUnintended(options, servers?.nodes[0]?.label)
+  warnIfDefaultServerUnintended(options, servers?.nodes[0]?.label, warnings)
   return { prefix, batchLimit, protocol, pollMs, servers, client, sentinelName, promoteAfterMs }
 }
 

@@ -1,6 +1,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { StoreConnections } from '../../../../src/store/postgres/connection/store-connections.js'
 import { resolvePostgresOptions } from '../../../../src/store/postgres/options.js'
+import { processWarnings } from '../../../../src/warnings.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { stopPolling } from '../../../support/processes/polling.js'
 import { useWorkers } from '../../../support/processes/processes.js'
@@ -120,7 +121,7 @@ test('a locksmith uses two connections, regardless of the number of locks and wa
 })
 
 test('the wait behind earlier statements does not count toward the timeout', async () => {
-  const connections = new StoreConnections(resolvePostgresOptions({ url: postgres.url }, {}, ''), () => {})
+  const connections = new StoreConnections(resolvePostgresOptions({ url: postgres.url }, {}, '', processWarnings), () => {})
   onTestFinished(() => connections.close())
   const sleep = () => connections.query(() => 'SELECT pg_backend_pid()::text AS pid FROM pg_sleep(1)', '')
   const rows = await Promise.all(Array.from({ length: 6 }, sleep))

@@ -4,6 +4,7 @@ import { createLocksmith, type HeldLock, type Locksmith, type LocksmithOptions }
 import type { LockStore } from '../../../../src/store/index.js'
 import { openPostgresStore } from '../../../../src/store/postgres/open.js'
 import { resolvePostgresOptions } from '../../../../src/store/postgres/options.js'
+import { processWarnings } from '../../../../src/warnings.js'
 import { createAppRole, LIBRARIES, useLibrary } from '../../../support/databases/libraries.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
 import { until } from '../../../support/util/until.js'
@@ -26,7 +27,7 @@ function makeLocksmith(options: LocksmithOptions = { client: library.pools[0]!, 
 
 /** Simulates a stopped process: the locksmith receives no notifications and no replies to renewals. */
 function createStalledLocksmith(): Locksmith {
-  const store = openPostgresStore(resolvePostgresOptions({ client: library.pools[0] }, {}, prefix))
+  const store = openPostgresStore(resolvePostgresOptions({ client: library.pools[0] }, {}, prefix, processWarnings))
   resources.push(store)
   // A lock on several names is acquired only after a renewal has confirmed its token.
   const renew: LockStore['renew'] = async (name, id, ttlMs, holder) => {

@@ -2,6 +2,7 @@ import { resolve } from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { parseFileUrl } from '../../../../src/store/file/url.js'
 import { checkIntendedForRedis } from '../../../../src/store/redis/options/mistaken-urls.js'
+import { processWarnings } from '../../../../src/warnings.js'
 import { collectEvents } from '../../../support/locksmiths.js'
 
 describe('on Windows', () => {
@@ -17,35 +18,35 @@ describe('on Windows', () => {
     'file://localhost/C:/my%20app/locks',
     new URL('file:///C:/my app/locks'),
   ])('%s names a directory on drive C:', (url) => {
-    expect(parseFileUrl(url, 'win32')).toBe('C:\\my app\\locks')
+    expect(parseFileUrl(url, processWarnings, 'win32')).toBe('C:\\my app\\locks')
   })
 
   test.each(['\\\\?\\C:\\locks', '\\\\server\\share\\locks'])('the path %s is unchanged', (path) => {
-    expect(parseFileUrl(`file:${path}`, 'win32')).toBe(path)
+    expect(parseFileUrl(`file:${path}`, processWarnings, 'win32')).toBe(path)
   })
 
   test('a path without the scheme is rejected with the correct form', () => {
-    expect(() => checkIntendedForRedis('C:\\locks', '', 'win32')).toThrow('as in file:C:\\locks')
+    expect(() => checkIntendedForRedis('C:\\locks', '', processWarnings, 'win32')).toThrow('as in file:C:\\locks')
   })
 })
 
 test.each(['win32', 'darwin', 'linux'] as const)('a host is rejected on %s', (platform) => {
-  expect(() => parseFileUrl('file://server/share', platform)).toThrow('has the host server')
+  expect(() => parseFileUrl('file://server/share', processWarnings, platform)).toThrow('has the host server')
 })
 
 test('a drive letter is not special on other systems', () => {
-  expect(() => parseFileUrl('file://C:/locks', 'darwin')).toThrow('has the host C:')
-  expect(parseFileUrl('file:/C:/locks', 'darwin')).toBe('/C:/locks')
+  expect(() => parseFileUrl('file://C:/locks', processWarnings, 'darwin')).toThrow('has the host C:')
+  expect(parseFileUrl('file:/C:/locks', processWarnings, 'darwin')).toBe('/C:/locks')
 })
 
-const collectWarnings = (url: string) => collectEvents('halocksmith:warning', async () => parseFileUrl(url))
+const collectWarnings = (url: string) => collectEvents('halocksmith:warning', async () => parseFileUrl(url, processWarnings))
 
 test.each(['$HOME/locks', `/run/\${USER}/locks`, '%TEMP%/locks', ' /var/lock', '"/var/lock"', '~app/locks', 'undefined/locks'])(
   'warns about the path %j, and uses it as it is',
   async (path) => {
     const message = expect.stringContaining(JSON.stringify(resolve(path)))
     expect(await collectWarnings(`file:${path}`)).toMatchObject([{ code: 'DIRECTORY_NAME', message }])
-    expect(parseFileUrl(`file:${path}`)).toBe(resolve(path))
+    expect(parseFileUrl(`file:${path}`, processWarnings)).toBe(resolve(path))
   },
 )
 
