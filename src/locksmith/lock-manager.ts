@@ -23,7 +23,6 @@ import {
   toHolderInfo,
 } from '../locks/lock-info.js'
 import { combineLocks } from '../locks/multi-held-lock.js'
-import { EXCLUSIVE } from '../locks/mutex.js'
 import { type AcquireOptions, type ResolvedAcquireOptions, resolveAcquireOptions } from '../options/acquire.js'
 import { checkCallback, warnIfWaitIgnored } from '../options/call-styles.js'
 import type { HandoffLimits } from '../options/locksmith.js'
@@ -44,7 +43,7 @@ import { HolderStarter } from './holder-starter.js'
 import { queryLocks } from './query.js'
 import { restoreGrants } from './restore.js'
 import { getLockParts, runWithHeldLocks } from './section/lock-context.js'
-import { assertNotNested, getLinkedLocks, runReentrantSection, shareEnclosingLock } from './section/reentrant.js'
+import { getLinkedLocks, runReentrantSection, shareEnclosingLock } from './section/reentrant.js'
 import { runSection } from './section/run-section.js'
 import { shutDown } from './shutdown.js'
 import { Subscription } from './subscription.js'
@@ -53,11 +52,21 @@ import { Subscription } from './subscription.js'
 type Acquired<Mode extends LockMode> = SingleHeldLock | (Mode extends { readonly acceptCachedResult: true } ? CacheHit : never)
 
 type ClaimOptions = ResolvedAcquireOptions & WaitOptions
+type Names = string | readonly string[]
+type Start<Result, T> = (result: Result) => T | Promise<T>
 
 /** Produces the result or error of a claim whose wait timed out. `key` is all its names joined, and `reason` the cause, if known. */
 type BusyHandler = (name: string, options: ResolvedAcquireOptions, key?: string, reason?: string) => null | Promise<never>
 
+interface HoldHooks<Result, Skipped> {
+  /** Makes the call a single attempt, and provides the result if the lock is busy. */
+  readonly onSkip?: ((name: string) => Skipped) | undefined
+  /** Wraps each attempt. There are several if a lock is lost before its holder could start. */
+  readonly aroundAttempt?: (attempt: () => Promise<NoInfer<Result | Skipped>>) => Promise<NoInfer<Result | Skipped>>
+}
+
 const returnNull = () => null
+const SINGLE_ATTEMPT = { onSkip: returnNull }
 const returnLock = <Lock>(lock: Lock) => lock
 const SIBLING_REASON = ': a concurrent reentrant call inside the same callback is using it'
 
@@ -77,8 +86,7 @@ interface LockManagerOptions extends Pick<LockServices, 'assertSameRequest'> {
 export class LockManager implements ClaimRunner {
   readonly warnings: Warnings
   readonly clock: Clock
-  /** Every lock must reach its caller through this. */
-  readonly starter: HolderStarter
+  private readonly starter: HolderStarter
   private readonly store: LockStore
   private readonly leaseManager: LeaseManager
   private readonly coordinator: AcquireCoordinator
@@ -115,25 +123,26 @@ export class LockManager implements ClaimRunner {
     this.services = { ...context, leaseManager: this.leaseManager, handOff, assertSameRequest }
   }
 
-  acquire(names: string | readonly string[], lockMode: LockMode, options: AcquireOptions | undefined, isTry?: false): Promise<HeldLock>
-  acquire(names: string | readonly string[], lockMode: LockMode, options: AcquireOptions | undefined, isTry: true): Promise<HeldLock | null>
+  acquire(names: Names, lockMode: LockMode, options: AcquireOptions | undefined, isTry?: false): Promise<HeldLock>
+  acquire(names: Names, lockMode: LockMode, options: AcquireOptions | undefined, isTry: true): Promise<HeldLock | null>
   // The hot path. Not async, to avoid allocating extra promises.
-  acquire(
-    names: string | readonly string[],
-    lockMode: LockMode,
-    options: AcquireOptions | undefined,
-    isTry = false,
-  ): Promise<HeldLock | null> {
+  acquire(names: Names, lockMode: LockMode, options: AcquireOptions | undefined, isTry = false): Promise<HeldLock | null> {
     try {
       if (isTry) warnIfWaitIgnored('tryAcquire', options, this.warnings)
-      return this.claimOrTry(names, lockMode, resolveAcquireOptions(options, this.options.defaults), isTry, returnLock)
+      return this.hold(
+        names,
+        lockMode,
+        resolveAcquireOptions(options, this.options.defaults),
+        returnLock,
+        isTry ? SINGLE_ATTEMPT : undefined,
+      )
     } catch (error) {
       return Promise.reject(error)
     }
   }
 
   async run<T>(
-    names: string | readonly string[],
+    names: Names,
     lockMode: LockMode,
     options: AcquireOptions | undefined,
     fn: CriticalSection<T>,
@@ -143,7 +152,7 @@ export class LockManager implements ClaimRunner {
     const resolved = resolveAcquireOptions(options, this.sectionDefaults)
     if (isTry) warnIfWaitIgnored('tryUsing', options, this.warnings)
     let busyName = ''
-    const onSkip: BusyHandler = (name) => {
+    const onSkip = (name: string) => {
       busyName = name
       return null
     }
@@ -151,7 +160,7 @@ export class LockManager implements ClaimRunner {
       lock === null
         ? this.getSkippedResult(busyName)
         : { ran: true as const, value: await runSection(lock, this.wrapSection(lockMode, resolved, fn)) }
-    return await this.claimOrTry(names, lockMode, resolved, isTry, start, onSkip)
+    return await this.hold(names, lockMode, resolved, start, isTry ? { onSkip } : undefined)
   }
 
   /** Returns the result of a call that was skipped because the lock was busy. */
@@ -211,48 +220,39 @@ export class LockManager implements ClaimRunner {
     return this.store.forget !== undefined
   }
 
-  /** Acquires a single name for `once()`, `lead()` and Web Locks. Resolves to null only if `isTry` is set and the lock is busy. */
-  acquireWithMode<Mode extends LockMode>(name: string, lockMode: Mode, options: ClaimOptions): Promise<Acquired<Mode>>
-  acquireWithMode<Mode extends LockMode>(
+  /** The only way to a new lock: acquires it, and calls `start` at a moment when its lease is long enough. See {@link HolderStarter}. */
+  hold<Mode extends LockMode, T, Skipped extends null = never>(
     name: string,
     lockMode: Mode,
-    options: ClaimOptions,
-    isTry: boolean,
-  ): Promise<Acquired<Mode> | null>
-  async acquireWithMode(name: string, lockMode: LockMode, options: ClaimOptions, isTry = false): Promise<SingleHeldLock | CacheHit | null> {
-    this.services.assertSameRequest?.()
-    if (options.reentrant) assertNotNested(this, name)
-    checkName(name, 'name', options.policies?.allowLongNames)
-    // A process may wait years to become the leader, which deserves no warning.
-    const merged = { ...options, waitMs: isTry ? 0 : options.waitMs, isLongWaitExpected: lockMode === EXCLUSIVE }
-    return await this.whenLoaded(lockMode, merged, () =>
-      this.claimOne(name, lockMode, merged, merged, isTry ? returnNull : this.throwTimeout),
-    )
-  }
-
-  /** Calls `start` with the lock, or with null if `isTry` is set and the lock is busy. */
-  private claimOrTry<T>(
-    names: string | readonly string[],
+    options: ClaimOptions & { readonly reentrant: false },
+    start: Start<Acquired<Mode> | NoInfer<Skipped>, T>,
+    hooks?: HoldHooks<Acquired<Mode>, Skipped>,
+  ): Promise<T>
+  hold<T>(
+    names: Names,
     lockMode: LockMode,
-    options: ResolvedAcquireOptions,
-    isTry: boolean,
-    start: (lock: ManagedLock | null) => T | Promise<T>,
-    onSkip: BusyHandler = returnNull,
+    options: ClaimOptions,
+    start: Start<ManagedLock | null, T>,
+    hooks?: HoldHooks<ManagedLock, null>,
+  ): Promise<T>
+  hold<Result, T>(
+    names: Names,
+    lockMode: LockMode,
+    options: ClaimOptions,
+    start: Start<Result | null, T>,
+    hooks?: HoldHooks<Result, null>,
   ): Promise<T> {
     this.services.assertSameRequest?.()
     const allowLong = options.policies?.allowLongNames
     // Copies an array, because the caller may modify it.
     const checked = typeof names === 'string' ? checkName(names, 'name', allowLong) : checkNames(names, allowLong)
-    const claim = (attempt: ResolvedAcquireOptions) => this.claim(checked, lockMode, attempt, isTry ? onSkip : this.throwTimeout)
-    return this.starter.run(isTry ? { ...options, waitMs: 0 } : options, claim, start)
+    const { onSkip, aroundAttempt } = hooks ?? {}
+    const claim = (attempt: ClaimOptions) => this.claim(checked, lockMode, attempt, onSkip ?? this.throwTimeout) as Promise<Result | null>
+    const acquire = aroundAttempt === undefined ? claim : (attempt: ClaimOptions) => aroundAttempt(() => claim(attempt))
+    return this.starter.run(onSkip === undefined ? options : { ...options, waitMs: 0 }, acquire, start)
   }
 
-  private claim(
-    names: string | readonly string[],
-    lockMode: LockMode,
-    options: ResolvedAcquireOptions,
-    onBusy: BusyHandler,
-  ): Promise<ManagedLock | null> {
+  private claim(names: Names, lockMode: LockMode, options: ResolvedAcquireOptions, onBusy: BusyHandler): Promise<ManagedLock | null> {
     if (options.reentrant) return this.claimNested([names].flat(), lockMode, options, onBusy)
     return this.whenLoaded(lockMode, options, (): Promise<ManagedLock | null> => {
       if (typeof names === 'string') return this.claimOne(names, lockMode, options, options, onBusy)

@@ -9,6 +9,7 @@ import { checkCallback } from '../../options/call-styles.js'
 import { checkName } from '../../options/names.js'
 import { addAbortListener, getAbortReason } from '../../util/async/abort.js'
 import type { LockManager } from '../lock-manager.js'
+import { withoutSharing } from '../section/reentrant.js'
 import { isCausedByAbort, runSection } from '../section/run-section.js'
 
 /** Closed locksmiths on which a call to `lead()` has already resolved without running. */
@@ -27,15 +28,15 @@ export async function lead(
   const leader = manager.wrapSection(EXCLUSIVE, options, fn)
   // Later calls reject like any call on a closed locksmith. Otherwise a loop around `lead()` would never end.
   const rejectsOnClose = resolvedOnClose.has(manager)
-  const acquire = (attempt: ResolvedAcquireOptions) =>
-    manager.acquireWithMode(name, EXCLUSIVE, attempt).catch((error) => {
-      if (rejectsOnClose || !(error instanceof LockClosedError)) throw error
-      resolvedOnClose.add(manager)
-    })
-  let wasLost: boolean
-  do {
-    wasLost = await manager.starter.run(options, acquire, (lock) => lock !== undefined && runTerm(manager, lock, options, leader))
-  } while (wasLost)
+  // A process may wait years to become the leader, which deserves no warning.
+  const claimOptions = { ...withoutSharing(manager, name, options), isLongWaitExpected: true }
+  try {
+    let wasLost = true
+    while (wasLost) wasLost = await manager.hold(name, EXCLUSIVE, claimOptions, (lock) => runTerm(manager, lock, options, leader))
+  } catch (error) {
+    if (rejectsOnClose || !(error instanceof LockClosedError && manager.isClosed)) throw error
+    resolvedOnClose.add(manager)
+  }
 }
 
 /** Runs one term as the leader. Resolves to true if the lock was lost and must be acquired again. */

@@ -3,7 +3,6 @@
  * has no concept of a lost lock, so a request whose lock is lost rejects as if it had been stolen.
  */
 
-import type { WaitOptions } from '../../acquire/claim.js'
 import { isLockError } from '../../errors.js'
 import type { SingleHeldLock } from '../../locks/held-lock.js'
 import type { LockMode } from '../../locks/lock-definition.js'
@@ -110,7 +109,11 @@ export function createWebLockManager(
       const request = readRequest(args, manager.warnings)
       validateRequest(request)
       const acknowledge = trackRequest(unacknowledged)
-      return (await runRequest(manager, request, acknowledge)) as never
+      try {
+        return (await runRequest(manager, request, acknowledge)) as never
+      } finally {
+        acknowledge()
+      }
     },
     query: async () => {
       if (unacknowledged.size > 0) await waitAtMost(ENQUEUE_TIMEOUT_MS, systemClock, Promise.all(unacknowledged))
@@ -200,34 +203,29 @@ function validateRequest({ name, mode, ifAvailable, steal, signal }: Request): v
 }
 
 function runRequest(manager: LockManager, request: Request, acknowledge: () => void): Promise<unknown> {
-  const { signal, ifAvailable, steal } = request
-  let lock: SingleHeldLock | null = null
-  const attempt = async (waitOptions: WaitOptions) => {
-    // A steal that has been stolen in turn must not take the lock back. As the specification requires, its callback still runs.
-    if (steal && lock?.state === 'lost') return undefined
-    lock = await acquire(manager, request, waitOptions).finally(acknowledge)
-    return lock
-  }
-  const waitMs = ifAvailable || steal ? 0 : manager.sectionDefaults.waitMs
-  const start = () => (lock === null ? request.callback(null) : runCallback(lock, request))
-  return manager.starter.run({ waitMs, signal, onWaiting: acknowledge }, attempt, start)
-}
-
-async function acquire(manager: LockManager, request: Request, waitOptions: WaitOptions): Promise<SingleHeldLock | null> {
   const { name, mode, ifAvailable, steal, signal } = request
   const stored = toStoredName(name)
   const isLong = stored !== name
   // Reject lone surrogates, which the digest of a long name cannot distinguish.
   if (isLong) checkName(name, 'name', true)
-  const options = { ...manager.sectionDefaults, ...waitOptions, ...(isLong && { metadata: { name } }) }
-  const acquiring = manager.acquireWithMode(stored, steal ? STEAL : MODES[mode], options, ifAvailable || steal)
-  const lock = await (isLong ? acquiring.catch((error) => rethrowWithName(name, error)) : acquiring)
-  // A custom store may not support `steal`.
-  if (lock === null && steal) throw new DOMException("This store does not support the 'steal' option", 'NotSupportedError')
-  if (lock === null || !signal?.aborted) return lock
-  // The signal aborted after the grant, but before the callback could run.
-  lock.releaseUnused().catch(() => undefined)
-  throw getAbortReason(signal)
+  let lock: SingleHeldLock | null = null
+  const aroundAttempt = async (attempt: () => Promise<SingleHeldLock | null>) => {
+    // A steal that has been stolen in turn must not take the lock back. As the specification requires, its callback still runs.
+    if (steal && lock?.state === 'lost') return null
+    lock = await (isLong ? attempt().catch((error) => rethrowWithName(name, error)) : attempt())
+    acknowledge()
+    // A custom store may not support `steal`.
+    if (lock === null && steal) throw new DOMException("This store does not support the 'steal' option", 'NotSupportedError')
+    if (lock === null || !signal?.aborted) return lock
+    // The signal aborted after the grant, but before the callback could run.
+    lock.releaseUnused().catch(() => undefined)
+    throw getAbortReason(signal)
+  }
+  const metadata = isLong ? { name } : undefined
+  const options = { ...manager.sectionDefaults, signal, metadata, onWaiting: acknowledge, reentrant: false } as const
+  const start = () => (lock === null ? request.callback(null) : runCallback(lock, request))
+  const onSkip = ifAvailable || steal ? () => null : undefined
+  return manager.hold(stored, steal ? STEAL : MODES[mode], options, start, { onSkip, aroundAttempt })
 }
 
 /** Rethrows an error with the full name in `key` instead of the stored name. */

@@ -3,16 +3,17 @@
  * lock and publishes the result atomically, so a caller that has lost the lock cannot publish.
  */
 
+import type { CacheHit } from '../../acquire/claim.js'
 import { LockOnceFailedError, LockOptionError, REDACTED } from '../../errors.js'
 import type { SingleHeldLock } from '../../locks/held-lock.js'
 import type { CriticalSection, TryResult } from '../../locks/lock-definition.js'
 import { EXCLUSIVE } from '../../locks/mutex.js'
-import type { ResolvedAcquireOptions } from '../../options/acquire.js'
 import { checkCallback, warnIfWaitIgnored } from '../../options/call-styles.js'
 import { checkName } from '../../options/names.js'
 import { type OnceOptions, type ResolvedOnceOptions, resolveOnceOptions } from '../../options/once.js'
 import type { CachedResult } from '../../store/store.js'
 import type { LockManager } from '../lock-manager.js'
+import { withoutSharing } from '../section/reentrant.js'
 import { runSection, type SectionCompletion } from '../section/run-section.js'
 import { computeKeepMs } from './keep-time.js'
 import { type LocalFailure, recordFailure, watchFailures } from './local-failures.js'
@@ -32,23 +33,22 @@ export async function once<T>(
   const options = checkArguments(manager, name, rawOptions, fn)
   const { acquireOptions } = options
   const calledAtMs = manager.clock.now()
+  const claimOptions = withoutSharing(manager, name, acquireOptions)
   let failure: LocalFailure | undefined
-  const acquire = async (attempt: ResolvedAcquireOptions) => {
-    const [result, recorded] = await watchFailures(manager, name, manager.acquireWithMode(name, ONCE, attempt))
+  const aroundAttempt = async <Result>(attempt: () => Promise<Result>) => {
+    const [result, recorded] = await watchFailures(manager, name, attempt())
     failure = recorded
     return result
   }
-  return await manager.starter.run(acquireOptions, acquire, (result) => {
+  const start = (result: SingleHeldLock | CacheHit) => {
     if ('fencingToken' in result) return run(manager, result, options, calledAtMs, fn)
     const decoded = decodeResult(result.cachedResult)
     if ('value' in decoded) return rememberEncoding(decoded.value, result.cachedResult) as T
     if ('isTooLong' in decoded) {
       // The result was too large to store: run `fn` here too, and leave the cached result in place.
       const waitMs = Math.max(0, Math.ceil(calledAtMs + acquireOptions.waitMs - manager.clock.now()))
-      return manager.starter.run(
-        { ...acquireOptions, waitMs },
-        (attempt) => manager.acquireWithMode(name, EXCLUSIVE, attempt),
-        (lock) => runSection(lock, manager.wrapSection(EXCLUSIVE, acquireOptions, fn), () => lock.release()),
+      return manager.hold(name, EXCLUSIVE, { ...claimOptions, waitMs, isLongWaitExpected: true }, (lock) =>
+        runSection(lock, manager.wrapSection(EXCLUSIVE, acquireOptions, fn), () => lock.release()),
       )
     }
     const prefix = `Another caller ran once(${JSON.stringify(name)})`
@@ -56,7 +56,8 @@ export async function once<T>(
       throw new LockOnceFailedError(`${prefix}, but its result is not serializable: ${decoded.reason}`, { key: name })
     const cause = failure?.encoded === result.cachedResult ? failure.error : decoded.error
     throw new LockOnceFailedError(`${prefix}, and its callback failed: ${decoded.error.message}`, { key: name, cause })
-  })
+  }
+  return await manager.hold(name, ONCE, claimOptions, start, { aroundAttempt })
 }
 
 export async function tryOnce<T>(
@@ -68,11 +69,11 @@ export async function tryOnce<T>(
   warnIfWaitIgnored('tryOnce', rawOptions, manager.warnings)
   const options = checkArguments(manager, name, rawOptions, fn)
   const calledAtMs = manager.clock.now()
-  const acquire = (attempt: ResolvedAcquireOptions) => manager.acquireWithMode(name, ONCE, attempt, true)
-  return await manager.starter.run({ ...options.acquireOptions, waitMs: 0 }, acquire, async (result): Promise<TryResult<T>> => {
+  const start = async (result: SingleHeldLock | CacheHit | null): Promise<TryResult<T>> => {
     if (result === null || !('fencingToken' in result)) return manager.getSkippedResult(name)
     return { ran: true, value: await run(manager, result, options, calledAtMs, fn) }
-  })
+  }
+  return await manager.hold(name, ONCE, withoutSharing(manager, name, options.acquireOptions), start, { onSkip: () => null })
 }
 
 function checkArguments(manager: LockManager, name: string, options: OnceOptions<never> | undefined, fn: unknown): ResolvedOnceOptions {

@@ -10,6 +10,7 @@ import type { LockMode } from '../../locks/lock-definition.js'
 import { reportLossInBlock } from '../../locks/loss-report.js'
 import { EXCLUSIVE } from '../../locks/mutex.js'
 import { PrintableLock } from '../../locks/printable-lock.js'
+import type { ResolvedAcquireOptions } from '../../options/acquire.js'
 import { getAbortReason } from '../../util/async/abort.js'
 import { nextSequenceNumber } from '../../util/sequence.js'
 import type { Clock, Timer } from '../../util/time/clock.js'
@@ -147,8 +148,8 @@ function warnSlowWait({ name, warnings }: SingleHeldLock): void {
 }
 
 /** For `once()` and `lead()`, which cannot share a lock. @throws LockOptionError if an enclosing section holds the name */
-export function assertNotNested(owner: object, name: string): void {
-  if (findEnclosingLock(owner, name, EXCLUSIVE) === undefined) return
+export function withoutSharing(owner: object, name: string, options: ResolvedAcquireOptions): typeof options & { reentrant: false } {
+  if (!options.reentrant || findEnclosingLock(owner, name, EXCLUSIVE) === undefined) return { ...options, reentrant: false }
   throw new LockOptionError(
     'reentrant',
     true,

@@ -118,7 +118,7 @@ test('a single attempt is repeated only once', async () => {
 
 test('retains nothing for a name after a delayed start', async () => {
   const { renewal } = await pushShortGrant()
-  expect(lockManager.starter).toHaveProperty('delayedStarts.size', 1)
+  expect(lockManager).toHaveProperty('starter.delayedStarts.size', 1)
   await renewal.reply(heldReply())
-  expect(lockManager.starter).toHaveProperty('delayedStarts.size', 0)
+  expect(lockManager).toHaveProperty('starter.delayedStarts.size', 0)
 })
