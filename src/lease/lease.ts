@@ -59,9 +59,6 @@ export interface RenewalSupport {
 
 type LeaseEvent = `halocksmith:${'held' | 'unknown' | 'lost' | 'released' | 'renewed' | 'dropped'}`
 
-/** After a handoff, a lease with less than this fraction remaining is renewed early. */
-const NEARLY_FULL_FRACTION = 0.9
-
 export class Lease implements HeapEntry {
   readonly sharedGrant: SharedGrant
   readonly fencingToken: number
@@ -86,10 +83,9 @@ export class Lease implements HeapEntry {
   private sharedToken: number | undefined
   /** The current holder, if it has not been reported to the store yet. */
   holderUpdate: HolderUpdate | undefined
-  /** Until a renewal succeeds, the lease may be shorter than requested. */
-  private readonly provisional: boolean
+  /** A lease of fixed length that may end early, because it was pushed or handed off. One renewal gives it the rest of its `ttlMs`. */
+  isShort: boolean
   private currentState: LeaseState = 'held'
-  private confirmed = false
   private controller: AbortController | undefined
   private loss: LockLostError | undefined
   /** The abort reason set by `requestStop`. */
@@ -109,10 +105,9 @@ export class Lease implements HeapEntry {
     this.fencingToken = fencingToken
     this.grantedAtMs = grantedAtMs ?? clock.now()
     this.context = context
-    const { ttlMs, autoExtend, info } = terms
+    const { autoExtend, info } = terms
     const isHandoff = fencingToken !== sharedGrant.firstToken
-    const isNearlyFull = sharedGrant.validUntilMs - this.grantedAtMs >= ttlMs * NEARLY_FULL_FRACTION
-    this.provisional = sharedGrant.isProvisional || (isHandoff && !(autoExtend && isNearlyFull))
+    this.isShort = !autoExtend && (isHandoff || sharedGrant.wasPushed)
     if (isHandoff || info !== sharedGrant.info) this.holderUpdate = { fencingToken, info }
     this.renewalsLeft = autoExtend ? Number.POSITIVE_INFINITY : 0
   }
@@ -213,15 +208,6 @@ export class Lease implements HeapEntry {
     return minHoldMs === 0 ? 0 : Math.max(0, Math.ceil(this.grantedAtMs + minHoldMs - this.clock.now()))
   }
 
-  /** Whether no renewal has succeeded yet and the store may keep the lock for less than `ttlMs`, for example only for the claim window. */
-  get isProvisional(): boolean {
-    return this.provisional && !this.confirmed
-  }
-
-  get provisionalSinceMs(): number {
-    return this.sharedGrant.isProvisional ? this.sharedGrant.receivedAtMs : this.grantedAtMs
-  }
-
   deferFinalizer(handle: object, register: (handle: object) => void): void {
     this.handle = handle
     this.register = register
@@ -243,7 +229,7 @@ export class Lease implements HeapEntry {
     if (this.willRenew) return this.clampTtlMs(ttlMs)
     // This does not extend the lease either, but the reply confirms how long it lasts.
     if (this.mayHaveExpired) return this.clampTtlMs(VERIFY_TTL_MS)
-    return this.isProvisional ? Math.max(1, Math.floor(ttlMs - (this.clock.now() - this.grantedAtMs))) : VERIFY_TTL_MS
+    return this.isShort ? Math.max(1, Math.floor(ttlMs - (this.clock.now() - this.grantedAtMs))) : VERIFY_TTL_MS
   }
 
   /**
@@ -270,7 +256,7 @@ export class Lease implements HeapEntry {
     this.sharedGrant.confirm(validUntilMs, leaseMs, (sinceMs) => missedMs(this.clock, sinceMs))
     if (!this.isActive) return
     if (leaseMs > VERIFY_TTL_MS) {
-      this.confirmed = true
+      this.isShort = false
       this.renewalsLeft -= 1
     }
     if (this.currentState === 'unknown' && !this.mayHaveExpired) {

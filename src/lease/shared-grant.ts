@@ -49,8 +49,6 @@ export class SharedGrant {
   deadlineMs = 0
   /** The lock was released or lost. */
   private finished = false
-  /** A renewal has succeeded, so a pushed grant now has its full lease. */
-  private confirmed = false
   /** Set, for example, when another process may know the id, which must then not outlive its current holder. */
   private isHandoffDisabled = false
   /** When other processes started waiting, and the number of handoffs since then. */
@@ -69,7 +67,7 @@ export class SharedGrant {
     grant: Grant,
     /** When this process received the grant. */
     readonly receivedAtMs: number,
-    /** The grant arrived in a notification. Until a renewal confirms it, the store may keep it only for the claim window. */
+    /** The grant arrived in a notification, so it may have lasted only for the claim window. */
     readonly wasPushed = false,
   ) {
     this.request = request
@@ -89,11 +87,6 @@ export class SharedGrant {
 
   get id(): string {
     return this.request.id
-  }
-
-  /** Whether the grant was pushed and is not confirmed yet, so that the store may keep it only for the claim window. */
-  get isProvisional(): boolean {
-    return this.wasPushed && !this.confirmed
   }
 
   /** Whether a token larger than the store's has been used. The release reports it. */
@@ -120,7 +113,6 @@ export class SharedGrant {
    * @param missedMs returns how much time the clock may have missed since a given time. An older lease may merely appear longer
    */
   confirm(validUntilMs: number, leaseMs: number, missedMs: (sinceMs: number) => number = () => 0): void {
-    this.confirmed ||= leaseMs > VERIFY_TTL_MS
     // A 1 ms renewal proves that the lease exists, but not how long it lasts.
     if (leaseMs <= VERIFY_TTL_MS && validUntilMs < this.validUntilMs) return
     const isLonger = validUntilMs - missedMs(validUntilMs - leaseMs) > this.validUntilMs - missedMs(this.validFromMs)

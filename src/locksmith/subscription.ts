@@ -94,6 +94,7 @@ export class Subscription implements NotificationSource {
       },
       warning: (code, message) => this.context.warnings.warn(code, message),
       isIdle: () => coordinator.isIdle && leaseManager.isEmpty,
+      isLocal: () => true,
     })
   }
 }

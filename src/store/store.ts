@@ -192,6 +192,8 @@ export interface SessionListener {
   warning(code: string, message: string): void
   /** Whether the session neither holds nor awaits a lock, so that the store need not reconnect before its next request. Absent: false. */
   isIdle?(): boolean
+  /** Whether the session runs in this thread and is ready for a grant, which the store may then push with its full lease. Absent: false. */
+  isLocal?(): boolean
 }
 
 /** A lock request in a {@link StoreSnapshot}. */

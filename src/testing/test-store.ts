@@ -78,6 +78,7 @@ export class TestStore extends MemoryStore {
       restored: () => session.restored(),
       disconnected: (error, elsewhere) => session.disconnected(error, elsewhere),
       warning: (code, message) => session.warning(code, message),
+      isLocal: () => this.isConnected && session.isLocal?.() === true,
     })
     this.sessions.add(session)
     return async () => {

@@ -338,6 +338,7 @@ export class DocumentStore implements LockStore {
       heartbeatMs: this.timings.waiterLifeMs / 4,
       toEpochUs: toTokenTimeUs,
       getSession: getSessionId,
+      isLocal: (id) => this.listeners.get(getSessionId(id))?.isLocal?.() === true,
       isListening: (id) => isListening(getSessionId(id)),
       detectsExit: (session) => this.detectsProcessExit && isListening(session),
       notifyGranted: (id, grant) => void messages.push(toMessage({ type: 'granted', id, grant })),

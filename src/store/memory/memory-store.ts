@@ -91,6 +91,7 @@ export class MemoryStore implements LockStore {
       waiterTtlMs: waiterLifeMs,
       toEpochUs: (nowMs) => startUs + Math.floor((nowMs - startMs) * 1_000),
       getSession: getSessionId,
+      isLocal: (id) => this.listeners.get(getSessionId(id))?.isLocal?.() === true,
       isListening: (id) => this.listeners.has(getSessionId(id)),
       notifyGranted: (id, grant) => this.notify(id, (listener) => listener.granted(id, addDeprecatedReplyFields(grant))),
       notifyChanged: (id) => this.notify(id, (listener) => listener.changed(id)),

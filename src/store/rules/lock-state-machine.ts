@@ -60,6 +60,8 @@ export interface RulesContext {
   /** Converts a time to integer microseconds since the epoch, from which fencing tokens and tickets are derived. */
   toEpochUs(nowMs: number): number
   isListening(id: string): boolean
+  /** Whether the claim's process is the one that runs this operation. Absent: false. */
+  isLocal?(id: string): boolean
   /** Notifies the claim's session of its grant. All notifications are delivered after the current operation. */
   notifyGranted(id: string, grant: Grant): void
   /** Notifies the claim's session that it should check the claim's state. */
@@ -348,7 +350,8 @@ export class LockStateMachine {
   /** A waiter that may be dead gets only the claim window, and has to request the rest. One that is evidently alive is spared that request. */
   private getPushedLeaseMs(waiter: WaiterEntry, nowMs: number): number {
     const { claimWindowMs } = this.context
-    const isAlive = this.isConnected(waiter) === true && nowMs - waiter.lastSeenMs < claimWindowMs * RECENT_REQUEST_FRACTION
+    const isRecent = nowMs - waiter.lastSeenMs < claimWindowMs * RECENT_REQUEST_FRACTION
+    const isAlive = this.context.isLocal?.(waiter.claim.id) || (isRecent && this.isConnected(waiter))
     return isAlive ? waiter.claim.ttlMs : Math.min(claimWindowMs, waiter.claim.ttlMs)
   }
 

@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { afterEach, beforeEach, describe, expect, test } from 'vitest'
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { AcquireOptions, HeldLock, Locksmith, LocksmithOptions } from '../../../src/index.js'
+import { LeaseManager } from '../../../src/lease/lease-manager.js'
 import { waitForWaiters } from '../../support/locksmiths.js'
 import { DEFAULT_HANDOFF } from '../../support/mode.mjs'
 import { msToNs, Observer } from '../../support/observer.js'
@@ -21,6 +22,17 @@ describeEachStore((store) => {
   const observer = new Observer(store.getOptions)
   afterEach(() => observer.close())
   const makeLocksmith = (options?: LocksmithOptions) => create({ ...DEFAULT_HANDOFF, ...options })
+
+  test('a locksmith that releases a lock to its own waiter needs no renewal, however long that has waited', async () => {
+    const renew = vi.spyOn(LeaseManager.prototype, 'restart')
+    onTestFinished(() => renew.mockRestore())
+    const locksmith = create({ handOverLimit: 0 })
+    const first = await locksmith.acquire('own')
+    const waiting = locksmith.acquire('own')
+    await until(async () => ((await locksmith.query({ name: 'own' })).pending[0]?.waitingMs ?? 0) > 300)
+    await first.release()
+    expect([(await waiting).remainingMs > 20_000, renew.mock.calls.length]).toEqual([true, 0])
+  })
 
   describe('claims of one process', () => {
     let locksmith: Locksmith

@@ -207,22 +207,9 @@ describe('a lease after a handoff', () => {
     expect(lease.holderUpdate).toEqual({ fencingToken: 8, info: 'next' })
   })
 
-  test.each([
-    [100, true, false],
-    [101, true, true],
-    [0, false, true],
-  ])('%d ms into the grant, with autoExtend: %s, is provisional: %s', async (agoMs, autoExtend, provisional) => {
+  test.each([true, false])('needs an early renewal only if it gets no others (autoExtend: %s)', (autoExtend) => {
     const sharedGrant = createSharedGrant(clock.now(), { id: 's.1', ttlMs: TTL_MS })
-    await clock.advance(agoMs)
-    const lease = new Lease({ ...terms, autoExtend }, { sharedGrant, fencingToken: 8 }, clock)
-    expect([lease.isProvisional, lease.provisionalSinceMs]).toEqual([provisional, clock.now()])
-  })
-
-  test('is provisional from the time of a grant notification, which is valid only for the claim window', async () => {
-    const sharedGrant = createSharedGrant(clock.now(), { id: 's.1', ttlMs: TTL_MS, pushed: true })
-    await clock.advance(30)
-    const lease = new Lease(terms, { sharedGrant, fencingToken: 8 }, clock)
-    expect([lease.isProvisional, lease.provisionalSinceMs]).toEqual([true, 50_000])
+    expect(new Lease({ ...terms, autoExtend }, { sharedGrant, fencingToken: 8 }, clock).isShort).toBe(!autoExtend)
   })
 
   test('extends the shared grant for later holders when it is renewed', () => {

@@ -218,19 +218,6 @@ describe('a confirmed renewal', () => {
     sharedGrant.confirm(29_998, 29_898, missedMs)
     expect(sharedGrant.validUntilMs).toBe(29_998)
   })
-
-  test('for more than 1 ms ends the provisional state of a grant received by notification', () => {
-    const sharedGrant = createGrant({ pushed: true })
-    expect(sharedGrant.isProvisional).toBe(true)
-    sharedGrant.confirm(5_000, 1)
-    expect(sharedGrant.isProvisional).toBe(true)
-    sharedGrant.confirm(5_000, 30_000)
-    expect(sharedGrant.isProvisional).toBe(false)
-  })
-
-  test('is not needed for a grant received in a reply', () => {
-    expect(createGrant().isProvisional).toBe(false)
-  })
 })
 
 test("a quorum's exclusive grant has only its reserved tokens, regardless of the elapsed time", () => {

@@ -64,13 +64,9 @@ describe('a lock received by handoff', () => {
     expect(entry.lock?.state).toBe('held')
   })
 
-  test.each<[string, AcquireOptions, number]>([
-    ['autoExtend is false', { autoExtend: false }, 1],
-    ['part of the lease has elapsed', {}, 4_000],
-  ])('is renewed after 50 ms with a holder update if %s', async (_, options, heldMs) => {
-    const { first, entry } = await acquireWithWaiter(options)
-    await clock.advance(heldMs)
-    while (store.pending.includes('acquire')) await store.take('acquire').reply(waitingReply())
+  test('is renewed after 50 ms with a holder update if autoExtend is false', async () => {
+    const { first, entry } = await acquireWithWaiter({ autoExtend: false })
+    await clock.advance(1)
     void first.release()
     await flushPromises()
     await store.take('release').reply({ status: 'released' })
@@ -80,7 +76,7 @@ describe('a lock received by handoff', () => {
     const renewal = store.take('renew')
     const { fencingToken } = entry.lock as HeldLock
     expect(renewal.args[3]).toMatchObject({ fencingToken })
-    expect(renewal.args[2]).toBe(options.autoExtend === false ? TTL_MS - 50 : TTL_MS)
+    expect(renewal.args[2]).toBe(TTL_MS - 50)
     await renewal.reply(heldReply(TTL_MS - 50))
     expect(entry.lock?.remainingMs).toBeGreaterThan(TTL_MS - 50 - 311)
   })

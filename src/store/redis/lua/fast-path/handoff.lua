@@ -14,7 +14,7 @@ local function hand_off(key, id, token)
   local ttl, seen, info = string.match(record, '^x %d+ %d+ (%d+) %-?%d+ %d+ (%d+) %d+ p (.*)$')
   local idle_ms = seen and now - tonumber(seen)
   if not idle_ms or idle_ms > WAITER_TTL then return nil end
-  local lease = idle_ms >= 0 and idle_ms < RECENT_REQUEST_MS and tonumber(ttl) or math.min(CLAIM_WINDOW, tonumber(ttl))
+  local lease = is_alive(next_id, idle_ms, id) and tonumber(ttl) or math.min(CLAIM_WINDOW, tonumber(ttl))
   -- A shorter lease requires `notify_short_lease`.
   if lease < CLAIM_WINDOW / 2 then return nil end
   token = math.max(tonumber(redis.call('HGET', key, 'token')), token) + TOKEN_STEP

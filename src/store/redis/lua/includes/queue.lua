@@ -159,11 +159,11 @@ local function notify_short_lease(state, lease)
 end
 
 -- Grants the lock to a waiter and notifies it. Returns the lease in ms, or nil if the waiter's process has exited. The lease is limited to
--- the claim window, unless the waiter `is_recent` (see RECENT_REQUEST_MS) and is known to be connected. On a Cluster the full lease
+-- the claim window, unless the waiter is `alive` (see is_alive) and is known to be connected. On a Cluster the full lease
 -- would save nothing, because a waiter there requests every pushed grant again.
-local function push_grant(state, id, waiter, is_recent, has_waiters)
+local function push_grant(state, id, waiter, alive, has_waiters)
   local window, wake = math.min(CLAIM_WINDOW, waiter.ttl), waiter.wake
-  local lease = is_recent and wake == 'p' and waiter.ttl or window
+  local lease = alive and wake == 'p' and waiter.ttl or window
   local fields = table.concat({ '', format_int(next_token(state)), format_int(now), format_int(lease), has_waiters }, ' ')
   local receivers, is_counted = notify(state.key, id, wake, 'g', fields)
   if receivers == 0 then
@@ -179,7 +179,7 @@ end
 -- Grants the lock to as many waiters at the head of the queue as fit. Waiters whose process has exited are skipped. `own_id` is the claim
 -- of the current operation: it gets `lease` ms and no notification. If that claim was granted, returns its token and whether other waiters
 -- are queued behind it.
-local function grant_waiters(state, own_id, lease)
+local function grant_waiters(state, own_id, lease, released_id)
   local own_token, own_has_waiters, min_lease
   for _ = 1, MAX_WAITERS_PER_CALL do
     if not state.ticket or not has_capacity(state) then break end
@@ -194,7 +194,7 @@ local function grant_waiters(state, own_id, lease)
     local record = redis.call('HGET', state.waiters, id)
     local waiter = record and parse_waiter(record)
     if not waiter then validate_queue(state) end
-    local is_recent = waiter and waiter.seen <= now and now - waiter.seen < RECENT_REQUEST_MS
+    local alive = waiter and is_alive(id, now - waiter.seen, released_id)
     if waiter and waiter.seen > now then
       -- The server clock was set back. Measure the waiter's idle time from now.
       waiter.seen = now
@@ -213,7 +213,7 @@ local function grant_waiters(state, own_id, lease)
       if id == own_id then
         own_token, own_has_waiters = grant(state, id, waiter, lease), has_waiters
       else
-        local pushed_lease = push_grant(state, id, waiter, is_recent, has_waiters)
+        local pushed_lease = push_grant(state, id, waiter, alive, has_waiters)
         if pushed_lease then min_lease = math.min(min_lease or pushed_lease, pushed_lease) end
       end
     end

@@ -15,6 +15,12 @@ local QUEUE_TTL_MS = '3600000'
 -- the request with which it would extend a claim window. Never on a quorum, where the grant of one node may be in the minority.
 local RECENT_REQUEST_MS = VOTER and 0 or CLAIM_WINDOW / 20
 
+-- The same applies to a waiter of the session that is releasing the lock.
+local function is_alive(id, idle_ms, released_id)
+  if idle_ms >= 0 and idle_ms < RECENT_REQUEST_MS then return true end
+  return not VOTER and released_id and string.match(id, '^[^.]*') == string.match(released_id, '^[^.]*')
+end
+
 -- Number of tokens reserved for local handoffs with a counted grant, and with an exclusive grant. Same values as in store.ts.
 local SPARE_TOKENS, HANDOFF_TOKENS = 15, 1000
 

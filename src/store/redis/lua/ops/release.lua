@@ -59,7 +59,7 @@ local function release(key, fields)
   -- Ignore queue errors: the release must succeed, and the waiters get the errors on their next poll.
   pcall(function()
     remove_expired(state)
-    grant_waiters(state)
+    grant_waiters(state, nil, nil, held and id)
   end)
   save_state(state)
   return held and '1' or '0'

@@ -56,8 +56,8 @@ export const grantCases: StoreCase[] = [
     name: 'limits a pushed grant to the claim window and reports its expiry accurately',
     skip: needsPushedGrants,
     async run(fixture) {
-      const session = await fixture.openSession()
-      const { id } = await session.claimGranted('window')
+      const [holder, session] = await fixture.openSessionPair()
+      const { id } = await holder.claimGranted('window')
       const next = await session.claimQueued('window')
       await fixture.ageWaiters()
       await fixture.store.release('window', id)
@@ -72,8 +72,8 @@ export const grantCases: StoreCase[] = [
     name: 'passes a pushed grant to the next waiter if it is not confirmed',
     skip: needsPushedGrants,
     async run(fixture) {
-      const session = await fixture.openSession()
-      const { id } = await session.claimGranted('window')
+      const [holder, session] = await fixture.openSessionPair()
+      const { id } = await holder.claimGranted('window')
       const silent = await session.claimQueued('window')
       const next = await session.claimQueued('window')
       await fixture.ageWaiters()
@@ -101,8 +101,8 @@ export const grantCases: StoreCase[] = [
   {
     name: 'extends a pushed grant to a full lease on renewal',
     async run(fixture) {
-      const session = await fixture.openSession()
-      const { id } = await session.claimGranted('confirm')
+      const [holder, session] = await fixture.openSessionPair()
+      const { id } = await holder.claimGranted('confirm')
       const next = await session.claimQueued('confirm')
       await fixture.ageWaiters()
       await fixture.store.release('confirm', id)
@@ -115,8 +115,8 @@ export const grantCases: StoreCase[] = [
   {
     name: 'extends a pushed grant to a full lease with the same token when the request is resent',
     async run(fixture) {
-      const session = await fixture.openSession()
-      const { id } = await session.claimGranted('confirm')
+      const [holder, session] = await fixture.openSessionPair()
+      const { id } = await holder.claimGranted('confirm')
       const next = await session.claimQueued('confirm')
       await fixture.ageWaiters()
       await fixture.store.release('confirm', id)

@@ -110,8 +110,8 @@ export const requestCases: StoreCase[] = [
     name: 'restores the queue position from the ticket after an unconfirmed grant expires',
     skip: needsPushedGrants,
     async run(fixture) {
-      const session = await fixture.openSession()
-      const { id } = await session.claimGranted('ticket')
+      const [holder, session] = await fixture.openSessionPair()
+      const { id } = await holder.claimGranted('ticket')
       const slow = await session.claimQueued('ticket')
       const second = await session.claimQueued('ticket')
       const third = await session.claimQueued('ticket')
