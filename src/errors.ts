@@ -161,7 +161,7 @@ interface ErrorsByCode {
   LOCK_TIMEOUT: LockTimeoutError
   LOCK_UNAVAILABLE: LockUnavailableError
   // biome-ignore lint/suspicious/noExplicitAny: a match can be passed on as a LockError, although an AbortError has another code
-  LOCK_LOST: LockLostError | (LockLostAbortError & LockError & { readonly code: any })
+  LOCK_LOST: LockLostError | (Omit<LockLostAbortError, 'code'> & Pick<LockError, typeof BRAND | 'key'> & { readonly code: any })
   LOCK_CONFLICT: LockConflictError
   LOCK_CLOSED: LockClosedError
   LOCK_OPTION: LockOptionError

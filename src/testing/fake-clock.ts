@@ -70,7 +70,7 @@ export class FakeClock implements Clock {
   }
 }
 
-/** On a slow machine, the memory store replies in a later tick. Fake time that passed until then would change the result of a test. */
+/** A v2 callback runs in a later tick, and so may a reply. Fake time that passed until then would change the result of a test. */
 async function waitForReplies(): Promise<void> {
   await flushMicrotasks()
   for (let tick = 0; tick < MAX_REPLY_TICKS && TickBudget.yieldingCount > 0; tick++) await flushMicrotasks()

@@ -6,7 +6,7 @@ import type { HeldLock } from '../locks/held-lock.js'
 import { HolderStarter } from '../locksmith/holder-starter.js'
 import type { CloseOptions, Locksmith } from '../locksmith/locksmith.js'
 import { checkName, isLongName, toStoredName } from '../options/names.js'
-import { yieldToEventLoop } from '../util/async/yielding.js'
+import { TickBudget } from '../util/async/yielding.js'
 import { systemClock } from '../util/time/clock.js'
 import { setImmediate } from '../util/time/native-timers.js'
 import { resolveV2Options, type V2OptionsInput, type V2Settings } from './options.js'
@@ -88,7 +88,7 @@ async function acquireForCallback(starter: HolderStarter, settings: V2Settings, 
   }
   const acquireAndYield = async (attempt: V2Settings) => {
     const lock = await acquire(attempt, key)
-    await yieldToEventLoop()
+    await TickBudget.waitForNextTick()
     return lock
   }
   await starter.run(settings, acquireAndYield, start)

@@ -39,7 +39,7 @@ export async function mapYielding<T, U>(items: Iterable<T>, fn: (item: T) => U):
 
 /** Limits the time per event loop tick for stores that reply without I/O. Calling one in a loop would otherwise starve the event loop. */
 export class TickBudget {
-  /** How many budgets are delaying their callers. A fake clock must not advance meanwhile. */
+  /** How many calls of {@link waitForNextTick} are pending. A fake clock must not advance meanwhile. */
   static yieldingCount = 0
   private sliceStartMs: number | undefined
   /** Shared, so that the callers resume together and their next requests can be batched. */
@@ -49,11 +49,11 @@ export class TickBudget {
   yieldIfExhausted(): Promise<void> | undefined {
     const nowMs = monotonicMs()
     if (this.sliceStartMs === undefined) this.startSlice(nowMs)
-    else if (nowMs - this.sliceStartMs >= SLICE_MS) this.nextTick ??= this.waitForNextTick()
+    else if (nowMs - this.sliceStartMs >= SLICE_MS) this.nextTick ??= TickBudget.waitForNextTick()
     return this.nextTick
   }
 
-  private async waitForNextTick(): Promise<void> {
+  static async waitForNextTick(): Promise<void> {
     TickBudget.yieldingCount += 1
     await yieldToEventLoop()
     TickBudget.yieldingCount -= 1
