@@ -1,7 +1,7 @@
 /**
  * Supplies fencing tokens when a semaphore permit or read lock passes from one holder to the next within this process, without a request to
  * the store. For that purpose the store reserves a few tokens after each one that it issues (`SPARE_TOKENS`). Only a name's newest range is
- * used, so tokens increase from holder to holder within a locksmith. They are not ordered relative to those of other processes.
+ * used, so a locksmith issues them in increasing order. They are not ordered relative to those of other processes.
  */
 
 import { SPARE_TOKENS } from '../store/store.js'

@@ -41,7 +41,7 @@ export interface HeldLock extends AsyncDisposable {
   readonly names: readonly string[]
   /**
    * A number larger than the token of every earlier holder of this lock. Send it with each write, and have the storage reject smaller
-   * tokens. Concurrent holders (semaphore holders or readers) each have their own: increasing within one `Locksmith`, otherwise unordered.
+   * tokens. Concurrent holders (semaphore holders or readers) each have their own, and may start in any order of their tokens.
    * After the store has lost data, this assumes that its clock has advanced by more than 1 ms since the lost grant.
    */
   readonly fencingToken: number

@@ -247,7 +247,8 @@ export class LockManager implements ClaimRunner {
     // Copies an array, because the caller may modify it.
     const checked = typeof names === 'string' ? checkName(names, 'name', allowLong) : checkNames(names, allowLong)
     const { onSkip, aroundAttempt } = hooks ?? {}
-    const claim = (attempt: ClaimOptions) => this.claim(checked, lockMode, attempt, onSkip ?? this.throwTimeout) as Promise<Result | null>
+    const onBusy: BusyHandler = onSkip ?? ((...args) => this.throwTimeout(lockMode, ...args))
+    const claim = (attempt: ClaimOptions) => this.claim(checked, lockMode, attempt, onBusy) as Promise<Result | null>
     const acquire = aroundAttempt === undefined ? claim : (attempt: ClaimOptions) => aroundAttempt(() => claim(attempt))
     return this.starter.run(onSkip === undefined ? options : { ...options, waitMs: 0 }, acquire, start)
   }
@@ -373,8 +374,9 @@ export class LockManager implements ClaimRunner {
     return lock
   }
 
-  private readonly throwTimeout: BusyHandler = async (name, { waitMs, policies }, key = name, reason) => {
+  private async throwTimeout(lockMode: LockMode, name: string, options: ClaimOptions, key = name, reason?: string): Promise<never> {
+    const { waitMs, policies } = options
     if (policies?.skipHolderLookupOnTry && waitMs === 0) throw new LockTimeoutError(`Lock ${JSON.stringify(key)} is busy`, { key })
-    throw await this.holderLookup.createTimeoutError(name, waitMs, key, reason)
+    throw await this.holderLookup.createTimeoutError(lockMode, name, options, key, reason)
   }
 }

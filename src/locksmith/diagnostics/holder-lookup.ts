@@ -1,11 +1,14 @@
 /** Looks up and describes a lock's holders, for timeout errors and slow-wait warnings. */
 
+import type { WaitOptions } from '../../acquire/claim.js'
 import { LockTimeoutError } from '../../errors.js'
+import type { LockMode } from '../../locks/lock-definition.js'
 import { type ClientIdentity, type LockInfo, toHolderInfo } from '../../locks/lock-info.js'
 import type { HolderRecord, StoreFilter } from '../../store/store.js'
 import { withTimeout } from '../../util/async/timeout.js'
 import type { Clock } from '../../util/time/clock.js'
 import { getEnclosingLocks } from '../section/lock-context.js'
+import { covers } from '../section/reentrant.js'
 
 /** The timeout of the lookup, and therefore how much longer than `waitMs` a claim may take. */
 const LOOKUP_TIMEOUT_MS = 100
@@ -29,11 +32,13 @@ export class HolderLookup {
    * @param key all names of the claim, joined
    * @param reason ends the message instead of the description of the holders
    */
-  async createTimeoutError(name: string, waitMs: number, key: string, reason?: string): Promise<LockTimeoutError> {
+  async createTimeoutError(lockMode: LockMode, name: string, options: WaitOptions, key = name, reason?: string): Promise<LockTimeoutError> {
+    const { waitMs } = options
     const enclosingIds = new Set(getEnclosingLocks().map(({ id }) => id))
     const held = await this.getHolders(name)
     const description = this.describeHolders(held)
-    const hint = held.some(({ id }) => enclosingIds.has(id)) ? SELF_DEADLOCK_HINT : 'Retry later or increase waitMs'
+    const own = held.find(({ id }) => enclosingIds.has(id))
+    const hint = own === undefined ? 'Retry later or increase waitMs' : getSelfDeadlockHint(own, lockMode, options)
     const unknownCause = waitMs === 0 ? 'was busy' : 'was busy, or the store was too slow'
     const suffix = reason ?? `: ${JSON.stringify(name)} ${description === undefined ? unknownCause : `is held by ${description}`}. ${hint}`
     const message = `Failed to acquire lock ${JSON.stringify(key)} within ${waitMs} ms${suffix}`
@@ -82,7 +87,13 @@ export class HolderLookup {
   }
 }
 
-export const SELF_DEADLOCK_HINT = 'A request inside the callback that holds the same lock waits for itself: set reentrant: true on both'
+/** Recommends `reentrant` only where it helps: not for an upgrade, more permits, `once()`, `lead()` or a Web Lock. */
+export function getSelfDeadlockHint(held: LockMode, requested: LockMode, { isLongWaitExpected }: WaitOptions): string {
+  const problem = 'A request inside the callback that holds the same lock waits for itself'
+  if (requested.acceptCachedResult || requested.strictOrder || isLongWaitExpected) return `${problem}: use another name`
+  if (held.mode === 'exclusive' || covers(held, requested)) return `${problem}: set reentrant: true on both`
+  return `${problem}: a shared lock cannot be upgraded, so release it first`
+}
 
 function formatSeconds(ms: number): string {
   return ms < 10_000 ? `${(ms / 1_000).toFixed(1)} s` : `${Math.round(ms / 1_000)} s`

@@ -6,7 +6,7 @@ import type { HolderRecord, StoreFilter, StoreSnapshot } from '../../store/store
 import { getSessionId } from '../../util/claim-id.js'
 import type { Clock } from '../../util/time/clock.js'
 import type { Warnings } from '../../warnings.js'
-import { type HolderLookup, SELF_DEADLOCK_HINT } from './holder-lookup.js'
+import { getSelfDeadlockHint, type HolderLookup } from './holder-lookup.js'
 import type { SlowWait } from './wait-monitor.js'
 
 /** A claim that has waited this long may be stuck. */
@@ -68,13 +68,15 @@ export class SlowWaitReporter {
     const { name } = pending.claim
     this.hasReportedSelfDeadlock = true
     const held = await this.holderLookup.getHolders(name, LOOKUP_TIMEOUT_MS)
+    const own = held.find(({ id }) => enclosing.has(id))
     // The claim may be compatible with the section's lock and be waiting for other holders.
-    if (pending.settled || !held.some(({ id }) => enclosing.has(id))) {
+    if (pending.settled || own === undefined) {
       this.hasReportedSelfDeadlock = false
       return
     }
     const waited = `Still waiting for lock ${JSON.stringify(name)} after ${this.getWaitedSeconds(pending)} s`
-    this.warnings.warn('NESTED', `${waited}. It is held by this process. ${SELF_DEADLOCK_HINT}`, name)
+    const hint = getSelfDeadlockHint(own, pending.claim, pending.waitOptions)
+    this.warnings.warn('NESTED', `${waited}. It is held by this process. ${hint}`, name)
   }
 
   private async reportHolders(pending: PendingClaim): Promise<void> {

@@ -204,7 +204,7 @@ export function getLinkedLocks(owner: object, names: readonly string[]): Part[] 
   return linked
 }
 
-function covers(held: LockMode, requested: LockMode): boolean {
+export function covers(held: LockMode, requested: LockMode): boolean {
   return requested.mode === 'counted' && held.limit === requested.limit && held.permits >= requested.permits
 }
 
