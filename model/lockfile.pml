@@ -1,11 +1,13 @@
 /*
- * The protocol of halocksmith/lockfile (src/lockfile/). Three processes make two attempts each, and can crash before any call.
+ * The protocol of halocksmith/lockfile (src/lockfile/). Three processes make their attempts, and can crash before any call.
  * lockfile.md describes the defines and the assumptions.
  */
 #include "reached.pml"
 
 #define OURS 3
+#ifndef ATTEMPTS
 #define ATTEMPTS 2
+#endif
 #define ID (1 + me * ATTEMPTS + attempt)
 #define PROCESS_OF(id) ((id - 1) / ATTEMPTS)
 
@@ -13,10 +15,14 @@
 bool ownerExists;
 byte claim;
 
-/* The directory `.lock`, with the process that created it and the ID that marked it. The proper-lockfile process has the index OURS. */
+/* The directory `.lock`, with the process that created it and the ID that tagged it. The proper-lockfile process has the index OURS. */
 bool lockExists;
 byte creator;
-byte mark;
+byte tag;
+
+/* One bit for each ID whose claim has become a tombstone. */
+byte tombstones;
+#define HAS_TOMBSTONE(id) ((tombstones & (1 << id)) != 0)
 
 bool isDead[OURS + 1];
 byte ourHolders;
@@ -28,10 +34,17 @@ byte peerHolders;
 #define IS_STALE isDead[creator]
 #endif
 
-#ifdef IGNORE_MARK
-#define IS_ABANDONED true
+/* Whether a dead claim ends the lease of the directory. */
+#ifdef IGNORE_TAG
+#define IS_PROOF(id) (id != 0 && lockExists)
 #else
-#define IS_ABANDONED (mark != 0 || IS_STALE)
+#define IS_PROOF(id) (id != 0 && tag == id)
+#endif
+
+#ifdef MISSING_IS_DEAD
+#define IS_ABANDONED (tag != 0 || IS_STALE)
+#else
+#define IS_ABANDONED IS_STALE
 #endif
 
 #ifdef WINDOWS
@@ -48,7 +61,7 @@ inline make_lock() {
   if :: ok -> lockExists = true; creator = me :: else fi
 }
 
-inline remove_lock() { lockExists = false; creator = 0; mark = 0 }
+inline remove_lock() { lockExists = false; creator = 0; tag = 0 }
 
 inline unlink_claim(id) { if :: claim == id -> claim = 0 :: else fi }
 
@@ -63,7 +76,7 @@ inline check_exclusion() {
 
 active [OURS] proctype ours() {
   byte me = _pid;
-  byte attempt, seen;
+  byte attempt, seen, seenTag;
   bool ok;
 list:
   CALL(seen = claim);
@@ -75,6 +88,9 @@ list:
   :: seen != 0 && isDead[PROCESS_OF(seen)] -> REACHED("a dead claim is found")
   :: seen != 0 && !isDead[PROCESS_OF(seen)] -> goto next
   fi;
+  /* The code also stops here at a fresh directory without such evidence, unless `.owner` was missing. Going on covers both cases. */
+  CALL(ok = IS_PROOF(seen); seenTag = (ok -> tag : 0));
+  CALL(if :: ok && claim == seen -> claim = 0; tombstones = tombstones | (1 << seenTag) :: else fi; seenTag = 0; ok = false);
 #ifdef RECURSIVE_REMOVAL
   CALL(if :: seen != 0 -> claim = 0 :: else fi; seen = 0);
 #else
@@ -87,20 +103,21 @@ list:
   CALL(make_lock());
   if
   :: !ok ->
-    CALL(seen = lockExists; ok = !lockExists || IS_ABANDONED);
+    CALL(seen = lockExists; ok = !lockExists || IS_ABANDONED; seenTag = tag);
+    CALL(ok = ok || HAS_TOMBSTONE(seenTag); tombstones = tombstones & ~(1 << seenTag); seenTag = 0);
     if :: !ok -> goto withdraw :: else fi;
     CALL(if :: seen -> remove_lock() :: else fi; seen = 0);
     CALL(make_lock());
     if :: !ok -> goto withdraw :: else -> REACHED("a lock directory is replaced") fi
   :: else
   fi;
-  CALL(ok = lockExists; if :: ok -> mark = ID :: else fi);
+  CALL(ok = lockExists; if :: ok -> tag = ID :: else fi);
   if :: !ok -> goto withdraw :: else fi;
 
   d_step { ourHolders++; printf("process %d acquires the lock\n", me); check_exclusion() }
   ourHolders--;
 
-  CALL(ok = (mark == ID));
+  CALL(ok = (tag == ID));
   CALL(if :: ok -> remove_lock() :: else fi);
 withdraw:
   CALL(unlink_claim(ID));
@@ -109,8 +126,20 @@ next:
   atomic { attempt++; seen = 0; ok = false }
   if :: attempt < ATTEMPTS -> goto list :: else fi;
 crash:
-  atomic { isDead[me] = true; attempt = 0; seen = 0; ok = false; printf("process %d ends\n", me) }
+  atomic { isDead[me] = true; attempt = 0; seen = 0; seenTag = 0; ok = false; printf("process %d ends\n", me) }
 }
+
+#ifdef CLEAN_UP
+/* Deletes claims and tombstones, at any time and any number of times. */
+active proctype cleanUp() {
+end:
+  do
+  :: d_step { claim != 0 -> claim = 0; printf("a claim is deleted\n") }
+  :: d_step { ownerExists && claim == 0 -> ownerExists = false }
+  :: d_step { tombstones != 0 -> tombstones = 0 }
+  od
+}
+#endif
 
 #ifdef PEER
 active proctype properLockfile() {
@@ -126,7 +155,7 @@ active proctype properLockfile() {
     if :: !ok -> goto crash :: else fi
   :: else
   fi;
-  CALL(mark = 0);
+  CALL(tag = 0);
   d_step { peerHolders++; printf("proper-lockfile acquires the lock\n"); check_exclusion() }
   peerHolders--;
   CALL(remove_lock());
