@@ -66,6 +66,20 @@ const SITUATIONS: readonly Situation[] = [
     },
   },
   {
+    title: 'the cause of an outage changes',
+    async run({ proxy, name, create, waitForWarning }) {
+      proxy.delayOpening(60_000)
+      const waiting = getOutcome(create(), name)
+      await waitForWarning(/unreachable/)
+      proxy.refuse()
+      proxy.resetConnections()
+      await waitForWarning(/ECONNREFUSED/)
+      proxy.delayOpening(0)
+      await proxy.accept()
+      expect(await waiting).toBe('granted')
+    },
+  },
+  {
     title: 'connections take seconds to open',
     async run({ proxy, name, create }) {
       proxy.delayOpening(3_000)

@@ -55,7 +55,7 @@ export class StoreConnections {
   }
 
   async listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
-    await this.notifications.listen(session, listener)
+    await this.notifications.listen(session, listener).catch((error) => Promise.reject(this.recordFailure(error)))
     return () => this.notifications.unlisten(session, listener)
   }
 
@@ -83,9 +83,13 @@ export class StoreConnections {
       this.failure = undefined
       return rows
     } catch (error) {
-      if (error instanceof StoreFailure && error.kind === 'unreachable' && !this.closed) this.failure = error
-      throw error
+      throw this.recordFailure(error)
     }
+  }
+
+  private recordFailure(error: unknown): unknown {
+    if (error instanceof StoreFailure && error.kind === 'unreachable' && !this.closed) this.failure = error
+    return error
   }
 
   /**
