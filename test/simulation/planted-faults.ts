@@ -13,7 +13,7 @@ const FAULTS: Record<string, readonly [code: string, replacement: string]> = {
   'a system suspend is not counted': ['this.totalSuspendedMs += suspendedMs', ''],
   'a holder starts with any lease': ['>= minStartingLeaseMs(this.terms.ttlMs)', '> 0'],
   'a release does not report the tokens of handoffs': ['if (holder) this.recordToken(fencingToken)', ''],
-  'a write in doubt counts as written': ['else if (wasWritten) resolveJobs', 'else resolveJobs'],
+  'a write in doubt counts as written': ['else if (wasWritten) resolveEntry', 'else resolveEntry'],
   'guard() does not mark the lock': ['this.state.guardMark = ++this.state.lastToken', ''],
   'a failed request is not retried': ['queue.pollTimer.scheduleRetry(', 'void ('],
   'a cached result ignores the lag of the clock': ['keepMs + (this.context.clockLagMs ?? 0)', 'keepMs'],

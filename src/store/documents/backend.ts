@@ -9,11 +9,23 @@ export interface SessionMessage {
   readonly payload: string
 }
 
+/** The encoded state of a lock. Only `state-codec.ts` knows what is in the strings. */
+export interface LockDocument {
+  /** Everything but the waiters. */
+  readonly state: string
+  /** Null if there are no waiters, and undefined if they were not read. */
+  readonly queue?: string | null | undefined
+}
+
 /** The output of an update function. */
 export interface DocumentUpdate<Result> {
   readonly result: Result
   /** The new document. Null deletes the document, and undefined leaves it unchanged. */
-  readonly document?: string | null | undefined
+  readonly document?: LockDocument | null | undefined
+  /** The lock has holders or waiters. */
+  readonly isInUse: boolean
+  /** A transaction may guard the lock, even after its release. */
+  readonly mayBeGuarded: boolean
   /** When the document may be deleted because all of its entries have expired. Infinity means never. */
   readonly expiresAtMs: number
   /** The update must be written before this time or not at all, because it depends on a lease that expires then. */
@@ -24,8 +36,6 @@ export interface DocumentUpdate<Result> {
   readonly guardMark?: number | undefined
   /** The update would shorten a lease or a cached result if its time was read before the clock was set back. */
   readonly isClockCritical?: boolean
-  /** How many operations the update combines. */
-  readonly operationCount: number
   /** Sent after the update has been written. */
   readonly messages: readonly SessionMessage[]
 }
@@ -40,7 +50,7 @@ export interface TimeInterval {
 
 /** The input of an update function: the stored document and the backend's time. */
 export interface DocumentSnapshot {
-  readonly document: string | undefined
+  readonly document: LockDocument | undefined
   /** Milliseconds since the epoch on the backend's clock, which all processes share. */
   readonly nowMs: number
   /** Present if the time is not known exactly. {@link nowMs} is then its earliest time. */
@@ -56,14 +66,26 @@ export interface DocumentSnapshot {
   readonly connections?: Connections | undefined
 }
 
+export type Apply<Result> = (snapshot: DocumentSnapshot) => DocumentUpdate<Result>
+
+/** The operations of an update, which grow in number while it waits. */
+export interface OperationBatch {
+  /** 0 if an earlier update has taken them all. */
+  readonly size: number
+  /** Renewals do not need the queue. If there is nothing else, a backend may omit it from the snapshot, and must then preserve it. */
+  readonly renewalCount: number
+  /** Adds the operations that have been submitted since. Call it before a read: they must not get their results from an earlier one. */
+  collect(): void
+}
+
 /** The documents of several locks, all read at the same time. */
 export interface DocumentPage extends Pick<DocumentSnapshot, 'nowMs'> {
-  readonly entries: readonly { readonly name: string; readonly document: string }[]
+  readonly entries: readonly { readonly name: string; readonly document: LockDocument }[]
   /** The cursor for the next page. Undefined on the last page. */
   readonly nextCursor?: string | undefined
 }
 
-/** `list` searches for the marker in this many characters at the start of a document. */
+/** `list` searches for the marker in this many characters at the start of a state. */
 export const MARKER_SEARCH_LENGTH = 40
 
 export interface BackendListener {
@@ -86,28 +108,22 @@ interface ExitDetector {
 export interface DocumentBackend {
   /** Whether the backend's time never decreases, even if the system clock is set back. */
   readonly hasMonotonicClock: boolean
-  /** Whether messages are delivered. If not, waiters poll frequently. */
-  readonly canNotify: boolean
+  /** Whether sessions learn of changes, by notifications or by the backend's own polls. If not, waiters repeat their requests often. */
+  readonly deliversMessages: boolean
   /** See {@link LockStore.canAcquireBeforeSubscribe}. */
   readonly canAcquireBeforeSubscribe?: boolean
   /** See {@link LockStore.lastReplyAtMs}. */
   readonly lastReplyAtMs?: number | undefined
   /** Why updates currently fail. Undefined if they succeed or the cause is unknown. */
   readonly lastError: StoreFailure | undefined
+  /** Updates the document of a lock atomically. If another process writes first, `apply` is called again with the new document. */
+  update<Result>(name: string, apply: Apply<Result>, batch: OperationBatch): Promise<Result>
+  /** A renewal has been submitted, so an update of this lock must not wait any longer before its retry. */
+  expedite?(name: string): void
+  /** Whether one value in an update caused the error, so that the other operations would succeed. */
+  isValueError?(error: unknown): boolean
   /**
-   * Updates the document of a lock atomically. If another process writes first, `apply` is called again with the new document.
-   *
-   * @param firstLineOnly `apply` needs only the first line of the document. It may receive only that line, and the rest is preserved
-   * @param onRead called before an asynchronous read. An operation that began later must not get its result from that snapshot
-   */
-  update<Result>(
-    name: string,
-    apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>,
-    firstLineOnly?: boolean,
-    onRead?: () => void,
-  ): Promise<Result>
-  /**
-   * Lists the documents that have a second line, or `marker` in their first {@link MARKER_SEARCH_LENGTH} characters, and possibly others.
+   * Lists the documents that have a queue, or `marker` near the start of their state, and possibly others.
    * Results are paginated so that a large listing does not block other work.
    *
    * @param cursor the `nextCursor` of the previous page

@@ -1,5 +1,5 @@
 /**
- * The store for any backend that updates one string per lock atomically. Each operation decodes the state of a
+ * The store for any backend that updates one document per lock atomically. Each operation decodes the state of a
  * lock, applies the state machine in `../rules/`, and writes the state back.
  */
 
@@ -35,7 +35,7 @@ import { getLeaseEndNotification } from './lease-end.js'
 import { LocalTimes } from './local-times.js'
 import { decodeNotification, encodeNotification, type SessionNotification } from './notification-codec.js'
 import { OperationBatcher } from './operation-batcher.js'
-import { decodeHolders, decodeState, encodeState, getEndTimesMs, getListCodecs, HELD_MARKER, isClockCritical } from './state-codec.js'
+import { decodeState, encodeState, getEndTimesMs, getListCodecs, HELD_MARKER, isClockCritical, mentionsSession } from './state-codec.js'
 
 /** See `MemoryStoreOptions`, which has the same members. */
 export interface DocumentStoreTimings {
@@ -91,7 +91,7 @@ export class DocumentStore implements LockStore {
   }
 
   get checkEveryMs(): number {
-    return this.backend.canNotify ? this.timings.checkEveryMs : Math.min(FALLBACK_POLL_MS, this.timings.checkEveryMs)
+    return this.backend.deliversMessages ? this.timings.checkEveryMs : Math.min(FALLBACK_POLL_MS, this.timings.checkEveryMs)
   }
 
   get lastReplyAtMs(): number | undefined {
@@ -223,7 +223,7 @@ export class DocumentStore implements LockStore {
     if (isFirst) {
       const names: string[] = []
       await this.forEachDocument({}, ({ name, document }) => {
-        if (sessions.some((session) => document.includes(session))) names.push(name)
+        if (mentionsSession(document, sessions)) names.push(name)
       })
       await forEachYielding(names, (name) => this.update(name, (lock, nowMs) => lock.reapSessions(exited, nowMs)))
     }
@@ -239,7 +239,8 @@ export class DocumentStore implements LockStore {
     const sessions = new Set<string>()
     const context = this.createContext([])
     await this.forEachDocument(filter, ({ name, document }, { nowMs }) => {
-      const state = filter.holdersOnly ? decodeHolders(document, nowMs) : decodeState(document, nowMs, getListCodecs(name, document))
+      const listed = filter.holdersOnly ? { state: document.state } : document
+      const state = decodeState(listed, nowMs, getListCodecs(name, listed))
       names.push(name)
       for (const session of getHolderSessions(state.holders)) sessions.add(session)
       const { held, pending } = new LockStateMachine(name, state, context).inspect(nowMs)
@@ -319,9 +320,10 @@ export class DocumentStore implements LockStore {
       writeDeadlineMs,
       newToken,
       guardMark,
-      operationCount: operations.length,
       document: newDocument,
-      isClockCritical: isClockCritical(document ?? '', endTimesMs, state, nowMs),
+      isInUse: state.holders.length + state.queue.length > 0,
+      mayBeGuarded: state.guardMark !== undefined,
+      isClockCritical: document !== undefined && isClockCritical(document, endTimesMs, state, nowMs),
     }
   }
 
@@ -349,7 +351,7 @@ export class DocumentStore implements LockStore {
 
   /** Without notifications, all waiters poll often. Without exit detection, they poll three times per `waiterLifeMs` to stay queued. */
   private get maxPollMultiplier(): number {
-    if (!this.backend.canNotify) return 1
+    if (!this.backend.deliversMessages) return 1
     if (this.detectsProcessExit) return MAX_POLL_MULTIPLIER
     return Math.max(1, Math.floor(this.timings.waiterLifeMs / this.timings.checkEveryMs / 3))
   }

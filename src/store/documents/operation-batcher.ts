@@ -1,11 +1,11 @@
 /**
- * Combines the concurrent operations on one lock, so that its document is decoded, encoded and written once for all of them. An operation
- * joins an update that the backend has accepted but not started, so batching never delays it. Operations keep their order.
+ * Queues the operations on each lock, in order. An update takes all that are waiting when it starts, and more before each retry. Its document
+ * is decoded, encoded and written once for all of them, and no operation waits for a batch to fill.
  */
 
 import { yieldToEventLoop } from '../../util/async/yielding.js'
 import { StoreFailure } from '../store.js'
-import type { DocumentBackend, DocumentSnapshot, DocumentUpdate } from './backend.js'
+import type { DocumentBackend, DocumentSnapshot, DocumentUpdate, OperationBatch } from './backend.js'
 
 /** An operation takes time in proportion to the lock's entries. Further operations wait for a later iteration of the event loop. */
 export const MAX_BATCH_SIZE = 250
@@ -15,39 +15,38 @@ type ApplyOperations<Operation> = (name: string, operations: readonly Operation[
 
 interface Job<Operation> {
   readonly operation: Operation
+  readonly holdersOnly: boolean
+  /** The backend has rejected a value in the job's last update, so it now gets an update of its own. */
+  isAlone?: boolean
   resolve(result: unknown): void
   reject(error: unknown): void
 }
 
-interface Batch<Operation> {
-  readonly jobs: Job<Operation>[]
-  readonly firstLineOnly: boolean
-  /** Resolves when all jobs have been settled. */
-  settled?: Promise<void>
-}
-
 export class OperationBatcher<Operation> {
-  /** The last batch of each lock, until the backend starts to read or apply it. */
-  private readonly openBatches = new Map<string, Batch<Operation>>()
-  private readonly deferred = new Set<Promise<void>>()
+  /** A lock has a queue, possibly an empty one, exactly while it has an update that has not started. */
+  private readonly queues = new Map<string, Job<Operation>[]>()
+  /** For the operations that are too far back for the next update. They never reject. */
+  private readonly deferred = new Set<Promise<unknown>>()
 
   constructor(
     private readonly backend: DocumentBackend,
     private readonly apply: ApplyOperations<Operation>,
   ) {}
 
-  /** @param firstLineOnly see {@link DocumentBackend.update} */
-  submit(name: string, operation: Operation, firstLineOnly: boolean): Promise<unknown> {
-    return new Promise((resolve, reject) => {
-      const job = { operation, resolve, reject }
-      const last = this.openBatches.get(name)
-      const isFull = last?.jobs.length === MAX_BATCH_SIZE
-      if (last !== undefined && !isFull && (firstLineOnly || !last.firstLineOnly)) return void last.jobs.push(job)
-      // A deferred batch accepts every operation, so that none can overtake it.
-      const batch: Batch<Operation> = { jobs: [job], firstLineOnly: firstLineOnly && !isFull }
-      this.openBatches.set(name, batch)
-      batch.settled = isFull ? this.runAfter(last, name, batch) : this.run(name, batch)
+  /** @param holdersOnly the operation is a renewal, which does not need the lock's waiters */
+  submit(name: string, operation: Operation, holdersOnly: boolean): Promise<unknown> {
+    const queue = this.queues.get(name)
+    const result = new Promise((resolve, reject) => {
+      const job = { operation, holdersOnly, resolve, reject }
+      if (queue === undefined) this.prepend(name, [job])
+      else queue.push(job)
     })
+    if (holdersOnly) this.backend.expedite?.(name)
+    if (queue !== undefined && queue.length > MAX_BATCH_SIZE) {
+      const settled: Promise<unknown> = Promise.allSettled([result]).then(() => this.deferred.delete(settled))
+      this.deferred.add(settled)
+    }
+    return result
   }
 
   /** Resolves when the operations that the backend has not received yet are complete. Undefined if there are none. */
@@ -55,36 +54,41 @@ export class OperationBatcher<Operation> {
     return this.deferred.size === 0 ? undefined : Promise.all(this.deferred)
   }
 
-  private runAfter(previous: Batch<Operation>, name: string, batch: Batch<Operation>): Promise<void> {
-    const settled: Promise<void> = Promise.resolve(previous.settled)
-      .then(yieldToEventLoop)
-      .then(() => this.run(name, batch))
-      .then(() => void this.deferred.delete(settled))
-    this.deferred.add(settled)
-    return settled
+  private prepend(name: string, jobs: Job<Operation>[]): void {
+    const queue = this.queues.get(name)
+    if (queue !== undefined) return void queue.unshift(...jobs)
+    this.queues.set(name, jobs)
+    void this.run(name)
   }
 
-  private async run(name: string, batch: Batch<Operation>): Promise<void> {
-    const { jobs, firstLineOnly } = batch
-    const close = () => this.close(name, batch)
+  private async run(name: string): Promise<void> {
+    const jobs: Job<Operation>[] = []
+    let hasBacklog: boolean | undefined
+    const collect: OperationBatch['collect'] = () => {
+      const queue = this.queues.get(name) ?? []
+      const isAlone = jobs[0]?.isAlone || queue[0]?.isAlone
+      for (const job of queue.splice(0, isAlone ? 1 - jobs.length : MAX_BATCH_SIZE)) {
+        batch.size = jobs.push(job)
+        if (job.holdersOnly) batch.renewalCount += 1
+      }
+      if (hasBacklog === undefined && queue.length === 0) this.queues.delete(name)
+      hasBacklog ??= queue.length > 0
+    }
+    const batch = { size: 0, renewalCount: 0, collect }
     const apply = (snapshot: DocumentSnapshot) => {
-      close()
+      if (hasBacklog === undefined) collect()
       const operations = jobs.map(({ operation }) => operation)
       return this.apply(name, operations, snapshot)
     }
     try {
-      const results = await this.backend.update(name, apply, firstLineOnly, close)
+      const results = await this.backend.update(name, apply, batch)
       jobs.forEach(({ resolve, reject }, i) => void (results[i] instanceof StoreFailure ? reject : resolve)(results[i]))
     } catch (error) {
-      close()
-      // The server may have rejected a value of one operation, which must not fail the others.
-      const isRefused = error instanceof StoreFailure && error.kind === 'refused'
-      if (isRefused && jobs.length > 1) await Promise.all(jobs.map((job) => this.run(name, { jobs: [job], firstLineOnly })))
+      if (hasBacklog === undefined) collect()
+      for (const job of jobs) job.isAlone = true
+      if (jobs.length > 1 && this.backend.isValueError?.(error)) this.prepend(name, jobs)
       else for (const { reject } of jobs) reject(error)
     }
-  }
-
-  private close(name: string, batch: Batch<Operation>): void {
-    if (this.openBatches.get(name) === batch) this.openBatches.delete(name)
+    if (hasBacklog) void yieldToEventLoop().then(() => this.run(name))
   }
 }

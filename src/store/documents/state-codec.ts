@@ -1,6 +1,6 @@
 /**
  * Serializes the state of a lock. Every update reads and writes it, so the format is compact: positional arrays, without trailing defaults.
- * Waiters are on a second line, which a backend may store separately, because renewals do not need it.
+ * Waiters are encoded separately, because renewals do not need them.
  */
 
 import { getSessionId } from '../../util/claim-id.js'
@@ -14,6 +14,7 @@ import {
   NEVER_MS,
   type WaiterEntry,
 } from '../rules/lock-state.js'
+import type { LockDocument } from './backend.js'
 import { EntryListCodec } from './entry-list-codec.js'
 
 /** Some timestamps are estimates, which can be ahead of the server's clock by less than this. */
@@ -48,9 +49,6 @@ interface StoredResult {
 /** Occurs near the start of a document if the lock is held, and nowhere else: JSON escapes the quotes in user-supplied strings. */
 export const HELD_MARKER = '{"held"'
 
-/** Occurs in a document only if it has a guard mark. */
-export const GUARD_MARKER = '"guard":'
-
 const HELD_PREFIX = `${HELD_MARKER}:`
 
 /** The codecs of documents with at least this many characters, about 20 entries, are kept for the next update. */
@@ -70,8 +68,8 @@ function createListCodecs(): ListCodecs {
 }
 
 /** Returns the codecs with which to decode a lock's document, and to encode its next state. */
-export function getListCodecs(name: string, document: string | undefined): ListCodecs {
-  if (document === undefined || document.length < LONG_DOCUMENT_LENGTH) return createListCodecs()
+export function getListCodecs(name: string, document: LockDocument | undefined): ListCodecs {
+  if (document === undefined || document.state.length + (document.queue?.length ?? 0) < LONG_DOCUMENT_LENGTH) return createListCodecs()
   const kept = keptCodecs.get(name)?.deref()
   if (kept !== undefined) return kept
   const codecs = createListCodecs()
@@ -80,13 +78,8 @@ export function getListCodecs(name: string, document: string | undefined): ListC
 }
 
 /** Serializes a state, prefixed with the time of the write. If the state has not changed, returns the `previous` document instead. */
-export function encodeState(state: LockState, nowMs: number, previous?: string, codecs = createListCodecs()): string {
-  const body = encodeBody(state, codecs)
-  return previous !== undefined && previous.slice(previous.indexOf(' ') + 1) === body ? previous : `${nowMs} ${body}`
-}
-
-function encodeBody(state: LockState, codecs: ListCodecs): string {
-  const { holders, queue, tombstones, cachedResult } = state
+export function encodeState(state: LockState, nowMs: number, previous?: LockDocument, codecs = createListCodecs()): LockDocument {
+  const { holders, tombstones, cachedResult } = state
   const stored: StoredState = {
     withdrawn: tombstones.length > 0 ? tombstones.map(({ id, expiresAtMs }) => [id, expiresAtMs]) : undefined,
     outcome: cachedResult && toStoredResult(cachedResult),
@@ -95,22 +88,22 @@ function encodeBody(state: LockState, codecs: ListCodecs): string {
   }
   const fields = JSON.stringify(stored)
   const line = holders.length > 0 ? `${HELD_PREFIX}${codecs.holders.encode(holders)},${fields.slice(1)}` : fields
-  return queue.length > 0 ? `${line}\n${codecs.queue.encode(queue)}` : line
+  const queue = state.queue.length > 0 ? codecs.queue.encode(state.queue) : null
+  const isUnchanged = previous?.state.slice(previous.state.indexOf(' ') + 1) === line && (previous.queue ?? null) === queue
+  return isUnchanged ? previous : { state: `${nowMs} ${line}`, queue }
 }
 
 /** @param latestMs the latest that the backend's time can be. A state from a later time shows that the clock was set back */
-export function decodeState(document: string | undefined, latestMs: number, codecs = createListCodecs()): LockState {
+export function decodeState(document: LockDocument | undefined, latestMs: number, codecs = createListCodecs()): LockState {
   if (document === undefined) return createLockState()
-  const timeLength = document.indexOf(' ')
-  const lineEnd = document.indexOf('\n')
-  const line = document.slice(timeLength + 1, lineEnd === -1 ? undefined : lineEnd)
+  const line = document.state.slice(document.state.indexOf(' ') + 1)
   const isHeld = line.startsWith(HELD_PREFIX)
   const holders = isHeld ? codecs.holders.decode(line.slice(HELD_PREFIX.length)) : []
   const fields = isHeld ? `{${line.slice(HELD_PREFIX.length + codecs.holders.textLength + 1)}` : line
   const { withdrawn = [], outcome, guard, last } = JSON.parse(fields) as StoredState
   const state: LockState = {
     holders,
-    queue: lineEnd === -1 ? [] : codecs.queue.decode(document.slice(lineEnd + 1)),
+    queue: document.queue ? codecs.queue.decode(document.queue) : [],
     tombstones: withdrawn.map(([id, expiresAtMs]) => ({ id, expiresAtMs })),
     cachedResult: outcome && fromStoredResult(outcome),
     lastToken: last[0],
@@ -118,13 +111,33 @@ export function decodeState(document: string | undefined, latestMs: number, code
     lastHeldMs: last[2],
   }
   if (guard !== undefined) state.guardMark = guard
-  adjustForClockRollback(state, Number(document.slice(0, timeLength)), latestMs)
+  adjustForClockRollback(state, Number.parseFloat(document.state), latestMs)
   return state
 }
 
-/** Decodes a state without its waiters, which are on the second line. */
-export function decodeHolders(document: string, nowMs: number): LockState {
-  return decodeState(document.split('\n', 1)[0], nowMs)
+/** For a backend that stores a document as one string. */
+export function joinDocument({ state, queue }: LockDocument): string {
+  return queue ? `${state}\n${queue}` : state
+}
+
+export function splitDocument(text: string): LockDocument {
+  const end = text.indexOf('\n')
+  return end === -1 ? { state: text, queue: null } : { state: text.slice(0, end), queue: text.slice(end + 1) }
+}
+
+/** Like the next two functions, this is much cheaper than decoding. The text of a user can cause a false match. */
+export function mentionsSession({ state, queue }: LockDocument, sessions: readonly string[]): boolean {
+  return sessions.some((session) => state.includes(session) || queue?.includes(session))
+}
+
+/** Returns the number of waiters ahead of the first one of these sessions, if they have one. */
+export function findQueuePosition({ queue }: LockDocument, sessions: readonly string[]): number | undefined {
+  const offsets = sessions.map((session) => queue?.indexOf(`"${session}.`) ?? -1).filter((offset) => offset >= 0)
+  return queue && offsets.length > 0 ? queue.slice(0, Math.min(...offsets)).split('],[').length - 1 : undefined
+}
+
+export function findFirstToken({ state }: LockDocument): string | undefined {
+  return /\[\[(\d+)/.exec(state)?.[1]
 }
 
 /** If the clock was set back since the state was written, shifts all of its times by the same amount, so that leases do not get longer. */
@@ -153,9 +166,9 @@ export function getEndTimesMs({ holders, cachedResult }: LockState): number[] {
  * Whether an update would cut an entry short if `nowMs` were ahead of the clock with which the document was written: it expires the entry,
  * or keeps it under a timestamp from which the next process would infer a rollback.
  */
-export function isClockCritical(document: string, endTimesMs: readonly number[], next: LockState, nowMs: number): boolean {
+export function isClockCritical(document: LockDocument, endTimesMs: readonly number[], next: LockState, nowMs: number): boolean {
   if (endTimesMs.length === 0) return false
-  const writtenMs = Number.parseFloat(document)
+  const writtenMs = Number.parseFloat(document.state)
   const keptMs = nowMs - writtenMs < ROLLBACK_TOLERANCE_MS ? [] : getEndTimesMs(next)
   return endTimesMs.some((endMs) => endMs > writtenMs && (endMs <= nowMs || keptMs.includes(endMs)))
 }

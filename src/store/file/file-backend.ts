@@ -3,21 +3,13 @@
 import { BoundedMap } from '../../util/collections/bounded-map.js'
 import { atExit } from '../../util/process/at-exit.js'
 import { hrtimeClock, type Timer } from '../../util/time/clock.js'
-import type {
-  BackendListener,
-  DocumentBackend,
-  DocumentPage,
-  DocumentSnapshot,
-  DocumentUpdate,
-  SessionExitHandler,
-  SessionMessage,
-} from '../documents/backend.js'
+import type { Apply, BackendListener, DocumentBackend, DocumentPage, SessionExitHandler, SessionMessage } from '../documents/backend.js'
 import { fromKey, toKey } from '../documents/keys.js'
 import { closedFailure, StoreFailure, type StoreFilter } from '../store.js'
 import { syncWal } from './database/database-files.js'
 import { BUSY } from './database/lock-database.js'
 import { MutexRecovery } from './database/mutex-recovery.js'
-import type { DocumentRow, Tables } from './database/tables.js'
+import type { Tables } from './database/tables.js'
 import { TransactionQueue } from './database/transaction-queue.js'
 import type { DirectoryKind } from './directory/directory.js'
 import { translateFileError } from './directory/failures.js'
@@ -43,7 +35,7 @@ const exitingPeers: PeerMonitor[] = []
 
 export class FileBackend implements DocumentBackend {
   readonly hasMonotonicClock = true
-  canNotify = true
+  deliversMessages = true
   private opened: OpenDirectory | undefined
   private readonly listeners = new Map<string, BackendListener>()
   private readonly queue: TransactionQueue<Transaction>
@@ -91,7 +83,7 @@ export class FileBackend implements DocumentBackend {
     return this.opened === undefined ? timeMs : this.opened.database.clock.toLocalMs(timeMs)
   }
 
-  async update<Result>(name: string, apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>): Promise<Result> {
+  async update<Result>(name: string, apply: Apply<Result>): Promise<Result> {
     const key = toKey(this.prefix + name)
     let outgoing: [SessionMessage, string | undefined][] = []
     const result = await this.transact(({ tables, database: { clock } }) => {
@@ -124,11 +116,11 @@ export class FileBackend implements DocumentBackend {
     const key = toKey(this.prefix + (name ?? prefix))
     return this.transact(({ tables, database }) => {
       const page = name === undefined ? tables.listPage(cursor ?? key, marker) : undefined
-      const rows = page?.rows ?? [{ name: key, state: tables.getDocument(key) }]
-      const matches = (rows as DocumentRow[]).filter((row) => row.state !== undefined && row.name.startsWith(key))
+      const document = page === undefined ? tables.getDocument(key) : undefined
+      const matches = page?.rows.filter((row) => row.name.startsWith(key)) ?? (document === undefined ? [] : [{ name: key, document }])
       return {
         nowMs: database.clock.now(),
-        entries: matches.map((row) => ({ name: fromKey(row.name).slice(this.prefix.length), document: row.state })),
+        entries: matches.map((row) => ({ name: fromKey(row.name).slice(this.prefix.length), document: row.document })),
         // Names are sorted, so all names with the prefix are contiguous.
         nextCursor: page?.next?.startsWith(key) ? page.next : undefined,
       }
@@ -283,7 +275,7 @@ export class FileBackend implements DocumentBackend {
   }
 
   private onListenError(error: Error): void {
-    this.canNotify = false
+    this.deliversMessages = false
     this.listenError = error
     this.reportListenError()
   }

@@ -1,35 +1,24 @@
-/** Batches jobs that are submitted together, to save round trips. A key is in at most one batch in flight; its later jobs wait. */
+/** Batches the jobs of different keys, to save round trips. A key is in at most one batch in flight, and has at most one job waiting. */
 
 /** How many batches may be in flight. Jobs that are submitted meanwhile accumulate into one larger batch. */
 const MAX_IN_FLIGHT = 2
 /** A larger burst is split, so that this process prepares one batch while the server executes another. */
 const MAX_BATCH_KEYS = 128
 
-type Batch<Job> = readonly (readonly [key: string, jobs: readonly Job[]])[]
-
-export class KeyedBatcher<Job> {
-  private readonly waiting = new Map<string, Job[]>()
+export class KeyedBatcher<Job extends { readonly key: string }> {
+  private readonly waiting = new Map<string, Job>()
   private readonly busyKeys = new Set<string>()
-  private readonly inFlight = new Set<Batch<Job>>()
+  private readonly inFlight = new Set<readonly Job[]>()
   private isScheduled = false
 
   constructor(
     /** Executes a batch. Must not reject. Before a pause, it calls `keepOnly` with its unfinished keys, so that it delays no others. */
-    private readonly run: (batch: Batch<Job>, keepOnly: (keys: readonly string[]) => void) => Promise<void>,
+    private readonly run: (batch: readonly Job[], keepOnly: (keys: readonly string[]) => void) => Promise<void>,
   ) {}
 
-  add(key: string, job: Job): void {
-    const jobs = this.waiting.get(key)
-    if (jobs === undefined) this.waiting.set(key, [job])
-    else jobs.push(job)
+  add(job: Job): void {
+    this.waiting.set(job.key, job)
     this.schedule()
-  }
-
-  /** Removes and returns the jobs that wait for the batch that has this key. That batch must then execute them. */
-  takeWaiting(key: string): readonly Job[] {
-    const jobs = this.waiting.get(key) ?? []
-    this.waiting.delete(key)
-    return jobs
   }
 
   private schedule(): void {
@@ -44,8 +33,8 @@ export class KeyedBatcher<Job> {
     })
   }
 
-  private start(batch: Batch<Job>): void {
-    let keys: readonly string[] = batch.map(([key]) => key)
+  private start(batch: readonly Job[]): void {
+    let keys: readonly string[] = batch.map(({ key }) => key)
     const keepOnly = (unfinished: readonly string[]): void => {
       this.inFlight.delete(batch)
       for (const key of keys) this.busyKeys.delete(key)
@@ -57,12 +46,12 @@ export class KeyedBatcher<Job> {
     void this.run(batch, keepOnly).then(() => keepOnly([]))
   }
 
-  private takeBatch(): Batch<Job> {
-    const batch: [string, Job[]][] = []
-    for (const [key, jobs] of this.waiting) {
+  private takeBatch(): readonly Job[] {
+    const batch: Job[] = []
+    for (const [key, job] of this.waiting) {
       if (batch.length === MAX_BATCH_KEYS) break
       if (this.busyKeys.has(key)) continue
-      batch.push([key, jobs])
+      batch.push(job)
       this.waiting.delete(key)
       this.busyKeys.add(key)
     }

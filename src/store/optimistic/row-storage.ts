@@ -1,6 +1,6 @@
 /** What `RowUpdater` needs from a database: versioned rows with one lock document each, and writes that depend on the version. */
 
-import type { SessionMessage } from '../documents/backend.js'
+import type { DocumentUpdate, LockDocument } from '../documents/backend.js'
 import type { Connections } from '../rules/lock-state.js'
 import type { StoreFailure } from '../store.js'
 import type { ReservationRequest } from './contention.js'
@@ -8,17 +8,14 @@ import type { ReservationRequest } from './contention.js'
 export interface Row {
   /** 0 if the row does not exist. */
   readonly version: number
-  /** The first line of the document. */
-  readonly state: string | undefined
-  /** The second line of the document, or undefined if it was not read. */
-  readonly queue: string | null | undefined
+  readonly document: LockDocument | undefined
   /** The versions of the latest writes, newest first, if the storage records them. */
   readonly history?: readonly number[] | undefined
 }
 
 export interface RowRequest {
   readonly key: string
-  readonly firstLineOnly: boolean
+  readonly holdersOnly: boolean
   /** Otherwise, a recent sample of the server's clock is enough. */
   readonly needsTime: boolean
   /** Either all requests of a read have one, or none. */
@@ -34,13 +31,14 @@ export interface ReadRow extends Row {
 }
 
 /** A conditional write of the state of one lock name. */
-export interface RowWrite {
+export interface RowWrite extends DocumentUpdate<unknown> {
   readonly key: string
   /** The row that the write is based on. */
   readonly base: Row
   /** The row version that the write is based on, or the initial version of a new row. */
   readonly expectedVersion: number
-  readonly state: string | null
+  /** Without a `queue`, the stored one remains. */
+  readonly document: LockDocument
   /** Whether to insert the row. Otherwise, the write has no effect if the row has been deleted since it was read. */
   readonly isNew: boolean
   /**
@@ -49,15 +47,6 @@ export interface RowWrite {
    * lease would seem to have expired.
    */
   readonly freeAtMs: number | undefined
-  /** The serialized waiters, or undefined to leave them unchanged. */
-  readonly queue: string | null | undefined
-  readonly expiresAtMs: number
-  readonly writeDeadlineMs: number
-  readonly newToken: number | undefined
-  /** See `DocumentUpdate.guardMark`. */
-  readonly guardMark: number | undefined
-  /** The notifications to send if the write succeeds. */
-  readonly messages: readonly SessionMessage[]
 }
 
 /** The outcomes of writes, by key. A write that is in none of these lost to another process. */
@@ -78,11 +67,13 @@ export interface Doubt {
 }
 
 export interface RowStorage {
-  /**
-   * Whether a write depends only on the version and replaces the whole row. Otherwise, the server also checks `writeDeadlineMs`, `freeAtMs`
-   * and the guard, and stores the two lines separately.
-   */
-  readonly isPlain: boolean
+  /** The server checks `writeDeadlineMs` and `freeAtMs` of a write, and reads its time together with the rows. */
+  readonly checksDeadlines?: boolean
+  /** The server checks the guard as part of a write. Otherwise, the storage revokes it first. */
+  readonly checksGuard?: boolean
+  readonly storesQueueSeparately?: boolean
+  /** A write that loses a race is so expensive that the next round should reserve the row. */
+  readonly reservesEarly?: boolean
   /** Also samples the server's clock. Omits the rows whose reservation is refused, and resolves to undefined after a conflict. */
   read(requests: readonly RowRequest[]): Promise<ReadonlyMap<string, ReadRow> | undefined>
   write(writes: readonly RowWrite[]): Promise<WriteOutcomes>
@@ -90,8 +81,4 @@ export interface RowStorage {
   isValueError?(error: unknown): boolean
   /** @param onUnchecked called if the answer needs a read */
   getConnections?(checkedKeys: ReadRow['checkedKeys'], onUnchecked: () => void): Connections | undefined
-}
-
-export function joinDocument(firstLine: string, queue: string | null | undefined): string {
-  return queue ? `${firstLine}\n${queue}` : firstLine
 }

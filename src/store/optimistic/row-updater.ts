@@ -10,21 +10,12 @@ import { randomInt } from 'node:crypto'
 import { BoundedMap } from '../../util/collections/bounded-map.js'
 import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { systemClock } from '../../util/time/clock.js'
-import type { DocumentSnapshot, DocumentUpdate, SessionMessage, TimeInterval } from '../documents/backend.js'
+import type { Apply, DocumentSnapshot, OperationBatch, TimeInterval } from '../documents/backend.js'
 import { CLOCK_LAG_TOLERANCE_MS } from '../rules/lock-state-machine.js'
 import { closedFailure } from '../store.js'
-import {
-  type BatchEntry,
-  createEntry,
-  hasRenewal,
-  recordRound,
-  rejectJobs,
-  resolveJobs,
-  splitBatch,
-  type UpdateJob,
-} from './batch-entry.js'
+import { type BatchEntry, createEntry, recordRound, rejectEntry, resolveEntry, type UpdateJob } from './batch-entry.js'
 import { KeyedBatcher } from './keyed-batcher.js'
-import { type Doubt, joinDocument, type ReadRow, type Row, type RowStorage, type RowWrite } from './row-storage.js'
+import type { Doubt, ReadRow, Row, RowStorage, RowWrite } from './row-storage.js'
 import type { ServerClock } from './server-clock.js'
 
 /** For one round trip after a write, and at least this long, the cached copy of a contended row is about as recent as a read would be. */
@@ -37,11 +28,11 @@ const ROW_OVERHEAD_BYTES = 350
 
 /** A row as this process last read or wrote it. */
 interface CachedRow extends Row {
-  /** A local time by which `state` had been computed. A sample that was requested later is not older than the clock of that state. */
+  /** A local time by which the document had been computed. A sample that was requested later is not older than the clock of that state. */
   readonly seenAtMs: number
   /** Other processes also update the row, so this copy is soon outdated. */
   readonly isContended: boolean
-  /** When the whole document expires. Known only if this process wrote both lines. */
+  /** When the whole document expires. Known only if this process wrote its queue too. */
   readonly expiresAtMs: number | undefined
   /** The row had an active reservation when it was read. */
   readonly isReserved?: boolean
@@ -49,26 +40,25 @@ interface CachedRow extends Row {
   readonly recentUntilMs?: number | undefined
 }
 
-const MISSING_ROW: CachedRow = { version: 0, state: undefined, queue: null, seenAtMs: 0, isContended: false, expiresAtMs: undefined }
+const MISSING_ROW: CachedRow = { version: 0, document: undefined, seenAtMs: 0, isContended: false, expiresAtMs: undefined }
 
 interface PlannedWrite extends RowWrite {
   readonly entry: BatchEntry
-  /** The row that the jobs were applied to. */
+  /** The row that the operations were applied to. */
   readonly base: CachedRow
-  readonly results: readonly unknown[]
-  readonly operationCount: number
 }
 
-/** The outcome of an entry's jobs. `state` is undefined if they changed nothing. */
-type Plan = Omit<PlannedWrite, 'state'> & { readonly state: string | null | undefined }
+/** The outcome of an entry's operations. `document` is undefined if they changed nothing. */
+type Plan = Omit<PlannedWrite, 'document'> & Pick<Row, 'document'>
 
 export class RowUpdater {
   private readonly cache = new BoundedMap<string, CachedRow>(
     CACHE_BYTES,
-    ({ state, queue }) => ROW_OVERHEAD_BYTES + (state?.length ?? 0) + (queue?.length ?? 0),
+    ({ document }) => ROW_OVERHEAD_BYTES + (document?.state.length ?? 0) + (document?.queue?.length ?? 0),
   )
-  private readonly batcher = new KeyedBatcher<UpdateJob>((batch, keepOnly) => {
-    const entries = batch.map(([key, jobs]) => createEntry(key, jobs, this.storage.isPlain))
+  private readonly batcher = new KeyedBatcher<UpdateJob>((jobs, keepOnly) => {
+    const entries = jobs.map(createEntry)
+    this.collect(entries)
     return this.runBatch(entries, keepOnly)
   })
   /** For each key whose update waits for its next round, a function that ends the wait. */
@@ -81,17 +71,15 @@ export class RowUpdater {
   ) {}
 
   /** See `DocumentBackend.update()`. */
-  update<Result>(
-    key: string,
-    apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>,
-    firstLineOnly = false,
-    onRead?: () => void,
-  ): Promise<Result> {
+  update<Result>(key: string, apply: Apply<Result>, operations: OperationBatch): Promise<Result> {
     if (this.closed) return Promise.reject(closedFailure())
     return new Promise<Result>((resolve, reject) => {
-      if (firstLineOnly) this.pauses.get(key)?.()
-      this.batcher.add(key, { apply, firstLineOnly, onRead, resolve: resolve as (result: unknown) => void, reject })
+      this.batcher.add({ key, apply, operations, resolve: resolve as (result: unknown) => void, reject })
     })
+  }
+
+  expedite(key: string): void {
+    this.pauses.get(key)?.()
   }
 
   close(): void {
@@ -100,7 +88,7 @@ export class RowUpdater {
   }
 
   private async runBatch(entries: readonly BatchEntry[], keepOnly?: (keys: readonly string[]) => void): Promise<void> {
-    let remaining = entries
+    let remaining = entries.filter(({ isSettled }) => !isSettled)
     try {
       for (let isFirst = true; remaining.length > 0; isFirst = false) {
         if (!isFirst) await this.prepareRetry(remaining, keepOnly)
@@ -111,22 +99,23 @@ export class RowUpdater {
       }
     } catch (error) {
       const unsettled = remaining.filter(({ isSettled }) => !isSettled)
-      const parts = this.storage.isValueError?.(error) ? splitBatch(unsettled) : undefined
-      if (parts === undefined) for (const entry of unsettled) rejectJobs(entry, error)
-      else for (const part of parts) await this.runBatch(part)
+      // Halving the batch finds the name whose value the server rejects.
+      const half = this.storage.isValueError?.(error) ? unsettled.length >> 1 : 0
+      if (half === 0) for (const entry of unsettled) rejectEntry(entry, error)
+      else for (const part of [unsettled.slice(0, half), unsettled.slice(half)]) await this.runBatch(part)
     }
   }
 
-  /** @param keepOnly absent for a part of a split batch, which takes no further jobs because they would overtake the other parts */
+  /** @param keepOnly absent for a part of a split batch */
   private async prepareRetry(entries: readonly BatchEntry[], keepOnly?: (keys: readonly string[]) => void): Promise<void> {
-    if (keepOnly !== undefined) this.addWaitingJobs(entries)
+    this.collect(entries)
     const maxDelayMs = Math.min(...entries.map(({ contender }) => contender.getMaxDelayMs(systemClock.now())))
     if (maxDelayMs === 0) return
     const keys = entries.map(({ key }) => key)
     keepOnly?.(keys)
     // The caller awaits the update, and nothing else may be keeping the process alive.
     await withProcessAlive(() => this.pause(keys, Math.random() * maxDelayMs))
-    if (keepOnly !== undefined) this.addWaitingJobs(entries)
+    this.collect(entries)
   }
 
   /** Resolves after the delay, or when a renewal for one of the keys arrives. */
@@ -142,14 +131,17 @@ export class RowUpdater {
     })
   }
 
-  /** Lets later jobs share an entry's turn. Otherwise, a renewal would wait for that turn, and then for its own. */
-  private addWaitingJobs(entries: readonly BatchEntry[]): void {
+  /** Lets later operations share an entry's turn. Otherwise, a renewal would wait for that turn, and then for its own. */
+  private collect(entries: readonly BatchEntry[]): void {
     for (const entry of entries) {
-      // The transaction may have ended before the later jobs were submitted.
-      const jobs = entry.isGuarded ? [] : this.batcher.takeWaiting(entry.key)
-      entry.jobs = [...entry.jobs, ...jobs]
-      entry.firstLineOnly &&= jobs.every((job) => job.firstLineOnly)
-      if (hasRenewal(jobs)) entry.contender.setPurpose('renewal', systemClock.now(), entry.leaseEndMs - this.serverClock.now().latestMs)
+      const { operations } = entry.job
+      const { size, renewalCount } = operations
+      // The transaction may have ended before the later operations were submitted.
+      if (!entry.isGuarded) operations.collect()
+      if (operations.size === 0) resolveEntry(entry, undefined)
+      entry.holdersOnly = this.storage.storesQueueSeparately === true && operations.renewalCount === operations.size
+      if (size > 0 && operations.renewalCount > renewalCount)
+        entry.contender.setPurpose('renewal', systemClock.now(), entry.leaseEndMs - this.serverClock.now().latestMs)
     }
   }
 
@@ -178,10 +170,11 @@ export class RowUpdater {
       if (isWrite(plan)) {
         if (reserves || !row.isReserved || entry.contender.ignoresReservations) planned.push(plan)
         else this.recordPurpose(plan)
-      } else if (reserves && row.state !== undefined) {
+      } else if (reserves && row.document !== undefined) {
         // Only a write ends the reservation.
-        planned.push({ ...plan, state: row.state, queue: this.storage.isPlain ? row.queue : undefined, messages: [] })
-      } else resolveJobs(entry, plan.results)
+        const document = this.storage.storesQueueSeparately ? { state: row.document.state } : row.document
+        planned.push({ ...plan, document, messages: [] })
+      } else resolveEntry(entry, plan.result)
     }
     return planned
   }
@@ -189,26 +182,27 @@ export class RowUpdater {
   /** Taking a free lock is not a handoff: all processes may have planned that, and they see no newer state while they are refused. */
   private recordPurpose({ entry, newToken, messages, writeDeadlineMs }: PlannedWrite): void {
     const isHandoff = newToken !== undefined && messages.length > 0
-    const purpose = hasRenewal(entry.jobs) ? 'renewal' : isHandoff ? 'handoff' : 'other'
+    const purpose = entry.job.operations.renewalCount > 0 ? 'renewal' : isHandoff ? 'handoff' : 'other'
     entry.leaseEndMs = writeDeadlineMs
     entry.contender.setPurpose(purpose, systemClock.now(), writeDeadlineMs - this.serverClock.now().latestMs)
   }
 
   /**
    * Plans a write from the cached row, or a grant on the assumption that the name is free. Returns undefined if the row must be read, which
-   * includes jobs that change nothing: only a write checks that the row is as assumed.
+   * includes operations that change nothing: only a write checks that the row is as assumed.
    */
   private planWithoutRead(entry: BatchEntry): PlannedWrite | undefined {
     const cached = this.cache.get(entry.key)
     if (!this.serverClock.isSynchronized) return cached && this.planFinalRelease(entry, cached)
     // The token comes from this time. If the name's rows have been deleted, nothing else makes it greater than their last token.
     const nowMs = this.serverClock.estimate()
-    const seemsFree = cached === undefined || (!this.storage.isPlain && cached.expiresAtMs !== undefined && cached.expiresAtMs < nowMs)
-    if (seemsFree && !entry.firstLineOnly) {
+    const seemsFree =
+      cached === undefined || (this.storage.checksDeadlines && cached.expiresAtMs !== undefined && cached.expiresAtMs < nowMs)
+    if (seemsFree && !entry.holdersOnly) {
       if (!this.serverClock.isPrecise) return undefined
       const plan = this.plan(entry, MISSING_ROW, { ...this.serverClock.now(), earliestMs: nowMs })
       // A single operation that grants a free lock is an acquisition. Unlike others, it may be applied again if its write is in doubt.
-      if (!isWrite(plan) || plan.newToken === undefined || plan.operationCount > 1) return undefined
+      if (!isWrite(plan) || plan.newToken === undefined || entry.job.operations.size > 1) return undefined
       // A row does not expire before the time of its last token, so the new token is greater than any that it replaces.
       const freeAtMs = Math.min(nowMs, plan.newToken / 1_000)
       // After the server's clock was set forward, the lease may have expired already.
@@ -221,46 +215,47 @@ export class RowUpdater {
   private planFinalRelease(entry: BatchEntry, cached: CachedRow): PlannedWrite | undefined {
     const nowMs = this.serverClock.now().earliestMs
     const plan =
-      !entry.firstLineOnly && seemsCurrent(cached) && (cached.expiresAtMs ?? nowMs) >= nowMs ? this.planFromCache(entry, cached) : undefined
+      !entry.holdersOnly && seemsCurrent(cached) && (cached.expiresAtMs ?? nowMs) >= nowMs ? this.planFromCache(entry, cached) : undefined
     return plan !== undefined && plan.expiresAtMs < nowMs && Number.isFinite(plan.writeDeadlineMs) ? plan : undefined
   }
 
   private planFromCache(entry: BatchEntry, cached: CachedRow): PlannedWrite | undefined {
-    if (!entry.firstLineOnly && cached.queue === undefined) return undefined
+    if (!entry.holdersOnly && cached.document !== undefined && cached.document.queue === undefined) return undefined
     const plan = this.plan(entry, cached)
     if (!isWrite(plan) || entry.needsCheckedKeys) return undefined
-    if (!this.storage.isPlain) return plan
-    // The server checks no deadline, and a guard is revoked before the version is checked.
+    // A guard would be revoked before the version is checked.
+    if (!this.storage.checksGuard && plan.guardMark !== undefined) return undefined
+    if (this.storage.checksDeadlines) return plan
     const isNearDeadline = plan.writeDeadlineMs - this.serverClock.now().latestMs < CLOCK_LAG_TOLERANCE_MS
     // If the write succeeds, the row is stable enough for another one without a read. Polls report later changes.
-    return isNearDeadline || plan.guardMark !== undefined ? undefined : { ...plan, base: { ...cached, isContended: false } }
+    return isNearDeadline ? undefined : { ...plan, base: { ...cached, isContended: false } }
   }
 
   /** Omits the entries whose reservation is refused, and rejects those whose row is unusable. */
   private async read(entries: readonly BatchEntry[], reserves = false): Promise<[BatchEntry, CachedRow][]> {
-    const requests = entries.map(({ key, firstLineOnly, needsTime, contender }) => {
+    const requests = entries.map(({ key, holdersOnly, needsTime, contender }) => {
       const reservation = reserves ? contender.createRequest(systemClock.now(), this.serverClock.estimate()) : undefined
-      return { key, firstLineOnly, needsTime, reservation }
+      return { key, holdersOnly, needsTime, reservation }
     })
-    for (const { jobs } of entries) for (const { onRead } of jobs) onRead?.()
     const rows = await this.storage.read(requests)
     const served: [BatchEntry, CachedRow][] = []
     for (const entry of rows === undefined ? [] : entries) {
       const row = rows?.get(entry.key)
       if (row === undefined) entry.obstacle = 'reservation refused'
-      else if (row.failure !== undefined) rejectJobs(entry, row.failure)
+      else if (row.failure !== undefined) rejectEntry(entry, row.failure)
       else {
-        const { version, state, queue, history, isReserved, checkedKeys } = row
+        const { version, document, history, isReserved, checkedKeys } = row
         entry.checkedKeys = checkedKeys
         if (reserves) entry.contender.recordReservation()
         // Nothing but this reservation has changed the row.
         if (reserves && entry.guardedAtVersion === version - 1) entry.guardedAtVersion = version
         const previous = this.cache.get(entry.key)
         const [known, nowMs] = [entry.lastRead ?? previous, systemClock.now()]
-        const seenAtMs = known !== undefined && known.state === state ? known.seenAtMs : nowMs
+        const seenAtMs = known !== undefined && known.document?.state === document?.state ? known.seenAtMs : nowMs
         const hasChanged = previous !== undefined && previous.version !== version
-        const isContended = isReserved || (hasChanged && (queue !== null || nowMs - previous.seenAtMs < CONTENTION_MS))
-        const cached = { version, state, queue, history, seenAtMs, isContended, expiresAtMs: undefined, isReserved }
+        const mayHaveWaiters = document !== undefined && document.queue !== null
+        const isContended = isReserved || (hasChanged && (mayHaveWaiters || nowMs - previous.seenAtMs < CONTENTION_MS))
+        const cached = { version, document, history, seenAtMs, isContended, expiresAtMs: undefined, isReserved }
         this.cache.set(entry.key, cached)
         entry.lastRead = cached
         served.push([entry, cached])
@@ -269,7 +264,7 @@ export class RowUpdater {
     return served
   }
 
-  private createSnapshot(entry: BatchEntry, document: string | undefined, interval: TimeInterval): DocumentSnapshot {
+  private createSnapshot(entry: BatchEntry, document: Row['document'], interval: TimeInterval): DocumentSnapshot {
     const nowMs = interval.earliestMs
     const estimateMs = document === undefined ? this.serverClock.estimate() : 0
     // While the reply to the read was waiting to be processed, the name may have been granted and its rows deleted.
@@ -289,60 +284,24 @@ export class RowUpdater {
     }
   }
 
-  /** Applies the entry's jobs to the row's document. Returns undefined if the clock has to be read again, or a job has thrown. */
+  /** Applies the entry's operations to the row's document. Returns undefined if the clock has to be read again, or one has thrown. */
   private plan(entry: BatchEntry, base: CachedRow, interval = this.serverClock.now()): Plan | undefined {
     if (this.serverClock.hasGap) return undefined
-    // A plain storage may read its clock before the row. In between, the clock may have been set back and the row written.
-    const mayBeAhead = this.storage.isPlain && this.serverClock.requestedAtMs < base.seenAtMs
-    const messages: SessionMessage[] = []
-    const results: unknown[] = []
-    const original = base.state === undefined ? undefined : joinDocument(base.state, entry.firstLineOnly ? null : base.queue)
-    let document: string | null | undefined
-    let writeDeadlineMs = Number.POSITIVE_INFINITY
-    let expiresAtMs = Number.POSITIVE_INFINITY
-    let newToken: number | undefined
-    let guardMark: number | undefined
-    let operationCount = 0
+    // The storage may read its clock before the row. In between, the clock may have been set back and the row written.
+    const mayBeAhead = !this.storage.checksDeadlines && this.serverClock.requestedAtMs < base.seenAtMs
+    const narrow = (document: Row['document']) => (document && entry.holdersOnly ? { state: document.state } : document)
     try {
-      for (const { apply } of entry.jobs) {
-        const current = document === undefined ? original : (document ?? undefined)
-        const update = apply(this.createSnapshot(entry, current, interval))
-        if (mayBeAhead && update.isClockCritical && update.document !== undefined) return undefined
-        results.push(update.result)
-        messages.push(...update.messages)
-        if (update.document !== undefined) document = update.document
-        expiresAtMs = update.expiresAtMs
-        writeDeadlineMs = Math.min(writeDeadlineMs, update.writeDeadlineMs)
-        newToken = update.newToken ?? newToken
-        guardMark = update.guardMark ?? guardMark
-        operationCount += update.operationCount
-      }
+      const update = entry.job.apply(this.createSnapshot(entry, narrow(base.document), interval))
+      // Only a backend with a monotonic clock deletes documents.
+      const document = narrow(update.document ?? undefined)
+      if (mayBeAhead && update.isClockCritical && document !== undefined) return undefined
+      const isNew = base.version === 0
+      // The initial version is random, so that a new row is never mistaken for another one with the same name.
+      const expectedVersion = isNew ? -randomInt(1, 2 ** 48) : base.version
+      return Object.assign(update, { document, entry, base, key: entry.key, expectedVersion, isNew, freeAtMs: undefined })
     } catch (error) {
-      rejectJobs(entry, error)
+      rejectEntry(entry, error)
       return undefined
-    }
-    const isNew = base.version === 0
-    // The initial version is random, so that a new row is never mistaken for another one with the same name.
-    const expectedVersion = isNew ? -randomInt(1, 2 ** 48) : base.version
-    const [firstLine, secondLine = null] = document?.split('\n') ?? []
-    const state = document === null ? null : firstLine
-    const queue = entry.firstLineOnly ? undefined : secondLine
-    return {
-      entry,
-      base,
-      results,
-      operationCount,
-      key: entry.key,
-      expectedVersion,
-      isNew,
-      freeAtMs: undefined,
-      state,
-      queue,
-      expiresAtMs,
-      writeDeadlineMs,
-      newToken,
-      guardMark,
-      messages,
     }
   }
 
@@ -358,33 +317,33 @@ export class RowUpdater {
       const version = versions.get(key)
       if (version !== undefined) {
         this.cache.set(key, toCachedRow(write, version, histories?.get(key), sentMs))
-        resolveJobs(entry, write.results)
+        resolveEntry(entry, write.result)
         continue
       }
       this.invalidate(key)
-      if (failures?.has(key)) rejectJobs(entry, failures.get(key))
-      // A plain storage checks the guard separately, so it cannot mistake a concurrent write for one.
-      if (this.storage.isPlain) entry.guardedAtVersion = base.version
+      if (failures?.has(key)) rejectEntry(entry, failures.get(key))
+      // A separate check cannot mistake a concurrent write for a guard.
+      if (!this.storage.checksGuard) entry.guardedAtVersion = base.version
       if (guarded.has(key) && !entry.isGuarded && (entry.guardedAtVersion ?? base.version) === base.version) entry.obstacle = 'guard'
       entry.isGuarded = guarded.has(key) && entry.guardedAtVersion === base.version
       entry.guardedAtVersion = guarded.has(key) ? base.version : undefined
       if (write.freeAtMs === undefined && !guarded.has(key)) entry.hasLostWrite = true
-      if (this.storage.isPlain && base === entry.lastRead && !guarded.has(key)) entry.contender.recordLostRace()
+      if (this.storage.reservesEarly && base === entry.lastRead && !guarded.has(key)) entry.contender.recordLostRace()
       this.recordPurpose(write)
     }
     if (doubts !== undefined && doubts.size > 0) await this.settleInDoubt(planned, doubts)
   }
 
-  /** Jobs are applied again only if their write certainly had no effect: a forced release would otherwise remove the next holder. */
+  /** Operations are applied again only if their write certainly had no effect: a forced release would otherwise remove the next holder. */
   private async settleInDoubt(planned: readonly PlannedWrite[], doubts: ReadonlyMap<string, Doubt>): Promise<void> {
     const inDoubt = planned.filter(({ key }) => doubts.has(key))
     const served = await this.read(inDoubt.map(({ entry }) => entry)).catch(() => [])
     const rows = new Map(served.map(([{ key }, row]) => [key, row]))
-    for (const { entry, key, results } of inDoubt) {
+    for (const { entry, key, result } of inDoubt) {
       const [row, doubt] = [rows.get(key), doubts.get(key) as Doubt]
       const wasWritten = row && doubt.wasWritten(row, rows)
-      if (wasWritten === undefined) rejectJobs(entry, doubt.getFailure())
-      else if (wasWritten) resolveJobs(entry, results)
+      if (wasWritten === undefined) rejectEntry(entry, doubt.getFailure())
+      else if (wasWritten) resolveEntry(entry, result)
     }
   }
 
@@ -414,23 +373,17 @@ function seemsCurrent({ isContended, recentUntilMs }: CachedRow): boolean {
 }
 
 function isWrite(plan: Plan | undefined): plan is PlannedWrite {
-  return plan?.state !== undefined
+  return plan?.document !== undefined
 }
 
-function toCachedRow(
-  { base, state, queue, expiresAtMs }: PlannedWrite,
-  version: number,
-  history: Row['history'],
-  sentMs: number,
-): CachedRow {
+function toCachedRow({ base, document, expiresAtMs }: PlannedWrite, version: number, history: Row['history'], sentMs: number): CachedRow {
   const { isContended } = base
   const recentUntilMs = isContended ? systemClock.now() + Math.max(RECENT_WRITE_MS, systemClock.now() - sentMs) : undefined
-  const hasQueue = queue !== undefined
+  const hasQueue = document.queue !== undefined
   return {
     version,
     history,
-    state: state ?? undefined,
-    queue: hasQueue ? queue : base.queue,
+    document: hasQueue ? document : { state: document.state, queue: base.document?.queue },
     seenAtMs: sentMs,
     isContended,
     expiresAtMs: hasQueue ? expiresAtMs : undefined,

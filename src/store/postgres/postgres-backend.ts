@@ -5,19 +5,11 @@
 
 import { mapYielding } from '../../util/async/yielding.js'
 import { systemClock } from '../../util/time/clock.js'
-import type { BackendListener, DocumentBackend, DocumentPage, DocumentSnapshot, DocumentUpdate } from '../documents/backend.js'
+import type { Apply, BackendListener, DocumentBackend, DocumentPage, OperationBatch } from '../documents/backend.js'
 import { fromKey, toKey } from '../documents/keys.js'
 import { isReservationActive } from '../optimistic/contention.js'
 import { Pruner } from '../optimistic/pruner.js'
-import {
-  type Doubt,
-  joinDocument,
-  type ReadRow,
-  type RowRequest,
-  type RowStorage,
-  type RowWrite,
-  type WriteOutcomes,
-} from '../optimistic/row-storage.js'
+import type { Doubt, ReadRow, RowRequest, RowStorage, RowWrite, WriteOutcomes } from '../optimistic/row-storage.js'
 import { RowUpdater } from '../optimistic/row-updater.js'
 import { ServerClock } from '../optimistic/server-clock.js'
 import type { GuardRow, StoreFailure, StoreFilter } from '../store.js'
@@ -33,8 +25,11 @@ const PRUNED_PAGES = 200
 
 export class PostgresBackend implements DocumentBackend, RowStorage {
   readonly hasMonotonicClock = false
-  readonly isPlain = false
+  readonly checksDeadlines = true
+  readonly checksGuard = true
+  readonly storesQueueSeparately = true
   readonly isValueError = isValueError
+  readonly expedite = (name: string) => this.updater.expedite(toKey(this.settings.prefix + name))
   readonly reconnectIfSilent = () => this.connections.connection.reconnectIfSilent()
   private readonly connections: StoreConnections
   private readonly serverClock = new ServerClock(MAX_SAMPLE_AGE_MS)
@@ -57,8 +52,8 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
     return lastReplyAtMs === undefined ? undefined : Math.max(lastReplyAtMs, this.lastConflictAtMs)
   }
 
-  get canNotify(): boolean {
-    return this.connections.canNotify
+  get deliversMessages(): boolean {
+    return this.connections.deliversMessages
   }
 
   get canAcquireBeforeSubscribe(): boolean {
@@ -82,14 +77,9 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
       )
   }
 
-  update<Result>(
-    name: string,
-    apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>,
-    firstLineOnly = false,
-    onRead?: () => void,
-  ): Promise<Result> {
+  update<Result>(name: string, apply: Apply<Result>, batch: OperationBatch): Promise<Result> {
     this.connections.resume()
-    return this.updater.update(toKey(this.settings.prefix + name), apply, firstLineOnly, onRead)
+    return this.updater.update(toKey(this.settings.prefix + name), apply, batch)
   }
 
   async list({ name, prefix = '' }: StoreFilter, marker: string, cursor?: string): Promise<DocumentPage> {
@@ -100,7 +90,7 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
     const nextCursor = rows.length > LIST_PAGE_SIZE ? getColumn(rows.pop(), 'name') : undefined
     const entries = await mapYielding(rows, (row) => ({
       name: fromKey(getColumn(row, 'name')).slice(storePrefix.length),
-      document: joinDocument(getColumn(row, 'state'), row.queue),
+      document: { state: getColumn(row, 'state'), queue: row.queue },
     }))
     return { nowMs: Number(getColumn(timeRow, 'state')), entries, nextCursor }
   }
@@ -126,8 +116,8 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
       return this.settings.table.current[`${statement}${this.connections.keys.isEnabled ? 'AndCheck' : ''}Sql`]
     }
     const parameter = JSON.stringify(
-      requests.map(({ key, firstLineOnly, reservation }) =>
-        reservation ? { name: key, firstLineOnly, ...reservation } : [key, firstLineOnly ? '' : 'all'],
+      requests.map(({ key, holdersOnly, reservation }) =>
+        reservation ? { name: key, holdersOnly, ...reservation } : [key, holdersOnly ? '' : 'all'],
       ),
     )
     const [timeRow, ...rows] = await this.connections
@@ -140,12 +130,13 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
     const rowsByKey = new Map(rows.map((row) => [getColumn(row, 'name'), row]))
     const served = requests.filter(({ key }) => rowsByKey.get(key)?.number !== null)
     return new Map(
-      served.map(({ key, firstLineOnly }) => {
+      served.map(({ key, holdersOnly }) => {
         const version = Number(getColumn(rowsByKey.get(key), 'number'))
         const { state: stored, queue = null, checked: checkedKeys } = rowsByKey.get(key) ?? {}
         const [state, reservedUntilMs] = splitReservation(stored)
         const isReserved = isReservationActive(reservedUntilMs, nowMs)
-        return [key, { version, state, queue: firstLineOnly ? undefined : queue, isReserved, checkedKeys }]
+        const document = state === undefined ? undefined : { state, queue: holdersOnly ? undefined : queue }
+        return [key, { version, document, isReserved, checkedKeys }]
       }),
     )
   }
@@ -172,8 +163,8 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
     const failure = lostAttempt
     if (failure === undefined) return { versions, guarded }
     // Either the lost attempt was executed or another process wrote first. Only a row that is as the write left it tells which.
-    const toDoubt = ({ expectedVersion, state }: RowWrite): Doubt => ({
-      wasWritten: (current) => (current.version === expectedVersion + versionStep && current.state === state) || undefined,
+    const toDoubt = ({ expectedVersion, document: { state } }: RowWrite): Doubt => ({
+      wasWritten: (current) => (current.version === expectedVersion + versionStep && current.document?.state === state) || undefined,
       getFailure: () => failure,
     })
     const inDoubt = writes.filter(({ key, freeAtMs }) => !versions.has(key) && freeAtMs === undefined)

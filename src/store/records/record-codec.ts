@@ -1,8 +1,8 @@
 /** Format 1 of a record's value: a line of JSON, whose unknown members are ignored, followed by the lock's document. */
 
 import { randomInt } from 'node:crypto'
-import { GUARD_MARKER, HELD_MARKER } from '../documents/state-codec.js'
-import { joinDocument, type Row, type RowWrite } from '../optimistic/row-storage.js'
+import { joinDocument, splitDocument } from '../documents/state-codec.js'
+import type { Row, RowWrite } from '../optimistic/row-storage.js'
 import { StoreFailure } from '../store.js'
 import type { RecordWrite, StoredRecord } from './backend.js'
 
@@ -28,32 +28,31 @@ export interface RecordRow extends Row {
   readonly failure?: StoreFailure
 }
 
-const MISSING_ROW: RecordRow = { version: 0, state: undefined, queue: null, history: [], heldUntilMs: 0 }
+const MISSING_ROW: RecordRow = { version: 0, document: undefined, history: [], heldUntilMs: 0 }
 
 export const createVersion = (): number => randomInt(1, 2 ** 48)
 export const toExpiryMs = (timeMs: number): number => Math.ceil(timeMs / EXPIRY_STEP_MS) * EXPIRY_STEP_MS
 
 /** Returns the record to write, and the row that it decodes to. */
-export function encodeRecord({ key, base, queue, ...write }: RowWrite, nowMs: number): { record: RecordWrite; row: RecordRow } {
-  // Only a backend with a monotonic clock deletes documents.
-  const state = write.state as string
+export function encodeRecord(write: RowWrite, nowMs: number): { record: RecordWrite; row: RecordRow } {
+  const { key, base, document } = write
   const version = createVersion()
   const history = [version, ...(base.history ?? [])].slice(0, HISTORY_LENGTH)
-  const heldUntilMs = queue || state.includes(HELD_MARKER) ? Math.ceil(write.expiresAtMs) : 0
+  const heldUntilMs = write.isInUse ? Math.ceil(write.expiresAtMs) : 0
   const header: Header = { v: FORMAT, writes: history, heldUntil: heldUntilMs }
-  const expiresAtMs = toExpiryMs(Math.max(write.expiresAtMs, nowMs) + (state.includes(GUARD_MARKER) ? GUARDED_RETENTION_MS : RETENTION_MS))
-  const value = `${JSON.stringify(header)}\n${joinDocument(state, queue)}`
+  const expiresAtMs = toExpiryMs(Math.max(write.expiresAtMs, nowMs) + (write.mayBeGuarded ? GUARDED_RETENTION_MS : RETENTION_MS))
+  const value = `${JSON.stringify(header)}\n${joinDocument(document)}`
   const record = { key, version, value, expectedVersion: base.version, heldUntilMs, expiresAtMs }
-  return { record, row: { version, state, queue, history, heldUntilMs } }
+  return { record, row: { version, document, history, heldUntilMs } }
 }
 
 export function decodeRecord(record: StoredRecord | undefined): RecordRow {
   if (record === undefined) return MISSING_ROW
   try {
-    const [header = '', state, queue = null] = record.value.split('\n')
-    const { v, writes, heldUntil } = JSON.parse(header) as Header
-    if (v === FORMAT)
-      return { version: record.version, state, queue, history: writes, heldUntilMs: heldUntil, reservedUntilMs: record.reservedUntilMs }
+    const { version, value, reservedUntilMs } = record
+    const start = value.indexOf('\n') + 1
+    const { v, writes: history, heldUntil: heldUntilMs } = JSON.parse(value.slice(0, start)) as Header
+    if (v === FORMAT) return { version, document: splitDocument(value.slice(start)), history, heldUntilMs, reservedUntilMs }
   } catch {
     // Reported below.
   }

@@ -1,21 +1,12 @@
 /** Connects a `RecordBackend` to the document store and the optimistic updater. */
 
 import { systemClock } from '../../util/time/clock.js'
-import type { BackendListener, DocumentBackend, DocumentPage, DocumentSnapshot, DocumentUpdate } from '../documents/backend.js'
+import type { Apply, BackendListener, DocumentBackend, DocumentPage, OperationBatch } from '../documents/backend.js'
 import { DocumentStore, type DocumentStoreTimings } from '../documents/document-store.js'
 import { fromKey, toKey } from '../documents/keys.js'
 import { isReservationActive, RESERVATION_HORIZON_MS, type ReservationRequest } from '../optimistic/contention.js'
 import { Pruner } from '../optimistic/pruner.js'
-import {
-  type Doubt,
-  joinDocument,
-  type ReadRow,
-  type Row,
-  type RowRequest,
-  type RowStorage,
-  type RowWrite,
-  type WriteOutcomes,
-} from '../optimistic/row-storage.js'
+import type { Doubt, ReadRow, Row, RowRequest, RowStorage, RowWrite, WriteOutcomes } from '../optimistic/row-storage.js'
 import { RowUpdater } from '../optimistic/row-updater.js'
 import { ServerClock } from '../optimistic/server-clock.js'
 import { ContentionFailure, type GuardRow, type LockStore, StoreFailure, type StoreFilter } from '../store.js'
@@ -55,10 +46,11 @@ export function openRecordStore(backend: BuiltInBackend, prefix: string, overrid
 
 class RecordEngine implements DocumentBackend, RowStorage {
   readonly hasMonotonicClock = false
-  readonly canNotify = true
-  readonly isPlain = true
+  readonly deliversMessages = true
+  readonly reservesEarly = true
   readonly guardRow: DocumentBackend['guardRow']
   readonly reconnectIfSilent = () => this.caller.reconnectIfSilent()
+  readonly expedite = (name: string) => this.updater.expedite(toKey(this.prefix + name))
   readonly load = () => this.backend.load?.()
   private readonly serverClock = new ServerClock(MAX_SAMPLE_AGE_MS)
   private readonly updater = new RowUpdater(this, this.serverClock)
@@ -91,14 +83,9 @@ class RecordEngine implements DocumentBackend, RowStorage {
     return this.caller.lastReplyAtMs
   }
 
-  update<Result>(
-    name: string,
-    apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>,
-    isRenewal?: boolean,
-    onRead?: () => void,
-  ): Promise<Result> {
+  update<Result>(name: string, apply: Apply<Result>, batch: OperationBatch): Promise<Result> {
     const key = toKey(this.prefix + name)
-    if (Buffer.byteLength(key) <= MAX_KEY_BYTES) return this.updater.update(key, apply, isRenewal, onRead)
+    if (Buffer.byteLength(key) <= MAX_KEY_BYTES) return this.updater.update(key, apply, batch)
     return Promise.reject(
       new StoreFailure('refused', `the lock's prefix and name exceed ${MAX_KEY_BYTES} bytes as JSON. Use a shorter name`),
     )
@@ -110,8 +97,8 @@ class RecordEngine implements DocumentBackend, RowStorage {
     const scan = () => this.backend.scan(cursor ?? start, Math.floor(nowMs), PAGE_SIZE + 1)
     const page = (name === undefined ? await this.caller.call(scan) : records).filter(({ key }) => key.startsWith(start))
     const entries = page.slice(0, PAGE_SIZE).flatMap((record) => {
-      const { state, queue } = decodeRecord(record)
-      return state === undefined ? [] : { name: fromKey(record.key).slice(this.prefix.length), document: joinDocument(state, queue) }
+      const { document } = decodeRecord(record)
+      return document === undefined ? [] : { name: fromKey(record.key).slice(this.prefix.length), document }
     })
     return { nowMs: Math.max(nowMs, this.serverClock.now().earliestMs), entries, nextCursor: page[PAGE_SIZE]?.key }
   }

@@ -9,8 +9,7 @@ import { systemClock, type Timer } from '../../util/time/clock.js'
 import type { BackendListener } from '../documents/backend.js'
 import { getLeaseEndNotification } from '../documents/lease-end.js'
 import { encodeNotification } from '../documents/notification-codec.js'
-import { decodeState, getListCodecs } from '../documents/state-codec.js'
-import { joinDocument } from '../optimistic/row-storage.js'
+import { decodeState, findFirstToken, findQueuePosition, getListCodecs, mentionsSession } from '../documents/state-codec.js'
 import type { LockState } from '../rules/lock-state.js'
 import type { RecordRow } from './record-codec.js'
 
@@ -30,6 +29,7 @@ interface Watch {
   readonly changedAtMs: number
   /** The number of waiters ahead of the first local one. */
   readonly position: number
+  readonly holderToken: string | undefined
   /** How long the queue last took to advance by one position. 0 until it has. */
   readonly turnMs: number
 }
@@ -61,19 +61,17 @@ export class RecordWatcher {
     const previous = this.awaited.watches.get(key)
     this.awaited.watches.delete(key)
     this.held.watches.delete(key)
-    if (row.heldUntilMs === 0) return
-    // Searching the text is much cheaper than decoding it, and a false match only causes polls.
     const sessions = [...this.listeners.keys()]
-    const offsets = sessions.map((session) => row.queue?.indexOf(`"${session}.`) ?? -1).filter((offset) => offset >= 0)
-    if (offsets.length === 0 && !sessions.some((session) => row.state?.includes(`"${session}.`))) return
-    const group = offsets.length > 0 ? this.awaited : this.held
-    const position = group === this.held ? 0 : (row.queue as string).slice(0, Math.min(...offsets)).split('],[').length - 1
+    if (row.heldUntilMs === 0 || row.document === undefined || !mentionsSession(row.document, sessions)) return
+    const found = findQueuePosition(row.document, sessions)
+    const [group, position] = found === undefined ? [this.held, 0] : [this.awaited, found]
+    const holderToken = findFirstToken(row.document)
     // Renewals and heartbeats do not move the queue.
-    const hasMoved = previous?.position !== position || getHolderToken(previous.row) !== getHolderToken(row)
+    const hasMoved = previous?.position !== position || previous.holderToken !== holderToken
     const turnCount = (previous?.position ?? 0) - position
     const turnMs =
       previous !== undefined && turnCount > 0 ? (systemClock.now() - previous.changedAtMs) / turnCount : (previous?.turnMs ?? 0)
-    const watch = { row, position, turnMs, changedAtMs: hasMoved ? systemClock.now() : previous.changedAtMs }
+    const watch = { row, position, holderToken, turnMs, changedAtMs: hasMoved ? systemClock.now() : previous.changedAtMs }
     group.watches.set(key, watch)
     this.schedule(group, this.getDelayMs(group, watch))
   }
@@ -162,12 +160,6 @@ export class RecordWatcher {
   }
 }
 
-/** Returns the token of the first holder. */
-function getHolderToken({ state = '' }: RecordRow): string | undefined {
-  return /\[\[(\d+)/.exec(state)?.[1]
-}
-
-function decodeRow(key: string, { state, queue }: RecordRow): LockState {
-  const document = state && joinDocument(state, queue)
+function decodeRow(key: string, { document }: RecordRow): LockState {
   return decodeState(document, Number.POSITIVE_INFINITY, getListCodecs(key, document))
 }

@@ -109,10 +109,7 @@ export class PostgresDatabase extends Database {
       case 'read':
         return [time, ...JSON.parse(parameters).flatMap(([name, lines]: string[]) => this.read(name as string, lines === 'all'))]
       case 'reserve':
-        return [
-          time,
-          ...JSON.parse(parameters).flatMap((request: any) => this.reserve(link, request.name, !request.firstLineOnly, request)),
-        ]
+        return [time, ...JSON.parse(parameters).flatMap((request: any) => this.reserve(link, request.name, !request.holdersOnly, request))]
       case 'batch':
         return this.writeBatch(link, JSON.parse(parameters[0]), Number(parameters[1]))
       case 'grant':

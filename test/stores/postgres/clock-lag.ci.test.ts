@@ -33,7 +33,7 @@ test.each(['a blocked event loop', 'a slow link'])('%s shortens no lease, minimu
   const repliesMs = observeReplies(cause === 'a slow link' ? 0 : DELAY_MS)
   const readState = async () => {
     const [row] = await database.query('SELECT state FROM halocksmith.halocksmith WHERE part = 0')
-    return decodeState(row.state, Date.now())
+    return decodeState({ state: row.state }, Date.now())
   }
   /** The last write was planned after the reply before its own. */
   const getEndMs = () => (repliesMs.at(-2) as number) + TTL_MS

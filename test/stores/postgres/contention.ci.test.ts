@@ -38,7 +38,7 @@ async function beforeUpdate(database: TestDatabase, body: string): Promise<void>
 
 /** Reserves `k` with the highest precedence, like a process that then pauses. */
 async function reserve(database: TestDatabase, overrides: object = {}) {
-  const request = { name: 'k', firstLineOnly: false, owner: 1, rankMs: 0, yieldsBeforeMs: 0, durationMs: 3_900, ...overrides }
+  const request = { name: 'k', holdersOnly: false, owner: 1, rankMs: 0, yieldsBeforeMs: 0, durationMs: 3_900, ...overrides }
   const [time, row] = await database.query(reserveSql, [JSON.stringify([request])])
   return { nowMs: Number(time.number), isGranted: row.number !== null }
 }

@@ -19,7 +19,8 @@ const UPDATE = {
   expiresAtMs: Number.POSITIVE_INFINITY,
   writeDeadlineMs: Number.POSITIVE_INFINITY,
   newToken: undefined,
-  operationCount: 1,
+  isInUse: true,
+  mayBeGuarded: false,
   messages: [],
 }
 const noop = () => {}
@@ -27,7 +28,10 @@ const LISTENER = { onMessage: noop, onRestored: noop, onDisconnected: noop, onWa
 
 /** Appends to a document, and resolves to the new document. */
 function append(backend: FileBackend, text: string): Promise<string> {
-  return backend.update('k', ({ document = '' }) => ({ ...UPDATE, document: document + text, result: document + text }))
+  return backend.update('k', ({ document }) => {
+    const state = (document?.state ?? '') + text
+    return { ...UPDATE, document: { state }, result: state }
+  })
 }
 
 test('sees the documents and sessions that another connection has changed', async () => {

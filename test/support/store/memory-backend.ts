@@ -3,6 +3,8 @@ import type {
   DocumentBackend,
   DocumentSnapshot,
   DocumentUpdate,
+  LockDocument,
+  OperationBatch,
   SessionExitHandler,
 } from '../../../src/store/documents/backend.js'
 import type { StoreFilter } from '../../../src/store/store.js'
@@ -17,9 +19,9 @@ export class MemoryBackend implements DocumentBackend {
   hasMonotonicClock = false
   /** The skew of the backend's clock. */
   aheadMs = 0
-  readonly canNotify = true
+  readonly deliversMessages = true
   readonly lastError = undefined
-  readonly documents = new Map<string, string>()
+  readonly documents = new Map<string, LockDocument>()
   private readonly listeners = new Map<string, BackendListener>()
 
   constructor(
@@ -31,7 +33,11 @@ export class MemoryBackend implements DocumentBackend {
     return timeMs - EPOCH_MS - this.aheadMs
   }
 
-  async update<Result>(name: string, step: (present: DocumentSnapshot) => DocumentUpdate<Result>): Promise<Result> {
+  async update<Result>(
+    name: string,
+    step: (present: DocumentSnapshot) => DocumentUpdate<Result>,
+    _batch?: OperationBatch,
+  ): Promise<Result> {
     const isListening = (session: string) => this.listeners.has(session)
     const { result, document, messages } = step({ document: this.documents.get(name), nowMs: this.nowMs, isListening })
     if (document === null) this.documents.delete(name)

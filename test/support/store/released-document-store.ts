@@ -1,7 +1,14 @@
 /** Adapts the `DocumentStore` class of a released build, which uses the member names of its time, to the current interfaces. */
 
-import type { DocumentBackend, DocumentSnapshot, DocumentUpdate, SessionExitHandler } from '../../../src/store/documents/backend.js'
+import type {
+  DocumentBackend,
+  DocumentSnapshot,
+  DocumentUpdate,
+  OperationBatch,
+  SessionExitHandler,
+} from '../../../src/store/documents/backend.js'
 import type { DocumentStore, DocumentStoreTimings } from '../../../src/store/documents/document-store.js'
+import { joinDocument, splitDocument } from '../../../src/store/documents/state-codec.js'
 import type { ClaimRequest, LockStore, SessionListener, StoreFilter } from '../../../src/store/store.js'
 import type { Clock } from '../../../src/util/time/clock.js'
 
@@ -17,6 +24,11 @@ interface ReleasedUpdate<Result> extends Pick<DocumentUpdate<Result>, 'result' |
   readonly rightUntilMs: number
   readonly messages: readonly { readonly session: string; readonly text: string }[]
 }
+
+type TextUpdate<Result> = Omit<DocumentUpdate<Result>, 'document' | 'isInUse' | 'mayBeGuarded'> & { document?: string | null | undefined }
+type TextSnapshot = Omit<DocumentSnapshot, 'document'> & { document: string | undefined }
+
+const ONE_OPERATION: OperationBatch = { size: 1, renewalCount: 0, collect() {} }
 
 interface ReleasedListener extends Pick<SessionListener, 'restored' | 'disconnected' | 'warning'> {
   heard(text: string): void
@@ -42,9 +54,28 @@ export function openReleasedStore(
   return store
 }
 
-/** Adds the members that the fourth release expects of a backend. */
+/** Released builds exchange a document as one string. */
+function toTextMethods(backend: DocumentBackend) {
+  return {
+    update<Result>(name: string, step: (snapshot: TextSnapshot) => TextUpdate<Result>) {
+      const apply = (snapshot: DocumentSnapshot) => {
+        const { document: text, ...update } = step({ ...snapshot, document: snapshot.document && joinDocument(snapshot.document) })
+        return { ...update, document: typeof text === 'string' ? splitDocument(text) : text, isInUse: true, mayBeGuarded: false }
+      }
+      return backend.update(name, apply, ONE_OPERATION)
+    },
+    async list(filter: StoreFilter, marker: string, cursor?: string) {
+      const page = await backend.list(filter, marker, cursor)
+      return { ...page, entries: page.entries.map(({ name, document }) => ({ name, document: joinDocument(document) })) }
+    },
+  }
+}
+
+/** Adds the members that the fourth and fifth releases expect of a backend. */
 export function addReleasedMembers(backend: DocumentBackend): DocumentBackend {
-  return Object.assign(backend, {
+  return Object.assign(Object.create(backend), {
+    ...toTextMethods(backend),
+    canNotify: backend.deliversMessages,
     maxClockLagMs: 0,
     detectsProcessExit: backend.exits !== undefined,
     watchSessions: (sessions: readonly string[]) => backend.exits?.watch(sessions),
@@ -65,18 +96,18 @@ function toReleasedEngine(backend: DocumentBackend): object {
   return {
     knowsDeath: backend.exits !== undefined,
     isSteady: backend.hasMonotonicClock,
-    canWake: backend.canNotify,
+    canWake: backend.deliversMessages,
     behindMs: 0,
     momentOf: (timeMs: number) => backend.toLocalTime?.(timeMs),
     watch: (sessions: readonly string[]) => backend.exits?.watch(sessions),
     haveEnded: async (sessions: readonly string[]) => backend.exits?.check(sessions) ?? false,
     close: () => backend.close(),
-    change<Result>(name: string, step: (snapshot: object) => ReleasedUpdate<Result>, firstLineOnly?: boolean) {
-      const apply = (snapshot: DocumentSnapshot) => fromReleasedUpdate(step({ ...snapshot, text: snapshot.document }))
-      return backend.update(name, apply, firstLineOnly)
+    change<Result>(name: string, step: (snapshot: object) => ReleasedUpdate<Result>) {
+      const apply = (snapshot: TextSnapshot) => fromReleasedUpdate(step({ ...snapshot, text: snapshot.document }))
+      return toTextMethods(backend).update(name, apply)
     },
     async list(filter: StoreFilter, marker: string, cursor?: string) {
-      const page = await backend.list(filter, marker, cursor)
+      const page = await toTextMethods(backend).list(filter, marker, cursor)
       return {
         ...page,
         isListening: () => true,
@@ -89,14 +120,13 @@ function toReleasedEngine(backend: DocumentBackend): object {
   }
 }
 
-function fromReleasedUpdate<Result>(update: ReleasedUpdate<Result>): DocumentUpdate<Result> {
+function fromReleasedUpdate<Result>(update: ReleasedUpdate<Result>): TextUpdate<Result> {
   return {
     result: update.result,
     document: update.text,
     expiresAtMs: update.endsMs,
     writeDeadlineMs: update.rightUntilMs,
     newToken: update.newToken,
-    operationCount: 1,
     messages: update.messages.map(({ session, text }) => ({ session, payload: text })),
   }
 }

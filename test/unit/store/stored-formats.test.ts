@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import type { BackendListener } from '../../../src/store/documents/backend.js'
 import { decodeNotification } from '../../../src/store/documents/notification-codec.js'
-import { decodeState, encodeState } from '../../../src/store/documents/state-codec.js'
+import { decodeState, encodeState, joinDocument, splitDocument } from '../../../src/store/documents/state-codec.js'
 import { decodeMessage, encodeMessage } from '../../../src/store/file/peers/message-codec.js'
 import type { ClaimRequest } from '../../../src/store/store.js'
 import { openDocumentStore } from '../../support/store/documents.js'
@@ -65,12 +65,12 @@ async function runScenario() {
 }
 
 test('stores the state of a lock in the released format', async () => {
-  expect((await runScenario()).document).toBe(DOCUMENT)
+  expect(joinDocument((await runScenario()).document!)).toBe(DOCUMENT)
 })
 
 test('decodes every field of a stored state', () => {
   const nowMs = 1_700_001_000_000
-  expect(encodeState(decodeState(DOCUMENT, nowMs), nowMs)).toBe(DOCUMENT)
+  expect(joinDocument(encodeState(decodeState(splitDocument(DOCUMENT), nowMs), nowMs))).toBe(DOCUMENT)
 })
 
 test('sends and receives notifications in the released format', async () => {

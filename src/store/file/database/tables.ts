@@ -1,7 +1,8 @@
 /** The queries on the `names` and `sessions` tables. All of them must run in a write transaction. */
 
 import { BoundedMap } from '../../../util/collections/bounded-map.js'
-import { MARKER_SEARCH_LENGTH } from '../../documents/backend.js'
+import { type LockDocument, MARKER_SEARCH_LENGTH } from '../../documents/backend.js'
+import { joinDocument, splitDocument } from '../../documents/state-codec.js'
 import type { SqliteConnection, SqliteStatement } from '../sqlite.js'
 
 /** How many names are listed per transaction. Listing blocks both other writers and this process's event loop. */
@@ -26,7 +27,7 @@ const STATEMENTS = {
   deleteProcessSessions: 'DELETE FROM sessions WHERE process = ?',
 } as const
 
-export interface DocumentRow {
+interface DocumentRow {
   readonly name: string
   readonly state: string
 }
@@ -35,7 +36,7 @@ export interface DocumentRow {
 export class Tables {
   private readonly prepared: Partial<Record<keyof typeof STATEMENTS, SqliteStatement>> = {}
   /** The documents that this connection wrote last, by key. */
-  private readonly written = new BoundedMap<string, string>(MAX_CACHED_DOCUMENTS)
+  private readonly written = new BoundedMap<string, LockDocument>(MAX_CACHED_DOCUMENTS)
   /** The process id of each session that has been looked up and exists. */
   private readonly processes = new Map<string, string>()
 
@@ -51,13 +52,15 @@ export class Tables {
     this.processes.clear()
   }
 
-  getDocument(key: string): string | undefined {
-    return this.written.get(key) ?? (this.sql('get').get(key) as { state: string } | undefined)?.state
+  getDocument(key: string): LockDocument | undefined {
+    const written = this.written.get(key)
+    const row = written === undefined ? (this.sql('get').get(key) as DocumentRow | undefined) : undefined
+    return row === undefined ? written : splitDocument(row.state)
   }
 
   /** @param expiresAtMs when the document may be pruned, or null for never */
-  putDocument(key: string, document: string, expiresAtMs: number | null): void {
-    this.sql('put').run(key, document, expiresAtMs)
+  putDocument(key: string, document: LockDocument, expiresAtMs: number | null): void {
+    this.sql('put').run(key, joinDocument(document), expiresAtMs)
     this.written.set(key, document)
   }
 
@@ -74,9 +77,10 @@ export class Tables {
   }
 
   /** Returns the matching documents (see `DocumentBackend.list`) of the page that begins at a key, and the first key of the next page. */
-  listPage(start: string, marker: string): { rows: DocumentRow[]; next: string | undefined } {
+  listPage(start: string, marker: string): { rows: { name: string; document: LockDocument }[]; next: string | undefined } {
     const next = (this.sql('nextPageStart').get(start) as { name: string } | undefined)?.name
-    return { rows: this.sql('listPage').all(start, next ?? null, marker) as DocumentRow[], next }
+    const rows = this.sql('listPage').all(start, next ?? null, marker) as DocumentRow[]
+    return { rows: rows.map(({ name, state }) => ({ name, document: splitDocument(state) })), next }
   }
 
   /** Returns the id of a session's process, or undefined if the session has ended. */

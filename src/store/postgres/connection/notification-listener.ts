@@ -44,7 +44,7 @@ export class NotificationListener {
     this.connection = new ListenConnection(main, createSecond, hasListenUrl)
   }
 
-  get canNotify(): boolean {
+  get deliversMessages(): boolean {
     return !this.isPolling && this.connection.receivesNotifications !== false
   }
 

@@ -50,8 +50,8 @@ export class StoreConnections {
     return this.translateError(new Error(`no response for ${(unresponsiveMs / 1_000).toFixed(1)} s`))
   }
 
-  get canNotify(): boolean {
-    return this.notifications.canNotify
+  get deliversMessages(): boolean {
+    return this.notifications.deliversMessages
   }
 
   async listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {

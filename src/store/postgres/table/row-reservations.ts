@@ -31,7 +31,7 @@ export function buildReserveSql(table: string, isUnchanged: string, checkKeys: s
   const mayReplace = `g.owner = ${owner} OR "rankMs" < ${yieldsBeforeMs} OR ${untilMs} - ${NOW} NOT BETWEEN 0 AND ${RESERVATION_HORIZON_MS}`
   return `WITH given AS MATERIALIZED (
     SELECT * FROM json_to_recordset($1::text::json)
-      AS g (name text, "firstLineOnly" boolean, owner bigint, "rankMs" bigint, "yieldsBeforeMs" bigint, "durationMs" int)
+      AS g (name text, "holdersOnly" boolean, owner bigint, "rankMs" bigint, "yieldsBeforeMs" bigint, "durationMs" int)
     WHERE ${isUnchanged} ORDER BY name),
   won AS MATERIALIZED (
     SELECT g.*, ${NOW}::bigint + "durationMs" AS until_ms FROM given AS g,
@@ -40,7 +40,7 @@ export function buildReserveSql(table: string, isUnchanged: string, checkKeys: s
     UPDATE ${table} AS t SET number = number + 1, ends_ms = greatest(ends_ms, until_ms),
       state = split_part(left(state, -1), '${MARKER}', 1) || '${MARKER}' || concat_ws(',', until_ms, "yieldsBeforeMs", won.owner) || ']}'
     FROM won WHERE t.name = ANY (ARRAY(SELECT name FROM won)) AND t.name = won.name AND part = 0
-    RETURNING t.name, number, state, CASE WHEN NOT "firstLineOnly" THEN queue END AS queue)
+    RETURNING t.name, number, state, CASE WHEN NOT "holdersOnly" THEN queue END AS queue)
   SELECT NULL AS name, ${NOW}::text AS number, count(*)::text AS state, ${COMMIT_DURABLY} AS queue, NULL AS checked FROM put UNION ALL
   SELECT g.name, number::text, state, queue, CASE WHEN queue IS NOT NULL THEN ${checkKeys} END
   FROM given AS g LEFT JOIN put ON put.name = g.name WHERE EXISTS (SELECT FROM ${table} WHERE name = g.name AND part = 0 OFFSET 0)`

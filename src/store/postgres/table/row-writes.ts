@@ -59,7 +59,8 @@ export function buildWriteStatements(table: string, isUnchanged: string): WriteS
 export function encodeWrites(writes: readonly RowWrite[], versionStep: number): [statement: keyof WriteStatements, SqlParameters] {
   const [write] = writes
   if (write !== undefined && writes.length === 1 && write.messages.length === 0) {
-    const { key, expectedVersion, state, isNew, freeAtMs, queue = QUEUE_UNCHANGED, expiresAtMs, writeDeadlineMs, newToken } = write
+    const { key, expectedVersion, isNew, freeAtMs, expiresAtMs, writeDeadlineMs, newToken } = write
+    const { state, queue = QUEUE_UNCHANGED } = write.document
     const common = [key, `${versionStep}`, state, queue, `${expiresAtMs}`, `${writeDeadlineMs}`]
     if (freeAtMs !== undefined) {
       const grant = [...common, `${freeAtMs}`, `${newToken}`]
@@ -87,11 +88,12 @@ export function decodeWriteResult([write]: readonly RowWrite[], row: PostgresRow
 
 /** A missing member is NULL for the server. JSON cannot represent Infinity as a number. */
 function toRecord(write: RowWrite): object {
-  const { queue = QUEUE_UNCHANGED, expiresAtMs, writeDeadlineMs, messages } = write
+  const { state, queue = QUEUE_UNCHANGED } = write.document
+  const { expiresAtMs, writeDeadlineMs, messages } = write
   return {
     name: write.key,
     number: write.expectedVersion,
-    state: write.state,
+    state,
     queue: queue ?? undefined,
     ends_ms: Number.isFinite(expiresAtMs) ? expiresAtMs : 'Infinity',
     until_ms: Number.isFinite(writeDeadlineMs) ? writeDeadlineMs : 'Infinity',

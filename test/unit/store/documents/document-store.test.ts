@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest'
-import type { BackendListener, DocumentSnapshot, DocumentUpdate } from '../../../../src/store/documents/backend.js'
+import type { BackendListener, DocumentSnapshot, DocumentUpdate, OperationBatch } from '../../../../src/store/documents/backend.js'
 import { MAX_BATCH_SIZE } from '../../../../src/store/documents/operation-batcher.js'
 import { decodeState, encodeState } from '../../../../src/store/documents/state-codec.js'
 import { type ClaimRequest, StoreFailure } from '../../../../src/store/store.js'
@@ -279,8 +279,8 @@ test('a lock with 10,000 holders and waiters rejects only new waiters', async ()
   const { store, backend } = documents
   await subscribe('a')
   for (const id of ['a.holder', 'a.waiter']) await store.acquire(claim(id))
-  const document = backend.documents.get('k') as string
-  const nowMs = Number.parseFloat(document)
+  const document = backend.documents.get('k')!
+  const nowMs = Number.parseFloat(document.state)
   const state = decodeState(document, nowMs)
   state.queue = state.queue.flatMap((waiter) =>
     Array.from({ length: 9_998 }, (_, i) => ({ ...waiter, claim: { ...waiter.claim, id: `a.${i}` } })),
@@ -296,23 +296,29 @@ test('a lock with 10,000 holders and waiters rejects only new waiters', async ()
 })
 
 describe('concurrent operations on one lock', () => {
+  let onRetry: ((batch: OperationBatch) => void) | undefined
   let updates: DocumentUpdate<unknown>[]
   let isGuarded: boolean
 
   /** Applies updates asynchronously, and rejects documents that contain a certain value. */
   class DeferringBackend extends MemoryBackend {
+    readonly isValueError = () => true
+
     override async update<Result>(
       name: string,
       apply: (snapshot: DocumentSnapshot) => DocumentUpdate<Result>,
-      firstLineOnly = false,
+      batch: OperationBatch,
     ): Promise<Result> {
       await undefined
+      batch.collect()
+      onRetry?.(batch)
+      const holdersOnly = batch.renewalCount === batch.size
       return super.update(name, (snapshot) => {
-        const [firstLine, queue] = snapshot.document?.split('\n') ?? []
-        const update = apply({ ...snapshot, isGuarded, document: firstLineOnly ? firstLine : snapshot.document })
-        if (update.document?.includes('invalid')) throw new StoreFailure('refused', 'invalid value')
+        const { document } = snapshot
+        const update = apply({ ...snapshot, isGuarded, document: holdersOnly && document ? { state: document.state } : document })
+        if (update.document?.queue?.includes('invalid')) throw new StoreFailure('refused', 'invalid value')
         updates.push(update)
-        return firstLineOnly && update.document && queue ? { ...update, document: `${update.document}\n${queue}` } : update
+        return holdersOnly && update.document ? { ...update, document: { ...update.document, queue: document?.queue } } : update
       })
     }
   }
@@ -321,6 +327,7 @@ describe('concurrent operations on one lock', () => {
 
   beforeEach(async () => {
     updates = []
+    onRetry = undefined
     isGuarded = false
     documents = openDocumentStore(DeferringBackend)
     await subscribe('a')
@@ -341,7 +348,18 @@ describe('concurrent operations on one lock', () => {
     await store.acquire(claim('a.1'))
     await Promise.all([store.renew('k', 'a.0', 90_000), store.acquire(claim('a.2')), store.renew('k', 'a.0', 99_000)])
     expect(await getWaiterIds()).toEqual(['a.1', 'a.2'])
-    expect(updates).toHaveLength(3)
+    expect(updates).toHaveLength(2)
+  })
+
+  test('join an update that is being retried, and are applied once', async () => {
+    let later: Promise<number> | undefined
+    onRetry = (batch) => {
+      later ??= documents.store.forceRelease('k')
+      batch.collect()
+    }
+    await documents.store.acquire(claim('a.1'))
+    expect([await later, updates[0]?.result]).toMatchObject([1, [{ status: 'waiting' }, 1]])
+    expect(await documents.store.renew('k', 'a.1', 1_000)).toMatchObject({ status: 'held' })
   })
 
   test.each([

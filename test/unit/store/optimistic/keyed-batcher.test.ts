@@ -4,11 +4,11 @@ import { flushPromises } from '../../../support/store/fake-store.js'
 
 function setUp() {
   const batches: { keys: string[]; keepOnly(keys: readonly string[]): void; finish(): void }[] = []
-  const batcher = new KeyedBatcher<void>(
-    (batch, keepOnly) => new Promise((finish) => batches.push({ keys: batch.map(([key]) => key), keepOnly, finish })),
+  const batcher = new KeyedBatcher<{ key: string }>(
+    (batch, keepOnly) => new Promise((finish) => batches.push({ keys: batch.map(({ key }) => key), keepOnly, finish })),
   )
   const add = async (...keys: string[]) => {
-    for (const key of keys) batcher.add(key)
+    for (const key of keys) batcher.add({ key })
     await flushPromises()
   }
   return { batches, add, getKeys: () => batches.map(({ keys }) => keys.join()) }
@@ -28,7 +28,7 @@ test('a batch that pauses delays only its unfinished keys', async () => {
   expect(getKeys()).toEqual(['stuck,done', 'slow'])
 
   batches[0]?.keepOnly(['stuck'])
-  await add('done')
+  await flushPromises()
   expect(getKeys().slice(2)).toEqual(['done,other'])
 
   // `done` now belongs to another batch, so the end of the first one must not free it.
