@@ -4,7 +4,6 @@ import { checkObject, checkWellFormed, readOption } from '../checks.js'
 import { LockOptionError } from '../errors.js'
 import type { Warnings } from '../warnings.js'
 import { adaptStore } from './deprecated-names.js'
-import { fileProvider } from './file/provider.js'
 import { type ClientDetector, findMissingStoreMethod, toUrlText } from './misplaced-options.js'
 import { type MongodbStoreOptions, mongodbProvider } from './mongodb/provider.js'
 import { type MysqlStoreOptions, mysqlProvider } from './mysql/provider.js'
@@ -12,11 +11,12 @@ import { type PostgresStoreOptions, postgresProvider } from './postgres/provider
 import type { CommonStoreOptions, StoreProvider, SupportedSources } from './provider.js'
 import type { RedisOptions } from './redis/options/redis-options.js'
 import { redisProvider } from './redis/provider.js'
+import { sqliteProvider } from './sqlite/provider.js'
 import type { LockStore } from './store.js'
 import { explainUnsupportedClient } from './unsupported-clients.js'
 
 /** Redis is last, because it is the default. */
-const BUILT_IN = [fileProvider, postgresProvider, mysqlProvider, mongodbProvider, redisProvider] as const
+const BUILT_IN = [sqliteProvider, postgresProvider, mysqlProvider, mongodbProvider, redisProvider] as const
 export const PROVIDERS: readonly StoreProvider[] = BUILT_IN
 export type BuiltInProvider = (typeof BUILT_IN)[number]
 

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { createDashboard } from '../../src/dashboard/index.js'
-import { openDatabase } from '../../src/store/file/sqlite.js'
+import { openDatabase } from '../../src/store/sqlite/driver.js'
 import { send, useHttpServer } from '../support/dashboard/http.js'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { useLocksmiths } from '../support/locksmiths.js'

@@ -4,10 +4,10 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { beforeEach, onTestFinished, vi } from 'vitest'
 import { WaitTimeouts } from '../../src/acquire/wait-timeouts.js'
 import type { HeldLock } from '../../src/index.js'
-import { DocumentStore } from '../../src/store/documents/document-store.js'
-import { FileBackend } from '../../src/store/file/file-backend.js'
+import { DocumentStore } from '../../src/store/engine/documents/document-store.js'
+import { BackendCaller } from '../../src/store/engine/records/backend-caller.js'
 import { ReconnectingConnection } from '../../src/store/postgres/connection/reconnecting-connection.js'
-import { BackendCaller } from '../../src/store/records/backend-caller.js'
+import { SqliteBackend } from '../../src/store/sqlite/sqlite-backend.js'
 import { type Clock, hrtimeClock, memoryClock, systemClock } from '../../src/util/time/clock.js'
 import { until } from './util/until.js'
 
@@ -40,8 +40,8 @@ export async function skipAhead(ms: number): Promise<void> {
   // Some tests skip ahead while the server does not respond.
   for (let polls = 0; inFlight > 0 && polls < 1_000; polls++) await delay(1)
   // The SQLite store converts its times to the real monotonic clock.
-  const { toLocalTime } = FileBackend.prototype
-  FileBackend.prototype.toLocalTime = function (timeMs) {
+  const { toLocalTime } = SqliteBackend.prototype
+  SqliteBackend.prototype.toLocalTime = function (timeMs) {
     return toLocalTime.call(this, timeMs) + ms
   }
   // The store's clock is now behind, so a lease seems longer than requested. Count it from the request, as the Redis store does.

@@ -29,11 +29,11 @@ const LAYERS: readonly (readonly string[])[] = [
   ['store/redis/'],
   ['store/redis/options/'],
   ['store/redis/clients/'],
-  ['store/file/', 'store/postgres/', 'store/mysql/', 'store/mongodb/', 'store/memory/', 'store/index.ts'],
-  ['store/records/'],
-  ['store/optimistic/'],
-  ['store/documents/'],
-  ['store/rules/'],
+  ['store/sqlite/', 'store/postgres/', 'store/mysql/', 'store/mongodb/', 'store/memory/', 'store/index.ts'],
+  ['store/engine/records/'],
+  ['store/engine/optimistic/'],
+  ['store/engine/documents/'],
+  ['store/engine/rules/'],
   // The store interface and shared store code.
   ['store/'],
   // Available to all layers.
@@ -61,12 +61,11 @@ const SHARED_INTERNALS = [
 
 /** The core reaches the stores only through `store/factory.ts`. */
 const CORE = ['acquire/', 'lease/', 'locks/', 'locksmith/', 'options/']
-const SHARED_BY_STORES = ['documents', 'optimistic', 'records', 'rules']
 
 /** Returns the directory of the store that a file belongs to. */
 function getStore(path: string): string | undefined {
   const [, store] = /^store\/(\w+)\//.exec(path) ?? []
-  return SHARED_BY_STORES.includes(store as string) ? undefined : store
+  return store === 'engine' ? undefined : store
 }
 
 /** Files that only one directory may import. */
@@ -177,7 +176,7 @@ describe('the check detects', () => {
     'store/redis/redis-store.ts': [],
     'store/redis/scripts.generated.ts': [],
     'store/redis/clients/index.ts': [],
-    'store/file/url.ts': [],
+    'store/sqlite/url.ts': [],
     'locks/mutex.ts': [],
     'testing/index.ts': [],
     'dashboard/index.ts': [],
@@ -193,8 +192,8 @@ describe('the check detects', () => {
     ['store/redis/redis-store.ts', 'locksmith/locksmith.ts'],
     ['errors.ts', 'store/redis/redis-store.ts'],
     ['errors.ts', 'store/store.ts'],
-    ['locks/mutex.ts', 'store/file/url.ts'],
-    ['store/redis/redis-store.ts', 'store/file/url.ts'],
+    ['locks/mutex.ts', 'store/sqlite/url.ts'],
+    ['store/redis/redis-store.ts', 'store/sqlite/url.ts'],
     ['locksmith/locksmith.ts', 'store/redis/scripts.generated.ts'],
     ['testing/index.ts', 'locksmith/locksmith.ts'],
     ['testing/index.ts', 'util/time/clock.ts'],

@@ -1,4 +1,4 @@
-/** The in-process store. It adds a clock, a map of locks and session listeners to the state machine in `../rules/`. */
+/** The in-process store. It adds a clock, a map of locks and session listeners to the state machine in `../engine/rules/`. */
 
 import { checkDuration, checkObject, readOption, rejectUnknownOptions } from '../../checks.js'
 import { LockOptionError } from '../../errors.js'
@@ -7,8 +7,8 @@ import { getSessionId } from '../../util/claim-id.js'
 import { type Clock, memoryClock } from '../../util/time/clock.js'
 import { wallMs } from '../../util/time/native-timers.js'
 import { addDeprecatedReplyFields, builtinStores, defineDeprecatedNames, normalizeRequest } from '../deprecated-names.js'
-import { createLockState } from '../rules/lock-state.js'
-import { LockStateMachine, type RulesContext } from '../rules/lock-state-machine.js'
+import { createSharedState } from '../engine/rules/lock-state.js'
+import { LockStateMachine, type RulesContext } from '../engine/rules/lock-state-machine.js'
 import {
   ALL_CAPABILITIES,
   type ClaimReply,
@@ -119,7 +119,7 @@ export class MemoryStore implements LockStore {
     rejectMinReplicas(request.minReplicas)
     let lock = this.locks.get(request.name)
     if (!lock) {
-      lock = new LockStateMachine(request.name, createLockState(), this.context)
+      lock = new LockStateMachine(request.name, createSharedState(), this.context)
       this.locks.set(request.name, lock)
     }
     const reply = addDeprecatedReplyFields(lock.acquire(normalizeRequest(request), nowMs))
@@ -138,7 +138,7 @@ export class MemoryStore implements LockStore {
     const nowMs = this.begin()
     let lock = this.locks.get(name)
     if (!lock && options.withdraw) {
-      lock = new LockStateMachine(name, createLockState(), this.context)
+      lock = new LockStateMachine(name, createSharedState(), this.context)
       this.locks.set(name, lock)
     }
     return lock?.release(id, options, nowMs) ?? { status: 'absent' }

@@ -1,8 +1,8 @@
 /** Keeps records in a collection. Every command states its own concerns, so that a grant survives a crash and a failover. */
 
-import type { DocumentStoreTimings } from '../documents/document-store.js'
-import type { BuiltInBackend, GuardBackend, RecordReservation, RecordWrite, StoredRecord } from '../records/backend.js'
-import { openRecordStore } from '../records/record-engine.js'
+import type { DocumentStoreTimings } from '../engine/documents/document-store.js'
+import type { BuiltInBackend, GuardBackend, RecordReservation, RecordWrite, StoredRecord } from '../engine/records/backend.js'
+import { openRecordStore } from '../engine/records/record-engine.js'
 import { type LockStore, StoreFailure } from '../store.js'
 import type { CommandRunner, Reply } from './client.js'
 import { BAD_VALUE, DUPLICATE_KEY, translateMongodbError } from './failures.js'

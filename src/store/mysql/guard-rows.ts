@@ -1,8 +1,8 @@
 /** The store's side of `guard()`: creates, probes and revokes the rows that transactions lock, many with each statement. */
 
 import { toCommitKey } from '../commit-key.js'
-import type { GuardBackend } from '../records/backend.js'
-import { RETENTION_MS } from '../records/record-codec.js'
+import type { GuardBackend } from '../engine/records/backend.js'
+import { RETENTION_MS } from '../engine/records/record-codec.js'
 import { StoreFailure } from '../store.js'
 import { coalesce } from './coalesce.js'
 import type { MysqlConnection, MysqlRow } from './connection.js'

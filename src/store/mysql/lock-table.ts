@@ -3,7 +3,7 @@
  * character set affects.
  */
 
-import type { RecordWrite } from '../records/backend.js'
+import type { RecordWrite } from '../engine/records/backend.js'
 import type { StoreFailure } from '../store.js'
 import type { MysqlConnection, MysqlRow } from './connection.js'
 import { buildCreateSql, isConflict, NO_SUCH_TABLE } from './failures.js'

@@ -1,8 +1,8 @@
 /** Keeps records in an InnoDB table. */
 
-import type { DocumentStoreTimings } from '../documents/document-store.js'
-import type { BuiltInBackend, GuardBackend, RecordReservation, RecordWrite, StoredRecord } from '../records/backend.js'
-import { openRecordStore } from '../records/record-engine.js'
+import type { DocumentStoreTimings } from '../engine/documents/document-store.js'
+import type { BuiltInBackend, GuardBackend, RecordReservation, RecordWrite, StoredRecord } from '../engine/records/backend.js'
+import { openRecordStore } from '../engine/records/record-engine.js'
 import type { LockStore } from '../store.js'
 import { coalesce } from './coalesce.js'
 import { MysqlConnection, type MysqlRow } from './connection.js'

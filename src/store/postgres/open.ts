@@ -1,7 +1,7 @@
 /** Creates the PostgreSQL store for a `postgres://` URL or a driver's client. */
 
 import { systemClock } from '../../util/time/clock.js'
-import { DocumentStore, type DocumentStoreTimings } from '../documents/document-store.js'
+import { DocumentStore, type DocumentStoreTimings } from '../engine/documents/document-store.js'
 import type { LockStore } from '../store.js'
 import type { PostgresSettings } from './connection/store-connections.js'
 import { PostgresBackend } from './postgres-backend.js'

@@ -1,6 +1,6 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { MemoryStore } from '../../../src/memory.js'
-import { openFileStore } from '../../../src/store/file/open.js'
+import { openSqliteStore } from '../../../src/store/sqlite/open.js'
 import { HANDOFF_TOKENS, type LockStore } from '../../../src/store/store.js'
 import { processWarnings } from '../../../src/warnings.js'
 import { createTempDir } from '../../support/file/temp-dir.js'
@@ -23,7 +23,7 @@ async function grantAhead(store: LockStore, ttlMs = 600_000): Promise<number> {
 
 describe.each<[string, () => Promise<LockStore>]>([
   ['memory', async () => new MemoryStore()],
-  ['SQLite', async () => openFileStore(createTempDir(), '', processWarnings)],
+  ['SQLite', async () => openSqliteStore(createTempDir(), '', processWarnings)],
   ['PostgreSQL', async () => openPostgres((await postgres.createDatabase()).url())],
 ])('%s', (_, open) => {
   test.each(['a forced release', 'a steal', 'an expiry'])('skips the tokens after %s', async (cause) => {

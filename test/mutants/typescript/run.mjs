@@ -16,11 +16,11 @@ const CORE = [
   'src/lease/',
   'src/locks/',
   'src/locksmith/',
-  'src/store/documents/',
+  'src/store/engine/documents/',
   'src/store/memory/',
   'src/store/redis/quorum/vote-tally.ts',
   'src/store/redis/protocol/replies.ts',
-  'src/store/rules/',
+  'src/store/engine/rules/',
   'src/util/',
 ]
 

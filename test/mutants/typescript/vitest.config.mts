@@ -26,7 +26,7 @@ export default defineConfig({
       'test/api/locksmith/{once-results,reentrant-concurrent,web-locks/*}.ci.test.ts',
     ],
     // Stryker runs tests in threads, where changing HOME does not affect `os.homedir()`.
-    exclude: ['test/unit/store/file/url.test.ts'],
+    exclude: ['test/unit/store/sqlite/url.test.ts'],
     globalSetup: './test/support/global-setup.ts',
     isolate: false,
     setupFiles: './test/support/reset-modules.ts',

@@ -3,7 +3,7 @@
  * name here, and a method that has the same effect.
  */
 
-import type { ReservationRequest } from '../../../src/store/optimistic/contention.js'
+import type { ReservationRequest } from '../../../src/store/engine/optimistic/contention.js'
 import type { PostgresSettings } from '../../../src/store/postgres/connection/store-connections.js'
 import type {
   ConnectFunction,

@@ -1,6 +1,6 @@
 /** A database behind a `RecordBackend`, whose waiters poll. As `mysql`, a store has one connection. As `mongodb`, it has a pool. */
 
-import type { BuiltInBackend, GuardBackend, RecordReservation, RecordWrite } from '../../../src/store/records/backend.js'
+import type { BuiltInBackend, GuardBackend, RecordReservation, RecordWrite } from '../../../src/store/engine/records/backend.js'
 import type { LockStore } from '../../../src/store/store.js'
 import { atomically, Connection, type Link, type Steps } from '../world/network.js'
 import type { Package } from '../world/package.js'

@@ -83,7 +83,7 @@ export function loadPackage(dist: string, transform = (code: string) => code): P
     return modules.get(path)?.exports
   }
   World.current = new SimulatedProcess(new World(new Dice(0), false), 0, 1)
-  const files = ['index.js', 'fence/index.js', 'store/index.js', 'store/postgres/open.js', 'store/records/record-engine.js']
+  const files = ['index.js', 'fence/index.js', 'store/index.js', 'store/postgres/open.js', 'store/engine/records/record-engine.js']
   const loaded = Object.assign({}, ...files.map((file) => load(resolve(dist, file))))
   separateByProcess(loaded.openRecordStore({}, '').clock)
   return loaded

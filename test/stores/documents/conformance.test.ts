@@ -1,6 +1,6 @@
 import { AssertionError } from 'node:assert'
 import { expect, test } from 'vitest'
-import { DocumentStore } from '../../../src/store/documents/document-store.js'
+import { DocumentStore } from '../../../src/store/engine/documents/document-store.js'
 import { documentSuite } from '../../support/store/document-suite.js'
 import { testCases } from '../../support/store/store-cases.js'
 import { BROKEN_PROCESS_EXITS } from '../../testing/broken-process-exits.js'

@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { describe } from 'vitest'
-import { DocumentStore } from '../../../src/store/documents/document-store.js'
+import { DocumentStore } from '../../../src/store/engine/documents/document-store.js'
 import type { LockStore } from '../../../src/store/store.js'
 import { ON_ALL_STORES, THIRD_RELEASE, unpackRelease } from '../../support/released.js'
 import { documentSuite } from '../../support/store/document-suite.js'

@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module'
 import pg from 'pg'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { Contender } from '../../../src/store/optimistic/contention.js'
+import { Contender } from '../../../src/store/engine/optimistic/contention.js'
 import { LockTable } from '../../../src/store/postgres/table/lock-table.js'
 import { SERVER_TIME_SQL } from '../../../src/store/postgres/table/row-writes.js'
 import { ContentionFailure } from '../../../src/store/store.js'

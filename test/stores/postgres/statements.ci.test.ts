@@ -1,7 +1,7 @@
 import pg from 'pg'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
-import { ServerClock } from '../../../src/store/optimistic/server-clock.js'
+import { ServerClock } from '../../../src/store/engine/optimistic/server-clock.js'
 import { systemClock } from '../../../src/util/time/clock.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { type TestDatabase, usePostgres } from '../../support/servers/postgres.js'

@@ -1,7 +1,7 @@
 import { appendFileSync, statSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
-import { DatabaseMutex, getClaimant, MUTEX_FILE } from '../../../src/store/file/database/database-mutex.js'
+import { DatabaseMutex, getClaimant, MUTEX_FILE } from '../../../src/store/sqlite/database/database-mutex.js'
 import { createTempDir } from '../../support/file/temp-dir.js'
 
 let dir: string

@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
-import { FileBackend } from '../../../src/store/file/file-backend.js'
+import { SqliteBackend } from '../../../src/store/sqlite/sqlite-backend.js'
 import { spawnLockWorkers, useFileLocksmiths } from '../../support/file/locks.js'
 import { RemoteDatabase } from '../../support/file/remote-database.js'
 import { createTempDir } from '../../support/file/temp-dir.js'
@@ -50,7 +50,7 @@ test('keeps the files of a killed process until the removal of its sessions is c
     (await other.read("SELECT session FROM sessions WHERE session != ''")).map(({ session }) => session as string)
   const sessions = await readSessions()
   const snapshots: object[] = []
-  const engine = new FileBackend(
+  const engine = new SqliteBackend(
     dir,
     '',
     async () => void snapshots.push({ sessions: await readSessions(), files: listRemainingFiles() }),

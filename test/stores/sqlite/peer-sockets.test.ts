@@ -3,7 +3,7 @@ import { mkdirSync } from 'node:fs'
 import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
-import { PeerSockets } from '../../../src/store/file/peers/peer-sockets.js'
+import { PeerSockets } from '../../../src/store/sqlite/peers/peer-sockets.js'
 import { createTempDir } from '../../support/file/temp-dir.js'
 
 /** Messages that a process sends to its peers just before it exits. */

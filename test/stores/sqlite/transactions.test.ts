@@ -1,11 +1,11 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { FileBackend } from '../../../src/store/file/file-backend.js'
+import { SqliteBackend } from '../../../src/store/sqlite/sqlite-backend.js'
 import { createTempDir } from '../../support/file/temp-dir.js'
 
 /** Shared transactions, and the rows that a connection caches between transactions. */
 
-function open(dir: string): FileBackend {
-  const backend = new FileBackend(
+function open(dir: string): SqliteBackend {
+  const backend = new SqliteBackend(
     dir,
     '',
     async () => {},
@@ -27,7 +27,7 @@ const noop = () => {}
 const LISTENER = { onMessage: noop, onRestored: noop, onDisconnected: noop, onWarning: noop }
 
 /** Appends to a document, and resolves to the new document. */
-function append(backend: FileBackend, text: string): Promise<string> {
+function append(backend: SqliteBackend, text: string): Promise<string> {
   return backend.update('k', ({ document }) => {
     const state = (document?.state ?? '') + text
     return { ...UPDATE, document: { state }, result: state }

@@ -1,9 +1,9 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { DocumentStore } from '../../../src/store/documents/document-store.js'
-import { type DirectoryKind, prepareDirectory } from '../../../src/store/file/directory/directory.js'
-import { FileBackend } from '../../../src/store/file/file-backend.js'
+import { DocumentStore } from '../../../src/store/engine/documents/document-store.js'
+import { type DirectoryKind, prepareDirectory } from '../../../src/store/sqlite/directory/directory.js'
+import { SqliteBackend } from '../../../src/store/sqlite/sqlite-backend.js'
 import { storeConformance } from '../../../src/testing/index.js'
 import { hrtimeClock } from '../../../src/util/time/clock.js'
 import { processWarnings } from '../../../src/warnings.js'
@@ -16,7 +16,7 @@ export function openStoreAs(kind: DirectoryKind, dir: string, times = TEST_TIMIN
     prepareDirectory(dir, processWarnings)
     return kind
   }
-  return new DocumentStore((onSessionsEnded) => new FileBackend(dir, '', onSessionsEnded, prepare), hrtimeClock, times)
+  return new DocumentStore((onSessionsEnded) => new SqliteBackend(dir, '', onSessionsEnded, prepare), hrtimeClock, times)
 }
 
 /** The conformance suite for a directory of this kind. Omits the clock-skew and out-of-memory cases, which need a server. */

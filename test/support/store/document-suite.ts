@@ -1,4 +1,4 @@
-import type { SessionExitHandler } from '../../../src/store/documents/backend.js'
+import type { SessionExitHandler } from '../../../src/store/engine/documents/backend.js'
 import type { LockStore } from '../../../src/store/store.js'
 import type { ConformanceCase } from '../../../src/testing/conformance/case.js'
 import { storeConformance } from '../../../src/testing/conformance/store/suite.js'

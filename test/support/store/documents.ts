@@ -1,5 +1,5 @@
-import type { SessionExitHandler } from '../../../src/store/documents/backend.js'
-import { DocumentStore } from '../../../src/store/documents/document-store.js'
+import type { SessionExitHandler } from '../../../src/store/engine/documents/backend.js'
+import { DocumentStore } from '../../../src/store/engine/documents/document-store.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { MemoryBackend } from './memory-backend.js'
 

@@ -6,7 +6,7 @@ import type {
   LockDocument,
   OperationBatch,
   SessionExitHandler,
-} from '../../../src/store/documents/backend.js'
+} from '../../../src/store/engine/documents/backend.js'
 import type { StoreFilter } from '../../../src/store/store.js'
 import type { Clock } from '../../../src/util/time/clock.js'
 

@@ -6,9 +6,9 @@ import type {
   DocumentUpdate,
   OperationBatch,
   SessionExitHandler,
-} from '../../../src/store/documents/backend.js'
-import type { DocumentStore, DocumentStoreTimings } from '../../../src/store/documents/document-store.js'
-import { joinDocument, splitDocument } from '../../../src/store/documents/state-codec.js'
+} from '../../../src/store/engine/documents/backend.js'
+import type { DocumentStore, DocumentStoreTimings } from '../../../src/store/engine/documents/document-store.js'
+import { joinDocument, splitDocument } from '../../../src/store/engine/documents/state-codec.js'
 import type { ClaimRequest, LockStore, SessionListener, StoreFilter } from '../../../src/store/store.js'
 import type { Clock } from '../../../src/util/time/clock.js'
 
@@ -73,8 +73,7 @@ function toTextMethods(backend: DocumentBackend) {
 
 /** Adds the members that the fourth and fifth releases expect of a backend. */
 export function addReleasedMembers(backend: DocumentBackend): DocumentBackend {
-  return Object.assign(Object.create(backend), {
-    ...toTextMethods(backend),
+  return Object.assign(Object.create(backend), toTextMethods(backend), {
     canNotify: backend.deliversMessages,
     maxClockLagMs: 0,
     detectsProcessExit: backend.exits !== undefined,

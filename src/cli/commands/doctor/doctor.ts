@@ -10,12 +10,12 @@ import { UsageError } from '../../args/usage.js'
 import { type CliResult, EXIT } from '../../output/cli-result.js'
 import { createStyler, escapeMultiline, type TextStyle, toSafeJson } from '../../output/table.js'
 import { getTerminalInfo } from '../../output/terminal.js'
-import { checkDirectory } from './file/missing-store.js'
 import { type Finding, warning } from './finding.js'
 import { checkMongodb } from './mongodb/checks.js'
 import { checkMysql } from './mysql/checks.js'
 import { checkPostgres } from './postgres/checks.js'
 import { checkRedis } from './redis/checks.js'
+import { checkDirectory } from './sqlite/missing-store.js'
 
 type StoreCheck<Settings> = (locksmith: Locksmith, settings: Settings, options: LocksmithOptions) => Promise<Finding[]>
 

@@ -1,6 +1,6 @@
 /** The connections of one PostgreSQL store: sets them up, runs statements, receives notifications, and tracks the server's health. */
 
-import type { BackendListener } from '../../documents/backend.js'
+import type { BackendListener } from '../../engine/documents/backend.js'
 import { StoreFailure } from '../../store.js'
 import type { ConnectFunction, DriverConnection, PostgresDriver, PostgresRow, SqlParameters } from '../drivers/driver-connection.js'
 import { isRestrictionError, translatePostgresError } from '../failures.js'

@@ -5,7 +5,7 @@
 
 import { randomInt } from 'node:crypto'
 import { systemClock } from '../../../util/time/clock.js'
-import type { Connections } from '../../rules/lock-state.js'
+import type { Connections } from '../../engine/rules/lock-state.js'
 import { StoreFailure } from '../../store.js'
 
 /** A key is a negative number of 15 digits at the end of a waiter's entry. A match in metadata only causes a needless check. */

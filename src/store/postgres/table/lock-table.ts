@@ -1,6 +1,6 @@
 /** The SQL statements that read and write the PostgreSQL lock table. */
 
-import { MARKER_SEARCH_LENGTH } from '../../documents/backend.js'
+import { MARKER_SEARCH_LENGTH } from '../../engine/documents/backend.js'
 import type { PostgresRow } from '../drivers/driver-connection.js'
 import { CHECK_KEYS_SQL } from './connection-keys.js'
 import { quoteLiteral } from './quote.js'

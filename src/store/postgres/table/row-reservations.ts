@@ -1,9 +1,9 @@
 /**
- * Stores a reservation (see `../../optimistic/contention.ts`) as the last member of the JSON in the column `state`:
+ * Stores a reservation (see `../../engine/optimistic/contention.ts`) as the last member of the JSON in the column `state`:
  * `"reserved":[untilMs,yieldsBeforeMs,owner]`. Older versions ignore the member, and drop it when they write.
  */
 
-import { RESERVATION_HORIZON_MS } from '../../optimistic/contention.js'
+import { RESERVATION_HORIZON_MS } from '../../engine/optimistic/contention.js'
 import { COMMIT_DURABLY, SERVER_TIME_SQL as NOW } from './row-writes.js'
 
 /** Occurs nowhere else, because JSON escapes the quotes in user-supplied strings. */

@@ -1,6 +1,6 @@
 /** Checks that row-level security hides none of a locksmith's rows, because a hidden row would look like a free lock. */
 
-import { toKey } from '../../documents/keys.js'
+import { toKey } from '../../engine/documents/keys.js'
 import { StoreFailure } from '../../store.js'
 import type { DriverConnection } from '../drivers/driver-connection.js'
 import { getColumn } from './lock-table.js'

@@ -3,7 +3,7 @@
  * The server initializes every node of a plan for each execution, so a small statement takes a fraction of the time.
  */
 
-import type { RowWrite } from '../../optimistic/row-storage.js'
+import type { RowWrite } from '../../engine/optimistic/row-storage.js'
 import type { PostgresRow, SqlParameters } from '../drivers/driver-connection.js'
 
 /** The server's time, in milliseconds since the Unix epoch. Unlike `extract()`, `date_part()` avoids the slow type `numeric`. */

@@ -1,0 +1,413 @@
+/**
+ * The store for any backend that updates one document per lock atomically. Each operation decodes the state of a
+ * lock, applies the state machine in `../rules/`, and writes the state back.
+ */
+
+import { forEachYielding, TickBudget, yieldToEventLoop } from '../../../util/async/yielding.js'
+import { getSessionId } from '../../../util/claim-id.js'
+import type { Clock } from '../../../util/time/clock.js'
+import {
+  ALL_CAPABILITIES,
+  type ClaimReply,
+  type ClaimRequest,
+  closedFailure,
+  type DowngradeReply,
+  type HolderUpdate,
+  type LockStore,
+  type OwnerBinding,
+  type ReleaseOptions,
+  type ReleaseReply,
+  type RenewReply,
+  rejectMinReplicas,
+  type SessionListener,
+  StoreFailure,
+  type StoreFilter,
+  type StoreSnapshot,
+  VERIFY_TTL_MS,
+} from '../../store.js'
+import { toTokenTimeUs } from '../../token-time.js'
+import { getMaxHandoffToken, type HolderEntry, type SharedState } from '../rules/lock-state.js'
+import { LockStateMachine, type RulesContext } from '../rules/lock-state-machine.js'
+import type { DocumentBackend, DocumentPage, DocumentSnapshot, DocumentUpdate, SessionExitHandler, SessionMessage } from './backend.js'
+import { getBlockerNotifications, getHolderSessions, getPredecessorSessions } from './blockers.js'
+import { GuardPoller } from './guard-poller.js'
+import { getLeaseEndNotification } from './lease-end.js'
+import { LocalTimes } from './local-times.js'
+import { decodeNotification, encodeNotification, type SessionNotification } from './notification-codec.js'
+import { OperationBatcher } from './operation-batcher.js'
+import { decodeState, encodeState, getEndTimesMs, getListCodecs, HELD_MARKER, isClockCritical, mentionsSession } from './state-codec.js'
+
+/** See `MemoryStoreOptions`, which has the same members. */
+export interface DocumentStoreTimings {
+  readonly claimWindowMs: number
+  readonly checkEveryMs: number
+  readonly waiterLifeMs: number
+}
+
+/** The poll interval if the backend cannot deliver notifications. */
+const FALLBACK_POLL_MS = 200
+/** See {@link RulesContext.maxPollMultiplier}. */
+const MAX_POLL_MULTIPLIER = 15
+/** Every update rewrites the whole document, which has about 2 MB with this many holders and waiters. */
+const MAX_CLAIMS = 10_000
+const NO_SESSIONS: ReadonlySet<string> = new Set()
+
+/** An operation on the state of one lock. */
+type Operation<Result> = (lock: LockStateMachine, nowMs: number, state: SharedState, snapshot: DocumentSnapshot) => Result
+type DocumentEntry = DocumentPage['entries'][number]
+
+export class DocumentStore implements LockStore {
+  readonly capabilities = ALL_CAPABILITIES
+  readonly claimWindowMs: number
+  readonly detectsProcessExit: boolean
+  readonly guardRow: LockStore['guardRow']
+  readonly load: LockStore['load']
+  hasAnswered = false
+  private readonly backend: DocumentBackend
+  private readonly batcher: OperationBatcher<Operation<unknown>>
+  private readonly localTimes: LocalTimes
+  private readonly guardPoller: GuardPoller
+  private readonly listeners = new Map<string, SessionListener>()
+  private readonly tickBudget = new TickBudget()
+  /** Maps each local waiter's id to the sessions that may be ahead of it. The waiter is woken locally when one of them exits. */
+  private readonly blockingSessions = new Map<string, readonly string[]>()
+  private isClosed = false
+
+  constructor(
+    openBackend: (onExit: SessionExitHandler) => DocumentBackend,
+    readonly clock: Clock,
+    private readonly timings: DocumentStoreTimings,
+  ) {
+    this.backend = openBackend((sessions, isFirst) => this.onSessionsExited(sessions, isFirst))
+    this.batcher = new OperationBatcher(this.backend, (name, operations, snapshot) => this.applyOperations(name, operations, snapshot))
+    this.localTimes = new LocalTimes(this.backend, clock)
+    const advanceQueue = (name: string) => this.update(name, (lock, nowMs) => lock.reapSessions(NO_SESSIONS, nowMs))
+    this.guardPoller = new GuardPoller(clock, (name, guardMark) => this.backend.isGuarded?.(name, guardMark), advanceQueue)
+    this.detectsProcessExit = this.backend.exits !== undefined
+    const { guardRow, load } = this.backend
+    this.guardRow = guardRow && ((name) => guardRow(name, (id) => this.update(name, (lock, nowMs) => lock.markGuarded(id, nowMs))))
+    this.load = load
+    this.claimWindowMs = timings.claimWindowMs
+  }
+
+  get checkEveryMs(): number {
+    return this.backend.deliversMessages ? this.timings.checkEveryMs : Math.min(FALLBACK_POLL_MS, this.timings.checkEveryMs)
+  }
+
+  get lastReplyAtMs(): number | undefined {
+    return this.backend.lastReplyAtMs
+  }
+
+  get canAcquireBeforeSubscribe(): boolean | undefined {
+    return this.backend.canAcquireBeforeSubscribe
+  }
+
+  get lastError(): StoreFailure | undefined {
+    return this.backend.lastError
+  }
+
+  reconnectIfSilent(): void {
+    this.backend.reconnectIfSilent?.()
+  }
+
+  async listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
+    this.assertOpen()
+    this.listeners.set(session, listener)
+    const unsubscribe = await this.backend.listen(session, {
+      onMessage: (payload) => this.onNotification(decodeNotification(payload), listener),
+      onRestored: () => listener.restored(),
+      onDisconnected: (error) => listener.disconnected(error, true),
+      onWarning: (code, message) => listener.warning(code, message),
+      isIdle: () => listener.isIdle?.() === true,
+    })
+    return async () => {
+      if (this.listeners.get(session) === listener) this.listeners.delete(session)
+      await unsubscribe()
+    }
+  }
+
+  async acquire(request: ClaimRequest): Promise<ClaimReply> {
+    rejectMinReplicas(request.minReplicas)
+    const { name, id } = request
+    let holders: readonly string[] = []
+    const acquire: Operation<ClaimReply> = (lock, nowMs, state, { isListening, interval, isContended }) => {
+      // A local holder would otherwise hand the lock off without a limit, for as long as this request competes for a place in the queue.
+      if (isContended && request.queue) this.listeners.get(getSessionId(id))?.othersWait(id)
+      this.localTimes.addWaiter(id, request.queue ? interval : undefined)
+      if (!this.detectsProcessExit) return lock.acquire(request, nowMs)
+      // An exited waiter cannot be monitored. It is still queued if the process that detected its exit has not removed it yet.
+      const exited = getPredecessorSessions(state, id).filter((session) => !isListening(session))
+      if (exited.length > 0) lock.reapSessions(new Set(exited), nowMs)
+      const reply = lock.acquire(request, nowMs)
+      if (reply.status !== 'granted') holders = getHolderSessions(state.holders)
+      // Recorded now, because the notification of a later operation may be delivered before this reply.
+      if (reply.status === 'waiting') this.blockingSessions.set(id, [...holders, ...getPredecessorSessions(state, id)])
+      else this.blockingSessions.delete(id)
+      return reply
+    }
+    let reply = await this.requestLease(name, request.ttlMs, acquire)
+    // A claim that does not queue cannot be notified of a dead holder, so check now. Each round removes a holder; the bound is a safeguard.
+    for (let rounds = 0; isDenied(reply) && rounds < MAX_CLAIMS && (await this.backend.exits?.check(holders)); rounds += 1) {
+      reply = await this.requestLease(name, request.ttlMs, acquire)
+    }
+    if (reply.status === 'waiting') this.watchBlockers(id)
+    else this.localTimes.removeWaiter(id)
+    const yielding = this.tickBudget.yieldIfExhausted()
+    if (yielding !== undefined) await yielding
+    return reply
+  }
+
+  async renew(
+    name: string,
+    id: string,
+    ttlMs: number,
+    holder?: HolderUpdate,
+    minReplicas?: number,
+    binding?: OwnerBinding,
+  ): Promise<RenewReply> {
+    rejectMinReplicas(minReplicas)
+    return await this.requestLease(name, ttlMs, (lock, nowMs) => lock.renew(id, ttlMs, nowMs, holder, binding), true)
+  }
+
+  release(name: string, id: string, options: ReleaseOptions = {}): Promise<ReleaseReply> {
+    const releasing = this.update(name, (lock, nowMs) => {
+      this.blockingSessions.delete(id)
+      this.localTimes.removeWaiter(id)
+      return lock.release(id, options, nowMs)
+    })
+    if ((options.outcome?.keepMs ?? 0) === 0) return releasing
+    // A job whose cached result is lost would run again.
+    return releasing.then((reply) => this.backend.persist?.().then(() => reply) ?? reply)
+  }
+
+  forceRelease(name: string, id?: string): Promise<number> {
+    return this.update(name, (lock, nowMs) => lock.forceRelease(nowMs, id))
+  }
+
+  downgrade(name: string, id: string, fencingToken: number): Promise<DowngradeReply> {
+    return this.update(name, (lock, nowMs) => lock.downgrade(id, fencingToken, nowMs))
+  }
+
+  forget(name: string, text?: string): Promise<boolean> {
+    return this.update(name, (lock, nowMs) => lock.forget(nowMs, text))
+  }
+
+  async getResultTtlMs(name: string): Promise<number> {
+    this.assertOpen()
+    // The empty marker matches every document.
+    const { entries, nowMs } = await this.backend.list({ name }, '')
+    return Math.max(0, (decodeState(entries[0]?.document, nowMs).cachedResult?.freshUntilMs ?? 0) - nowMs)
+  }
+
+  async query(filter: StoreFilter): Promise<StoreSnapshot> {
+    // A query reflects the requests that were made before it.
+    const deferred = this.batcher.whenDeferredSettled()
+    if (deferred !== undefined) await deferred
+    const { snapshot, names, sessions } = await this.readLocks(filter)
+    if (!(await this.backend.exits?.check([...sessions]))) return snapshot
+    // Every update removes the holders whose sessions have ended.
+    await forEachYielding(names, (name) => this.update(name, () => undefined))
+    return (await this.readLocks(filter)).snapshot
+  }
+
+  async close(): Promise<void> {
+    this.isClosed = true
+    this.blockingSessions.clear()
+    this.guardPoller.close()
+    await this.backend.close()
+  }
+
+  /** Releases the locks of sessions whose processes have exited, and wakes the local claims that waited for them. */
+  private async onSessionsExited(sessions: readonly string[], isFirst: boolean): Promise<void> {
+    const exited = new Set(sessions)
+    if (isFirst) {
+      const names: string[] = []
+      await this.forEachDocument({}, ({ name, document }) => {
+        if (mentionsSession(document, sessions)) names.push(name)
+      })
+      await forEachYielding(names, (name) => this.update(name, (lock, nowMs) => lock.reapSessions(exited, nowMs)))
+    }
+    for (const [id, holders] of [...this.blockingSessions]) {
+      if (holders.some((session) => exited.has(session))) this.listeners.get(getSessionId(id))?.changed(id)
+    }
+  }
+
+  /** Also returns the names of the locks and the sessions of their holders, whose processes may have exited. */
+  private async readLocks(filter: StoreFilter): Promise<{ snapshot: StoreSnapshot; names: string[]; sessions: Set<string> }> {
+    const snapshot: StoreSnapshot = { held: [], pending: [] }
+    const names: string[] = []
+    const sessions = new Set<string>()
+    const context = this.createContext([])
+    await this.forEachDocument(filter, ({ name, document }, { nowMs }) => {
+      const listed = filter.holdersOnly ? { state: document.state } : document
+      const state = decodeState(listed, nowMs, getListCodecs(name, listed))
+      names.push(name)
+      for (const session of getHolderSessions(state.holders)) sessions.add(session)
+      const { held, pending } = new LockStateMachine(name, state, context).inspect(nowMs)
+      for (const holder of held) snapshot.held.push(holder)
+      for (const waiter of pending) snapshot.pending.push(waiter)
+    })
+    return { snapshot, names, sessions }
+  }
+
+  /** Visits the documents of all locks that have holders or waiters, yielding to the event loop in between. */
+  private async forEachDocument(filter: StoreFilter, visit: (entry: DocumentEntry, page: DocumentPage) => void): Promise<void> {
+    let cursor: string | undefined
+    do {
+      this.assertOpen()
+      const page = await this.backend.list(filter, HELD_MARKER, cursor)
+      this.hasAnswered = true
+      await forEachYielding(page.entries, (entry) => visit(entry, page))
+      cursor = page.nextCursor
+      if (cursor !== undefined) await yieldToEventLoop()
+    } while (cursor !== undefined)
+  }
+
+  /** Runs an operation that may grant or renew a lease, and converts its reply with the time that it was applied with. */
+  private requestLease<Reply extends object>(name: string, ttlMs: number, operate: Operation<Reply>, holdersOnly = false): Promise<Reply> {
+    const convert: Operation<Reply> = (lock, nowMs, state, snapshot) => {
+      const reply = operate(lock, nowMs, state, snapshot)
+      // Forces a write even if the lease seems long enough. That fails the write of a process that saw it expire before the clock was set back.
+      if (snapshot.interval !== undefined && 'validUntilMs' in reply && ttlMs > VERIFY_TTL_MS) state.lastHeldMs = nowMs
+      return this.localTimes.convertReply(reply, snapshot.interval, ttlMs)
+    }
+    return this.update(name, convert, holdersOnly)
+  }
+
+  /** @param holdersOnly the operation neither reads nor changes the queue */
+  private async update<Result>(name: string, operate: Operation<Result>, holdersOnly = false): Promise<Result> {
+    this.assertOpen()
+    const result = (await this.batcher.submit(name, operate, holdersOnly)) as Result
+    this.hasAnswered = true
+    return result
+  }
+
+  private applyOperations(name: string, operations: readonly Operation<unknown>[], snapshot: DocumentSnapshot): DocumentUpdate<unknown[]> {
+    const { document, nowMs, interval, minTokenMs = 0, isListening, isGuarded } = snapshot
+    const messages: SessionMessage[] = []
+    const codecs = getListCodecs(name, document)
+    const state = decodeState(document, interval?.latestMs ?? nowMs, codecs)
+    const endTimesMs = interval === undefined ? [] : getEndTimesMs(state)
+    if (minTokenMs > nowMs) state.lastToken = Math.max(state.lastToken, toTokenTimeUs(minTokenMs))
+    let writeDeadlineMs = Number.POSITIVE_INFINITY
+    for (const { expiresAtMs } of state.holders) if (expiresAtMs > nowMs) writeDeadlineMs = Math.min(writeDeadlineMs, expiresAtMs)
+    const lock = new LockStateMachine(name, state, this.createContext(messages, snapshot))
+    const exited = getHolderSessions(state.holders).filter((session) => !isListening(session))
+    let newToken: number | undefined
+    const result = operations.map((operate, index) => {
+      const previous = { holders: state.holders.slice(), queue: state.queue.slice() }
+      if (index === 0 && exited.length > 0) lock.reapSessions(new Set(exited), nowMs)
+      const outcome = tryOperation(operate, lock, state, snapshot)
+      if (this.detectsProcessExit)
+        for (const notification of getBlockerNotifications(previous, state)) messages.push(toMessage(notification))
+      const leaseEnd = getLeaseEndNotification(previous, state, nowMs, this.maxPollMultiplier * this.checkEveryMs)
+      if (leaseEnd !== undefined) messages.push(toMessage(leaseEnd))
+      newToken = getNewToken(previous.holders, state.holders) ?? newToken
+      return outcome
+    })
+    const guardMark = newToken === undefined ? undefined : state.guardMark
+    if (guardMark !== undefined) state.guardMark = undefined
+    if (isGuarded && state.queue.length > 0) this.guardPoller.onBlocked(name, state.guardMark)
+    // Tokens are derived from the time in microseconds. With a monotonic clock, the last token is not needed once the time has passed it.
+    // The extra 2 µs allow for rounding.
+    const expiresAtMs = Math.max(lock.getStateExpiryMs(nowMs), (getMaxToken(state) + 2) / 1_000)
+    const encoded = this.backend.hasMonotonicClock && expiresAtMs <= nowMs ? null : encodeState(state, nowMs, document, codecs)
+    const newDocument = encoded === (document ?? null) ? undefined : encoded
+    return {
+      result,
+      messages,
+      expiresAtMs,
+      writeDeadlineMs,
+      newToken,
+      guardMark,
+      document: newDocument,
+      isInUse: state.holders.length + state.queue.length > 0,
+      mayBeGuarded: state.guardMark !== undefined,
+      isClockCritical: document !== undefined && isClockCritical(document, endTimesMs, state, nowMs),
+    }
+  }
+
+  private createContext(messages: SessionMessage[], snapshot: Partial<DocumentSnapshot> = {}): RulesContext {
+    const { isListening = () => true, isGuarded = false, connections, interval } = snapshot
+    return {
+      isGuarded,
+      connections,
+      clockLagMs: interval && interval.latestMs - interval.earliestMs,
+      maxClaims: MAX_CLAIMS,
+      maxPollMultiplier: this.maxPollMultiplier,
+      claimWindowMs: this.timings.claimWindowMs,
+      waiterTtlMs: this.timings.waiterLifeMs,
+      heartbeatMs: this.timings.waiterLifeMs / 4,
+      toEpochUs: toTokenTimeUs,
+      getSession: getSessionId,
+      isLocal: (id) => this.listeners.get(getSessionId(id))?.isLocal?.() === true,
+      isListening: (id) => isListening(getSessionId(id)),
+      detectsExit: (session) => this.detectsProcessExit && isListening(session),
+      notifyGranted: (id, grant) => void messages.push(toMessage({ type: 'granted', id, grant })),
+      notifyChanged: (id) => void messages.push(toMessage({ type: 'changed', id })),
+      notifyOthersWait: (id) => void messages.push(toMessage({ type: 'others wait', id })),
+    }
+  }
+
+  /** Without notifications, all waiters poll often. Without exit detection, they poll three times per `waiterLifeMs` to stay queued. */
+  private get maxPollMultiplier(): number {
+    if (!this.backend.deliversMessages) return 1
+    if (this.detectsProcessExit) return MAX_POLL_MULTIPLIER
+    return Math.max(1, Math.floor(this.timings.waiterLifeMs / this.timings.checkEveryMs / 3))
+  }
+
+  private onNotification(notification: SessionNotification | undefined, listener: SessionListener): void {
+    if (notification === undefined) return
+    if (notification.type === 'granted')
+      listener.granted(notification.id, this.localTimes.convertPushedGrant(notification.id, notification.grant))
+    else if (notification.type === 'changed') listener.changed(notification.id)
+    else if (notification.type === 'others wait') listener.othersWait(notification.id)
+    else if (notification.type === 'lease end') listener.leaseEnds?.(notification.id, this.clock.now() + notification.inMs)
+    else if (notification.type === 'holders') this.addBlockers(notification.id, notification.sessions)
+  }
+
+  /** Sessions from earlier messages are kept until the next reply, because messages of two processes may be reordered. */
+  private addBlockers(id: string, sessions: readonly string[]): void {
+    const previous = this.blockingSessions.get(id)
+    if (previous === undefined) return
+    this.blockingSessions.set(id, [...new Set([...previous, ...sessions])])
+    this.watchBlockers(id, sessions)
+  }
+
+  private watchBlockers(id: string, sessions = this.blockingSessions.get(id)): void {
+    if (sessions !== undefined) this.backend.exits?.watch(sessions.filter((session) => !this.listeners.has(session)))
+  }
+
+  private assertOpen(): void {
+    if (this.isClosed) throw closedFailure()
+  }
+}
+
+/** Returns the operation's result, or the `StoreFailure` that rejects it. The other operations of its batch are not affected. */
+function tryOperation(operate: Operation<unknown>, lock: LockStateMachine, state: SharedState, snapshot: DocumentSnapshot): unknown {
+  try {
+    return operate(lock, snapshot.nowMs, state, snapshot)
+  } catch (error) {
+    if (error instanceof StoreFailure) return error
+    throw error
+  }
+}
+
+/** Returns the greatest token that may be in use. A document can be pruned or replaced without an update that expires its holders. */
+function getMaxToken({ holders, lastToken }: SharedState): number {
+  return holders.reduce((token, holder) => Math.max(token, getMaxHandoffToken(holder)), lastToken)
+}
+
+/** See {@link DocumentUpdate.newToken}. Holders are in grant order, so a previous holder that remains is the first. */
+function getNewToken(previousHolders: readonly HolderEntry[], [first]: readonly HolderEntry[]): number | undefined {
+  return first === undefined || previousHolders.some(({ claim }) => claim.id === first.claim.id) ? undefined : first.fencingToken
+}
+
+function toMessage(notification: SessionNotification): SessionMessage {
+  return { session: getSessionId(notification.id), payload: encodeNotification(notification) }
+}
+
+/** Whether the claim was denied because of other claims, and was not queued. */
+function isDenied({ status }: ClaimReply): boolean {
+  return status === 'busy' || status === 'conflict'
+}

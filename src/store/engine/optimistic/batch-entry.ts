@@ -1,0 +1,78 @@
+/** The update of one lock name in a batch, from its first round until it is settled. */
+
+import { systemClock } from '../../../util/time/clock.js'
+import type { Apply, LockDocument, OperationBatch } from '../documents/backend.js'
+import { Contender } from './contention.js'
+
+/** One call of `DocumentBackend.update()`. */
+export interface UpdateJob {
+  readonly key: string
+  readonly apply: Apply<unknown>
+  readonly operations: OperationBatch
+  readonly resolve: (result: unknown) => void
+  readonly reject: (error: unknown) => void
+}
+
+export interface BatchEntry {
+  readonly key: string
+  readonly job: UpdateJob
+  /** The lock's queue is neither read nor written. */
+  holdersOnly: boolean
+  isGuarded: boolean
+  /** A write that was based on a known row has lost to another process. */
+  hasLostWrite?: true
+  /** The next read must sample the server's clock. One that follows a lost round need not. */
+  needsTime: boolean
+  readonly contender: Contender
+  /** When the first lease of the lock expires on the server's clock, as far as the last round knew. */
+  leaseEndMs: number
+  /** Why the current round did not settle the job, unless another process wrote first. */
+  obstacle?: 'reservation refused' | 'guard' | undefined
+  /** The job has been resolved or rejected, and must not be applied again. */
+  isSettled: boolean
+  /**
+   * The row version at which the write last found the guard row locked. If the next attempt finds it locked at the same version, the cause
+   * was not a concurrent update: a user's transaction is guarding the lock.
+   */
+  guardedAtVersion?: number | undefined
+  /** The state that the last round read, and since when it is known. The cache may have evicted it. */
+  lastRead?: { readonly document: LockDocument | undefined; readonly seenAtMs: number }
+  /** What the last read found out about the waiters' connections. It is not cached, because no write verifies it. */
+  checkedKeys?: string | null | undefined
+  /** The outcome of the job depends on whether a waiter of another process is still connected. */
+  needsCheckedKeys?: boolean
+}
+
+export function createEntry(job: UpdateJob): BatchEntry {
+  return {
+    key: job.key,
+    job,
+    holdersOnly: false,
+    isGuarded: false,
+    needsTime: true,
+    contender: new Contender(systemClock.now()),
+    leaseEndMs: Number.POSITIVE_INFINITY,
+    isSettled: false,
+  }
+}
+
+export function resolveEntry(entry: BatchEntry, result: unknown): void {
+  entry.isSettled = true
+  entry.job.resolve(result)
+}
+
+export function rejectEntry(entry: BatchEntry, error: unknown): void {
+  entry.isSettled = true
+  entry.job.reject(error)
+}
+
+/** Records a round that did not settle the entry, and rejects it if that was its last. */
+export function recordRound(entry: BatchEntry, startedMs: number): void {
+  const { contender, obstacle } = entry
+  const nowMs = systemClock.now()
+  entry.obstacle = undefined
+  // Detecting a guard takes two rounds, which a reservation would not shorten.
+  if (obstacle !== 'guard') contender.recordLoss(nowMs, nowMs - startedMs, obstacle === 'reservation refused')
+  const { failure } = contender
+  if (failure !== undefined) rejectEntry(entry, failure)
+}

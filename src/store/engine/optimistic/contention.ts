@@ -1,0 +1,115 @@
+/**
+ * Makes optimistic updates fair, for any backend that reads a document and writes it if its version is unchanged. A slow process would lose
+ * that race every time. After repeated losses it therefore reserves the document, and the others postpone their writes.
+ *
+ * A reservation only decides who writes next. Every write still checks the version, so it is safe to ignore, lose or outlive one.
+ */
+
+import { randomInt } from 'node:crypto'
+import { ContentionFailure } from '../../store.js'
+
+const LOSSES_BEFORE_RESERVING = 2
+const MAX_LOSSES = 100
+const MIN_RESERVATION_MS = 50
+/** The longest time for which a process that pauses or dies can delay the others. */
+const MAX_RESERVATION_MS = 2_000
+/** A reservation with more time left was made before the backend's clock was set back, and does not count. */
+export const RESERVATION_HORIZON_MS = 2 * MAX_RESERVATION_MS
+/** An urgent update is overdue after this time, or after a quarter of the time until a lease expires. */
+const OVERDUE_MS = 1_000
+/** Each level of precedence makes an update count as this much older. */
+const LEVEL_MS = 3_600_000
+/** Below one second, after which a store without a reply no longer counts as responding. */
+const MAX_RETRY_DELAY_MS = 750
+/** The delay of an urgent update grows by this much with each loss. */
+const URGENT_DELAY_STEP_MS = 2
+
+/**
+ * In one atomic and durable step, and whatever the document's version, the backend stores the reservation, changes the version and returns
+ * the document. It refuses if another owner has an active reservation whose `yieldsBeforeMs` is at most `rankMs`. Any write removes the
+ * reservation. Times are on the backend's clock.
+ */
+export interface ReservationRequest {
+  readonly owner: number
+  /** When the update began, adjusted for its precedence. The oldest goes first, so that none starves. */
+  readonly rankMs: number
+  /** Earlier than `rankMs`, so that updates of a similar age do not keep displacing each other. */
+  readonly yieldsBeforeMs: number
+  readonly durationMs: number
+}
+
+/** Renewals and handoffs are urgent: without them, a holder loses the lock, or the lock is idle while others join its queue. */
+export type UpdatePurpose = 'renewal' | 'handoff' | 'other'
+
+export function isReservationActive(untilMs: number, backendNowMs: number): boolean {
+  return backendNowMs <= untilMs && untilMs <= backendNowMs + RESERVATION_HORIZON_MS
+}
+
+/** Decides how one update continues after it has lost a round. Times are on this process's clock, unless their name says otherwise. */
+export class Contender {
+  private losses = 0
+  private longestRoundMs = 0
+  private owner: number | undefined
+  private hasReserved = false
+  private hasLostRace = false
+  private isOvertaking = false
+  private isUrgent = false
+  private overdueAtMs = Number.POSITIVE_INFINITY
+  private overtakeAtMs = Number.POSITIVE_INFINITY
+
+  constructor(private readonly startedMs: number) {}
+
+  /** Whether the next round starts with a reservation instead of a read. */
+  get shouldReserve(): boolean {
+    return (this.hasLostRace || this.losses >= LOSSES_BEFORE_RESERVING) && !this.isOvertaking
+  }
+
+  /** A renewal that is running out of time ignores reservations in every other round, because their owner may be paused. */
+  get ignoresReservations(): boolean {
+    return this.isOvertaking
+  }
+
+  /** Set once the update has to give up. */
+  get failure(): ContentionFailure | undefined {
+    if (this.losses < MAX_LOSSES) return undefined
+    return new ContentionFailure(`other processes updated the lock first ${MAX_LOSSES} times in a row. Retry later`)
+  }
+
+  /** @param leaseLeftMs the time until the first lease of the lock expires */
+  setPurpose(purpose: UpdatePurpose, nowMs: number, leaseLeftMs: number): void {
+    this.isUrgent = purpose !== 'other'
+    if (this.isUrgent) this.overdueAtMs = Math.min(this.overdueAtMs, this.startedMs + Math.min(OVERDUE_MS, leaseLeftMs / 4))
+    if (purpose === 'renewal') this.overtakeAtMs = Math.min(this.overtakeAtMs, nowMs + leaseLeftMs / 2)
+  }
+
+  /** Another process wrote between a read and its write. Where failed writes are expensive, all losers should not try that again. */
+  recordLostRace(): void {
+    this.hasLostRace = true
+  }
+
+  recordReservation(): void {
+    this.hasReserved = true
+  }
+
+  /** @param wasRefused the round ended because the backend refused the reservation */
+  recordLoss(nowMs: number, roundMs: number, wasRefused: boolean): void {
+    this.losses += 1
+    this.longestRoundMs = Math.max(this.longestRoundMs, roundMs)
+    this.isOvertaking = wasRefused && nowMs >= this.overtakeAtMs
+  }
+
+  /** An update that has lost a reservation gets the level of urgent ones, so that they cannot starve it. Overdue ones precede both. */
+  createRequest(nowMs: number, backendNowMs: number): ReservationRequest {
+    this.owner ??= randomInt(2 ** 47)
+    const durationMs = Math.round(Math.min(MAX_RESERVATION_MS, MIN_RESERVATION_MS + 2 * this.longestRoundMs))
+    const level = this.isUrgent && nowMs >= this.overdueAtMs ? 2 : Number(this.isUrgent || this.hasReserved)
+    const rankMs = Math.round(backendNowMs - (nowMs - this.startedMs) - level * LEVEL_MS)
+    return { owner: this.owner, rankMs, yieldsBeforeMs: rankMs - durationMs, durationMs }
+  }
+
+  /** The limit of the random delay before the next round. It grows, or hundreds of waiters would keep the backend busy with their attempts. */
+  getMaxDelayMs(nowMs: number): number {
+    if (this.losses <= LOSSES_BEFORE_RESERVING || this.isOvertaking) return 0
+    return this.isUrgent ? URGENT_DELAY_STEP_MS * this.losses : Math.min(nowMs - this.startedMs, MAX_RETRY_DELAY_MS)
+  }
+}

@@ -1,0 +1,151 @@
+/** Calls a backend with a timeout and one retry, and tracks the server's health. */
+
+import { runOutsideContext } from '../../../util/async/context.js'
+import { createKeepAliveToggle, KeepAlive } from '../../../util/process/keep-alive.js'
+import { STALL_THRESHOLD_MS, systemClock, type Timer } from '../../../util/time/clock.js'
+import { ReplyTimes } from '../../reply-times.js'
+import { closedFailure, StoreFailure } from '../../store.js'
+import type { BuiltInBackend } from './backend.js'
+
+/** Counts from the reply to the previous call, behind which this one may be queued. A reply to a later call may be from another connection. */
+const TIMEOUT_MS = 5_000
+const CHECK_INTERVAL_MS = 1_000
+/** After this long without a reply, the server is reported as unresponsive. */
+const UNRESPONSIVE_MS = 500
+
+interface CallOptions {
+  /** Called before the second attempt. The first may have been executed. */
+  readonly onRetry?: (failure: StoreFailure) => void
+  /** No caller awaits the result, so the process may exit. */
+  readonly isBackground?: boolean
+}
+
+interface PendingCall {
+  readonly sentMs: number
+  reject(error: StoreFailure): void
+}
+
+export class BackendCaller {
+  lastReplyAtMs: number | undefined
+  private failure: StoreFailure | undefined
+  /** Oldest first. */
+  private readonly pending = new Set<PendingCall>()
+  /** Until when the oldest call was waiting for an earlier one, or for a connection. */
+  private queuedUntilMs = 0
+  private timer: Timer | undefined
+  private readonly replyTimes = new ReplyTimes()
+  private awaitedCount = 0
+  private lastProgressMs = 0
+  private disconnectedAtMs = Number.NEGATIVE_INFINITY
+  private isClosed = false
+  private readonly keepAlive = new KeepAlive(systemClock, createKeepAliveToggle())
+
+  /** @param onHealthChange gets the failure that begins an outage, and undefined at its end */
+  constructor(
+    private readonly backend: BuiltInBackend,
+    private readonly onHealthChange: (failure: StoreFailure | undefined) => void,
+  ) {}
+
+  get lastError(): StoreFailure | undefined {
+    const silentMs = this.pending.size === 0 ? 0 : systemClock.now() - this.lastProgressMs
+    return this.failure ?? (silentMs < UNRESPONSIVE_MS ? undefined : this.createTimeoutFailure(silentMs))
+  }
+
+  async call<T>(task: () => Promise<T>, { onRetry, isBackground }: CallOptions = {}): Promise<T> {
+    if (!isBackground) this.keepAlive.set(++this.awaitedCount > 0)
+    // The retry is for a connection that was dropped unnoticed. During a known outage, it would only delay the error.
+    const mayRetry = this.failure === undefined
+    const startedMs = systemClock.now()
+    try {
+      return await this.attempt(task)
+    } catch (error) {
+      const first = error as StoreFailure
+      const hasNeverResponded = this.lastReplyAtMs === undefined && systemClock.now() - startedMs > TIMEOUT_MS / 2
+      if (first.kind !== 'unreachable' || !mayRetry || hasNeverResponded) throw first
+      onRetry?.(first)
+      // A refusal would tell the caller that the task had no effect.
+      return await this.attempt(task).catch((second: StoreFailure) => Promise.reject(second.kind === 'unreachable' ? second : first))
+    } finally {
+      if (!isBackground) this.keepAlive.set(--this.awaitedCount > 0)
+    }
+  }
+
+  /** See `LockStore.reconnectIfSilent()`. */
+  reconnectIfSilent(): void {
+    const nowMs = systemClock.now()
+    const silentMs = this.pending.size === 0 || this.backend.isConnecting ? 0 : nowMs - this.lastProgressMs
+    if (this.backend.disconnect === undefined || !this.replyTimes.takeSuspicion(silentMs, nowMs)) return
+    for (const { sentMs, reject } of this.pending) reject(this.onTimeout(sentMs, silentMs))
+  }
+
+  close(): void {
+    this.isClosed = true
+    this.keepAlive.close()
+    this.timer?.cancel()
+    for (const { reject } of this.pending) reject(closedFailure())
+  }
+
+  private async attempt<T>(task: () => Promise<T>): Promise<T> {
+    if (this.isClosed) throw closedFailure()
+    const sentMs = systemClock.now()
+    if (this.pending.size === 0) this.lastProgressMs = sentMs
+    const call: PendingCall = { sentMs, reject: () => {} }
+    this.pending.add(call)
+    if (this.timer === undefined) this.scheduleCheck(CHECK_INTERVAL_MS)
+    try {
+      const result = await new Promise<T>((resolve, reject) => {
+        call.reject = reject
+        // A connection that the task opens must not retain the caller's context.
+        runOutsideContext(task).then(resolve, reject)
+      })
+      const nowMs = systemClock.now()
+      // The first reply includes the time to load the driver.
+      if (this.lastReplyAtMs !== undefined) this.replyTimes.record(nowMs - sentMs, nowMs)
+      this.lastReplyAtMs = this.lastProgressMs = nowMs
+      if (call === this.pending.values().next().value) this.queuedUntilMs = this.lastReplyAtMs
+      this.setFailure(undefined)
+      return result
+    } catch (error) {
+      const failure = error instanceof StoreFailure ? error : new StoreFailure('unreachable', Object(error).message || `${error}`, error)
+      if (failure.kind === 'unreachable') this.setFailure(failure)
+      throw failure
+    } finally {
+      this.pending.delete(call)
+    }
+  }
+
+  private scheduleCheck(delayMs: number): void {
+    const dueMs = systemClock.now() + delayMs
+    this.timer = systemClock.after(delayMs, () => {
+      const nowMs = systemClock.now()
+      this.timer = undefined
+      if (this.backend.isConnecting) this.queuedUntilMs = nowMs
+      // After a blocked event loop, a reply may be waiting to be read.
+      if (delayMs > 0 && nowMs > dueMs + STALL_THRESHOLD_MS) return this.scheduleCheck(0)
+      for (const { sentMs, reject } of this.pending) {
+        const remainingMs = Math.max(sentMs, this.queuedUntilMs) + TIMEOUT_MS - nowMs
+        if (remainingMs > 0) return this.scheduleCheck(Math.min(remainingMs, CHECK_INTERVAL_MS))
+        reject(this.onTimeout(sentMs))
+      }
+    })
+  }
+
+  private onTimeout(sentMs: number, silentMs = TIMEOUT_MS): StoreFailure {
+    // An earlier timeout may have replaced the connection of this call already.
+    if (sentMs >= this.disconnectedAtMs) {
+      this.disconnectedAtMs = systemClock.now()
+      this.backend.disconnect?.()
+    }
+    return this.createTimeoutFailure(silentMs)
+  }
+
+  private setFailure(failure: StoreFailure | undefined): void {
+    const hasChanged = (failure === undefined) !== (this.failure === undefined)
+    this.failure = failure
+    if (hasChanged) this.onHealthChange(failure)
+  }
+
+  private createTimeoutFailure(silentMs: number): StoreFailure {
+    return new StoreFailure('unreachable', `${this.backend.label ?? 'the database'}: no response for ${(silentMs / 1_000).toFixed(1)} s`)
+  }
+}

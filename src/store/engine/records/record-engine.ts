@@ -1,0 +1,273 @@
+/** Connects a `RecordBackend` to the document store and the optimistic updater. */
+
+import { systemClock } from '../../../util/time/clock.js'
+import { ContentionFailure, type GuardRow, type LockStore, StoreFailure, type StoreFilter } from '../../store.js'
+import type { Apply, BackendListener, DocumentBackend, DocumentPage, OperationBatch } from '../documents/backend.js'
+import { DocumentStore, type DocumentStoreTimings } from '../documents/document-store.js'
+import { fromKey, toKey } from '../documents/keys.js'
+import { isReservationActive, RESERVATION_HORIZON_MS, type ReservationRequest } from '../optimistic/contention.js'
+import { Pruner } from '../optimistic/pruner.js'
+import type { Doubt, ReadRow, Row, RowRequest, RowStorage, RowWrite, WriteOutcomes } from '../optimistic/row-storage.js'
+import { RowUpdater } from '../optimistic/row-updater.js'
+import { ServerClock } from '../optimistic/server-clock.js'
+import type { BuiltInBackend, GuardBackend, StoredRecord } from './backend.js'
+import { BackendCaller } from './backend-caller.js'
+import { createVersion, decodeRecord, encodeRecord, RETENTION_MS, type RecordRow, toExpiryMs, wasWritten } from './record-codec.js'
+import { RecordWatcher } from './record-watcher.js'
+
+const TIMINGS: DocumentStoreTimings = { claimWindowMs: 5_000, checkEveryMs: 2_000, waiterLifeMs: 30_000 }
+/** Writes do not check the server's clock, so a change of that clock goes unnoticed for this long. */
+const MAX_SAMPLE_AGE_MS = 1_000
+/** Keys contain no control characters, so no lock has the key of a guard record. */
+const GUARD_SUFFIX = '\tguard'
+const MAX_KEY_BYTES = 3_072 - GUARD_SUFFIX.length
+const MAX_VALUE_BYTES = 7_000_000
+/** Larger batches are split. Only a single record can exceed this. */
+const MAX_BATCH_LENGTH = 500_000
+/** The share of refused reservations that are followed by a read. Only a read shows whether the record has been deleted. */
+const READ_AFTER_REFUSAL = 0.25
+const PAGE_SIZE = 500
+const PRUNED_RECORDS = 1_000
+
+type EncodedWrite = ReturnType<typeof encodeRecord> & { readonly write: RowWrite }
+
+class Outcomes implements WriteOutcomes {
+  readonly versions = new Map<string, number>()
+  readonly histories = new Map<string, readonly number[]>()
+  readonly guarded = new Set<string>()
+  readonly failures = new Map<string, unknown>()
+  readonly doubts = new Map<string, Doubt>()
+}
+
+export function openRecordStore(backend: BuiltInBackend, prefix: string, overrides?: Partial<DocumentStoreTimings>): LockStore {
+  const timings = { ...TIMINGS, ...overrides }
+  return new DocumentStore(() => new RecordEngine(backend, prefix, timings.checkEveryMs), systemClock, timings)
+}
+
+class RecordEngine implements DocumentBackend, RowStorage {
+  readonly hasMonotonicClock = false
+  readonly deliversMessages = true
+  readonly reservesEarly = true
+  readonly guardRow: DocumentBackend['guardRow']
+  readonly reconnectIfSilent = () => this.caller.reconnectIfSilent()
+  readonly expedite = (name: string) => this.updater.expedite(toKey(this.prefix + name))
+  readonly load = () => this.backend.load?.()
+  private readonly serverClock = new ServerClock(MAX_SAMPLE_AGE_MS)
+  private readonly updater = new RowUpdater(this, this.serverClock)
+  private readonly pruner = new Pruner(async () => (await this.backend.prune?.(this.nowMs, PRUNED_RECORDS)) ?? 0)
+  private readonly caller: BackendCaller
+  private readonly watcher: RecordWatcher
+  private closing: Promise<void> | undefined
+
+  constructor(
+    private readonly backend: BuiltInBackend,
+    private readonly prefix: string,
+    checkEveryMs: number,
+  ) {
+    const { guard } = backend
+    this.guardRow = guard && ((name, mark) => this.createGuardRow(guard, name, mark))
+    this.caller = new BackendCaller(backend, (failure) => this.onHealthChange(failure))
+    this.watcher = new RecordWatcher({
+      checkEveryMs,
+      read: async (keys) => orderBy(keys, (await this.readRecords(keys, true)).records).map(decodeRecord),
+      getServerTimeMs: () => this.nowMs,
+      onChange: (key, row) => this.updater.onPolled(key, this.toReadRow(row)),
+    })
+  }
+
+  get lastError(): StoreFailure | undefined {
+    return this.caller.lastError
+  }
+
+  get lastReplyAtMs(): number | undefined {
+    return this.caller.lastReplyAtMs
+  }
+
+  update<Result>(name: string, apply: Apply<Result>, batch: OperationBatch): Promise<Result> {
+    const key = toKey(this.prefix + name)
+    if (Buffer.byteLength(key) <= MAX_KEY_BYTES) return this.updater.update(key, apply, batch)
+    return Promise.reject(
+      new StoreFailure('refused', `the lock's prefix and name exceed ${MAX_KEY_BYTES} bytes as JSON. Use a shorter name`),
+    )
+  }
+
+  async list({ name, prefix = '' }: StoreFilter, _marker: string, cursor?: string): Promise<DocumentPage> {
+    const start = toKey(this.prefix + (name ?? prefix))
+    const { records, nowMs } = await this.readWithTime([start])
+    const scan = () => this.backend.scan(cursor ?? start, Math.floor(nowMs), PAGE_SIZE + 1)
+    const page = (name === undefined ? await this.caller.call(scan) : records).filter(({ key }) => key.startsWith(start))
+    const entries = page.slice(0, PAGE_SIZE).flatMap((record) => {
+      const { document } = decodeRecord(record)
+      return document === undefined ? [] : { name: fromKey(record.key).slice(this.prefix.length), document }
+    })
+    return { nowMs: Math.max(nowMs, this.serverClock.now().earliestMs), entries, nextCursor: page[PAGE_SIZE]?.key }
+  }
+
+  async listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
+    const { listeners } = this.watcher
+    listeners.set(session, listener)
+    return async () => void (listeners.get(session) === listener && listeners.delete(session))
+  }
+
+  /** Unlike `isLocked()`, a revocation cannot conflict with the transaction of a later holder. */
+  async isGuarded(name: string, guardMark: number | undefined): Promise<boolean> {
+    return guardMark !== undefined && !(await this.tryRevoke(toKey(this.prefix + name), guardMark))
+  }
+
+  close(): Promise<void> {
+    this.caller.close()
+    this.updater.close()
+    this.watcher.close()
+    this.closing ??= this.backend.close()
+    return this.closing
+  }
+
+  async read(requests: readonly RowRequest[]): Promise<Map<string, ReadRow>> {
+    const reserved = await Promise.all(requests.map(({ key, reservation }) => reservation === undefined || this.reserve(key, reservation)))
+    if (!reserved.includes(true) && Math.random() > READ_AFTER_REFUSAL) return new Map()
+    const keys = requests.map(({ key }) => key)
+    // On MongoDB, the time costs a second command.
+    const needsTime = !this.serverClock.isSynchronized || requests.some((request) => request.needsTime)
+    const { records } = await (needsTime ? this.readWithTime(keys) : this.readRecords(keys))
+    const rows = new Map<string, ReadRow>()
+    for (const [index, record] of orderBy(keys, records).entries()) {
+      const [key, row] = [keys[index] as string, decodeRecord(record)]
+      this.watcher.observe(key, row)
+      if (reserved[index] || row.version === 0) rows.set(key, this.toReadRow(row))
+    }
+    return rows
+  }
+
+  async write(writes: readonly RowWrite[]): Promise<WriteOutcomes> {
+    const outcomes = new Outcomes()
+    const marked = writes.filter(({ guardMark }) => guardMark !== undefined)
+    if (marked.length > 0) await Promise.all(marked.map((write) => this.revokeGuard(write, outcomes)))
+    const allowed = writes.filter(({ key }) => !outcomes.guarded.has(key) && !outcomes.failures.has(key))
+    // The same order in all processes prevents deadlocks.
+    const encoded = allowed.sort((a, b) => (a.key < b.key ? -1 : 1)).map((write) => ({ write, ...encodeRecord(write, this.nowMs) }))
+    for (const batch of splitByLength(encoded)) {
+      try {
+        await this.writeBatch(batch, outcomes)
+      } catch (error) {
+        for (const { write } of batch) outcomes.failures.set(write.key, error)
+      }
+    }
+    if (outcomes.versions.size > 0) this.pruner.onWrite(allowed.filter(({ isNew }) => isNew).length)
+    return outcomes
+  }
+
+  private async writeBatch(batch: readonly EncodedWrite[], { versions, histories, doubts }: Outcomes): Promise<void> {
+    const records = batch.map(({ record }) => record)
+    if (records.some(({ value }) => value.length > MAX_BATCH_LENGTH && Buffer.byteLength(value) > MAX_VALUE_BYTES))
+      throw new StoreFailure('refused', "the lock's state exceeds 7 MB. Use smaller metadata and results, or fewer concurrent requests")
+    let lostAttempt: StoreFailure | undefined
+    const count = await this.caller.call(() => this.backend.write(records), { onRetry: (failure) => void (lostAttempt = failure) })
+    if (count === 0 && lostAttempt === undefined) return
+    for (const { write, row } of batch) {
+      if (count < batch.length) {
+        doubts.set(write.key, {
+          wasWritten(current, rows) {
+            if (lostAttempt === undefined) return wasWritten(row, current) ?? inferFromCount(batch, count, rows)
+            // While the version is unchanged, the lost attempt may still be executed.
+            return current.version === write.base.version ? undefined : wasWritten(row, current)
+          },
+          getFailure: () =>
+            lostAttempt ?? new ContentionFailure('other processes updated the lock too often to confirm a write. Retry later'),
+        })
+        continue
+      }
+      versions.set(write.key, row.version)
+      histories.set(write.key, row.history)
+      this.watcher.track(write.key, row)
+      for (const { session, payload } of write.messages) this.watcher.deliver(session, payload)
+    }
+  }
+
+  private toReadRow(row: RecordRow): ReadRow {
+    return { ...row, isReserved: isReservationActive(row.reservedUntilMs ?? 0, this.serverClock.estimate()) }
+  }
+
+  private readRecords(keys: readonly string[], isBackground = false): Promise<{ records: readonly StoredRecord[] }> {
+    return this.caller.call(() => this.backend.read(keys, false), { isBackground })
+  }
+
+  private async readWithTime(keys: readonly string[]): Promise<{ records: readonly StoredRecord[]; nowMs: number }> {
+    const isFirst = this.caller.lastReplyAtMs === undefined
+    let sentMs = 0
+    const { records, nowMs } = await this.caller.call(() => {
+      sentMs = systemClock.now()
+      return this.backend.read(keys, true)
+    })
+    if (typeof nowMs !== 'number' || !(nowMs > 0)) throw new StoreFailure('refused', "the backend's read() must return the time as nowMs")
+    // The server may have truncated its time to milliseconds.
+    this.serverClock.recordSample(nowMs, sentMs, 1)
+    // The first sample includes the time to connect, by which the first lease would be too long.
+    return isFirst && !this.serverClock.isPrecise ? this.readWithTime(keys) : { records, nowMs }
+  }
+
+  private reserve(key: string, { durationMs, ...request }: ReservationRequest): Promise<boolean> {
+    const nowMs = Math.round(this.serverClock.estimate())
+    const times = { nowMs, untilMs: nowMs + durationMs, horizonMs: nowMs + RESERVATION_HORIZON_MS }
+    // A repeated request must not restore a version that has been replaced.
+    return this.caller.call(() => this.backend.reserve(key, { ...request, ...times, version: createVersion() }))
+  }
+
+  private async revokeGuard({ key, guardMark }: RowWrite, { guarded, failures }: Outcomes): Promise<void> {
+    if (!(await this.tryRevoke(key, guardMark as number).catch((error) => failures.set(key, error)))) guarded.add(key)
+  }
+
+  private tryRevoke(key: string, guardMark: number): Promise<boolean | undefined> {
+    return this.caller.call(async () => this.backend.guard?.tryRevoke(key + GUARD_SUFFIX, guardMark, this.guardExpiryMs))
+  }
+
+  private createGuardRow(guard: GuardBackend, name: string, mark: (id: string) => Promise<boolean>): GuardRow {
+    const key = toKey(this.prefix + name) + GUARD_SUFFIX
+    const call = (method: 'prepare' | 'isLocked') => () => this.caller.call(() => guard[method](key, this.guardExpiryMs))
+    return { table: guard.table, key, isLocked: call('isLocked'), record: { dialect: guard.dialect, prepare: call('prepare'), mark } }
+  }
+
+  private get nowMs(): number {
+    return Math.floor(this.serverClock.now().earliestMs)
+  }
+
+  private get guardExpiryMs(): number {
+    return toExpiryMs(this.nowMs + RETENTION_MS)
+  }
+
+  private onHealthChange(failure: StoreFailure | undefined): void {
+    if (failure !== undefined) this.updater.onConnectionLost()
+    for (const listener of [...this.watcher.listeners.values()]) {
+      if (failure === undefined) listener.onRestored()
+      else listener.onDisconnected(failure)
+    }
+  }
+}
+
+/** Whether the writes that their rows no longer show were executed. The batch's count tells if all of them were, or none. */
+function inferFromCount(batch: readonly EncodedWrite[], count: number, rows: ReadonlyMap<string, Row>): boolean | undefined {
+  const outcomes = batch.map(({ write, row }) => {
+    const current = rows.get(write.key)
+    return current && wasWritten(row, current)
+  })
+  if (outcomes.filter((outcome) => outcome === true).length === count) return false
+  return outcomes.filter((outcome) => outcome !== false).length === count || undefined
+}
+
+function orderBy(keys: readonly string[], records: readonly StoredRecord[]): (StoredRecord | undefined)[] {
+  const byKey = new Map(records.map((record) => [record.key, record]))
+  return keys.map((key) => byKey.get(key))
+}
+
+function splitByLength(writes: readonly EncodedWrite[]): EncodedWrite[][] {
+  const batches: EncodedWrite[][] = []
+  let length = Number.POSITIVE_INFINITY
+  for (const write of writes) {
+    if (length + write.record.value.length > MAX_BATCH_LENGTH) {
+      batches.push([])
+      length = 0
+    }
+    batches.at(-1)?.push(write)
+    length += write.record.value.length
+  }
+  return batches
+}

@@ -1,0 +1,58 @@
+import { expect, test } from 'vitest'
+import { Contender, type ReservationRequest, type UpdatePurpose } from '../../../../../src/store/engine/optimistic/contention.js'
+import { ContentionFailure } from '../../../../../src/store/store.js'
+
+const NOW_MS = 100_000
+
+function createLoser(purpose: UpdatePurpose, ageMs: number, leaseLeftMs = 30_000): Contender {
+  const contender = new Contender(NOW_MS - ageMs)
+  contender.setPurpose(purpose, NOW_MS - ageMs, leaseLeftMs)
+  for (let i = 0; i < 2; i++) contender.recordLoss(NOW_MS, 10, false)
+  return contender
+}
+
+const request = (contender: Contender): ReservationRequest => contender.createRequest(NOW_MS, 1e12)
+const displaces = (a: Contender, b: Contender) => request(a).rankMs < request(b).yieldsBeforeMs
+
+test('each update displaces exactly those of lower precedence', () => {
+  const displaced = createLoser('other', 500)
+  displaced.recordReservation()
+  const overdue = [createLoser('renewal', 100, 400), createLoser('handoff', 1_000)]
+  const ascending = [createLoser('other', 0), createLoser('other', 60_000), createLoser('handoff', 0), displaced, ...overdue]
+  for (const [i, a] of ascending.entries()) expect(ascending.map((b) => displaces(a, b))).toEqual(ascending.map((_, j) => i > j))
+})
+
+test('a slightly older update does not displace another', () => {
+  expect(displaces(createLoser('other', 30), createLoser('other', 0))).toBe(false)
+})
+
+test('a reservation outlasts the longest round, up to two seconds', () => {
+  const contender = createLoser('other', 0)
+  const durationsMs = [300, 10, 60_000].map((roundMs) => {
+    contender.recordLoss(NOW_MS, roundMs, false)
+    return request(contender).durationMs
+  })
+  expect(durationsMs).toEqual([650, 650, 2_000])
+})
+
+test.each([
+  ['renewal', 499, false],
+  ['renewal', 500, true],
+  ['handoff', 900, false],
+] as const)('a %s that is refused after %i ms of a 1 s lease ignores reservations for one round: %s', (purpose, ageMs, ignores) => {
+  const contender = createLoser(purpose, ageMs, 1_000)
+  contender.recordLoss(NOW_MS, 10, true)
+  expect([contender.ignoresReservations, contender.shouldReserve]).toEqual([ignores, !ignores])
+  contender.recordLoss(NOW_MS, 10, false)
+  expect([contender.ignoresReservations, contender.shouldReserve]).toEqual([false, true])
+})
+
+test('an update retries at least once a second, and fails after 100 losses', () => {
+  const contender = createLoser('other', 60_000)
+  for (let losses = 2; losses < 100; losses++) {
+    expect(contender.failure).toBeUndefined()
+    expect(contender.getMaxDelayMs(NOW_MS)).toBeLessThan(1_000)
+    contender.recordLoss(NOW_MS, 10, true)
+  }
+  expect(contender.failure).toBeInstanceOf(ContentionFailure)
+})

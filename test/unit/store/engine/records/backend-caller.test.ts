@@ -1,0 +1,46 @@
+import { expect, onTestFinished, test, vi } from 'vitest'
+import type { BuiltInBackend } from '../../../../../src/store/engine/records/backend.js'
+import { BackendCaller } from '../../../../../src/store/engine/records/backend-caller.js'
+import { FakeClock } from '../../../../../src/testing/fake-clock.js'
+import { sleep } from '../../../../../src/util/async/timeout.js'
+import { systemClock } from '../../../../../src/util/time/clock.js'
+
+function setUp() {
+  const clock = new FakeClock()
+  vi.spyOn(systemClock, 'now').mockImplementation(() => clock.now())
+  vi.spyOn(systemClock, 'after').mockImplementation((delayMs, fire) => clock.after(delayMs, fire))
+  const backend = { disconnect: vi.fn(), isConnecting: false }
+  const caller = new BackendCaller(backend as unknown as BuiltInBackend, () => {})
+  onTestFinished(() => {
+    caller.close()
+    vi.restoreAllMocks()
+  })
+  const call = (replyMs: number) => caller.call(() => sleep(clock, replyMs).then(() => 'reply')).catch(({ message }) => message)
+  return { clock, backend, call }
+}
+
+test('calls do not time out while those ahead of them get replies', async () => {
+  const { clock, backend, call } = setUp()
+  const calls = [4_000, 8_000, 12_000].map(call)
+  await clock.advance(12_000)
+  expect(await Promise.all(calls)).toEqual(['reply', 'reply', 'reply'])
+  expect(backend.disconnect).not.toHaveBeenCalled()
+})
+
+test('a call times out although later ones get replies on other connections', async () => {
+  const { clock, backend, call } = setUp()
+  for (const replyMs of [60_000, 2_000, 4_000]) void call(replyMs)
+  await clock.advance(5_000)
+  expect(backend.disconnect).toHaveBeenCalledOnce()
+})
+
+test.each([
+  [true, 'reply'],
+  [false, 'the database: no response for 5.0 s'],
+])('the time to connect does not count (connecting: %s)', async (isConnecting, outcome) => {
+  const { clock, backend, call } = setUp()
+  backend.isConnecting = isConnecting
+  const calling = call(7_000)
+  await clock.advance(7_000)
+  expect(await calling).toBe(outcome)
+})
