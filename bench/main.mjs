@@ -45,7 +45,6 @@ const WORKLOADS = [
   'lockfile',
   'round-trips',
   'dashboard',
-  'summary',
 ]
 const USAGE = `node bench/main.mjs [--only <workload>,…] [--store <store>,…] [--tiny] [--no-fsync] [--profile <dir>]
 workloads: ${WORKLOADS.join(', ')}

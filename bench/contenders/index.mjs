@@ -36,7 +36,7 @@ const RAW = { module: 'raw', cannotWait: true }
 const ENTRIES = {
   halocksmith: { title: 'halocksmith', module: 'halocksmith' },
   'halocksmith-ioredis': { ...IOREDIS, title: 'halocksmith, ioredis', module: 'halocksmith', factory: 'connectIoredis' },
-  'proper-lockfile': { ...libraryEntry('proper-lockfile'), store: 'file', title: 'proper-lockfile, 1-10 ms polling' },
+  'proper-lockfile': { ...libraryEntry('proper-lockfile'), store: 'sqlite', title: 'proper-lockfile, 1-10 ms polling' },
   'advisory-lock': { store: 'postgres', title: '`pg_advisory_lock`, pool of 4', module: 'advisory-lock' },
   'row-lock': { store: 'postgres', title: 'row lock, pool of 4', module: 'row-lock', cannotWait: true },
   'mysql-row-lock': { store: 'mysql', title: 'row lock, pool of 4', module: 'mysql', cannotWait: true },

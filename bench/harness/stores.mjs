@@ -27,7 +27,7 @@ import { startRedis } from '../../scripts/redis-server.mjs'
  * @property {() => Promise<void>} stop
  */
 
-export const STORES = ['file', 'postgres', 'mysql', 'mongodb', 'redis']
+export const STORES = ['sqlite', 'postgres', 'mysql', 'mongodb', 'redis']
 
 /** MySQL and MongoDB are optional. @param {string} name */
 export const isInstalled = (name) => (name === 'mysql' ? findMysql() : name === 'mongodb' ? findMongodb() : name) !== undefined
@@ -38,7 +38,7 @@ export const isInstalled = (name) => (name === 'mysql' ? findMysql() : name === 
  * @returns {Promise<Store>}
  */
 export function startStore(name, { fsync }) {
-  if (name === 'file') return startFileStore()
+  if (name === 'sqlite') return startSqliteStore()
   if (name === 'mysql') return startMysqlStore()
   if (name === 'mongodb') return startMongodbStore()
   return name === 'postgres' ? startPostgresStore(fsync) : startRedisStore()
@@ -59,10 +59,10 @@ export async function metered(meter, work) {
 }
 
 /** @returns {Promise<Store>} */
-async function startFileStore() {
+async function startSqliteStore() {
   const dir = await mkdtemp(join(tmpdir(), 'halocksmith-bench-'))
   return {
-    name: 'file',
+    name: 'sqlite',
     version: process.versions.sqlite ? `SQLite ${process.versions.sqlite}` : '@photostructure/sqlite',
     pids: [],
     createUrl: async (id) => `file:${join(dir, id)}`,

@@ -41,7 +41,7 @@ export async function run(bench) {
 }
 
 /** @param {import('../main.mjs').Bench} bench */
-export async function measureCapacity(bench) {
+async function measureCapacity(bench) {
   const { processes, locks, waiters, warmUpMs, busyMs, windowMs } = PARAMS[bench.scale]
   const workers = await bench.startWorkers(new Array(processes).fill(getHalocksmith(bench)))
   await callAll(workers, 'runConcurrentCycles', warmUpMs)
@@ -115,7 +115,7 @@ async function measureWaitingFleet(bench, { fleetSize, singleMs, windowMs }) {
  */
 async function createMeter({ store }, workers) {
   const meter = await store.meter(() => callAll(workers, 'probe'))
-  if (store.name !== 'file') return meter
+  if (store.name !== 'sqlite') return meter
   return async () => {
     const counts = await callAll(workers, 'getTransactionCount')
     return { requests: counts.reduce((sum, count) => sum + count, 0), executingUs: 0 }

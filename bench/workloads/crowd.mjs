@@ -6,7 +6,7 @@ import { callAll } from '../harness/workers.mjs'
 
 export { createWorker } from '../harness/queue-cycles.mjs'
 
-export const stores = ['file']
+export const stores = ['sqlite']
 
 const TIMEOUT_MS = 25_000
 const PARAMS = {

@@ -9,7 +9,7 @@ import { callAll, stopAll } from '../harness/workers.mjs'
 
 /** @typedef {import('../contenders/index.mjs').Contender} Contender */
 
-export const stores = ['file']
+export const stores = ['sqlite']
 
 const TIMEOUT_MS = 30_000
 const PARAMS = {

@@ -10,14 +10,14 @@ const PROCESSES = 3
 /** The shortest lease that proper-lockfile accepts. */
 const TTL_MS = 2_000
 /** Only the SQLite store detects process exit before the lease expires, so it gets more samples. */
-const PARAMS = { full: { fileKills: 40, otherKills: 4 }, tiny: { fileKills: 2, otherKills: 1 } }
+const PARAMS = { full: { sqliteKills: 40, otherKills: 4 }, tiny: { fileKills: 2, otherKills: 1 } }
 
 /** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
-  const { fileKills, otherKills } = PARAMS[bench.scale]
+  const { sqliteKills, otherKills } = PARAMS[bench.scale]
   const rows = []
   for (const contender of getBlockingContenders(bench).filter(({ id }) => CONTENDERS.includes(id))) {
-    const kills = contender.id === 'halocksmith' && bench.store.name === 'file' ? fileKills : otherKills
+    const kills = contender.id === 'halocksmith' && bench.store.name === 'sqlite' ? sqliteKills : otherKills
     const elapsedMs = await killHolders(bench, contender, kills)
     rows.push([contender.title, kills, percentile(elapsedMs, 0.5), percentile(elapsedMs, 1)])
   }

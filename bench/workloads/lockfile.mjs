@@ -9,7 +9,7 @@ import { compare, interleave } from '../harness/rounds.mjs'
 import { median } from '../harness/stats.mjs'
 import { callAll, stopAll } from '../harness/workers.mjs'
 
-export const stores = ['file']
+export const stores = ['sqlite']
 
 const PARAMS = {
   full: { starts: 21, rounds: 31, cycles: 100, takeovers: 600, processes: 6 },

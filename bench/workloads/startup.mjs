@@ -26,7 +26,7 @@ export async function run(bench) {
     ...bench.contenders.map((contender) => [`first lock: ${contender.title}`, ...esm, createFirstLockScript(contender)]),
     ['`halocksmith run app -- true`', node, CLI, 'run', '--url', getHalocksmith(bench).url, 'app', '--', 'true'],
   ])
-  if (bench.store.name === 'file' && spawnSync('flock', ['--version'], { timeout: TIMEOUT_MS }).error === undefined) {
+  if (bench.store.name === 'sqlite' && spawnSync('flock', ['--version'], { timeout: TIMEOUT_MS }).error === undefined) {
     programs.push(['`flock … true`', 'flock', `${getHalocksmith(bench).url.slice('file:'.length)}.flock`, 'true'])
   }
   const rounds = ROUNDS[bench.scale]

@@ -12,18 +12,14 @@ import { installMongodb } from '../support/servers/record-servers.js'
 const root = new URL('../../', import.meta.url)
 const WORKLOADS = readdirSync(new URL('bench/workloads', root)).map((file) => file.replace('.mjs', ''))
 const NOT_APPLICABLE: Record<string, string[]> = {
-  file: ['network', 'polling', 'guarded', 'round-trips', 'statements'],
+  sqlite: ['network', 'polling', 'guarded', 'round-trips', 'statements'],
   postgres: ['polling', 'lockfile', 'crowd', 'first-lock'],
-  redis: ['polling', 'guarded', 'lockfile', 'crowd', 'first-lock', 'round-trips', 'statements', 'summary'],
-}
-const IN_SUMMARY: Record<string, string[]> = {
-  file: ['uncontended cycle', 'first lock together', 'ms/handoff', 'handoffs/s'],
-  postgres: ['uncontended cycle', 'round trips', 'ms/handoff', 'statements/cycle'],
+  redis: ['polling', 'guarded', 'lockfile', 'crowd', 'first-lock', 'round-trips', 'statements'],
 }
 const bench = (...args: string[]) =>
   promisify(execFile)(process.execPath, ['bench/main.mjs', ...args], { cwd: fileURLToPath(root), timeout: 280_000 })
 
-test.concurrent.for(['file', 'postgres', 'redis'])('every workload prints results on %s', { timeout: 300_000 }, async (store, context) => {
+test.concurrent.for(['sqlite', 'postgres', 'redis'])('every workload prints results on %s', { timeout: 300_000 }, async (store, context) => {
   const redis = inject('redisProgram')
   if (store === 'redis' && redis.path === null) context.skip(redis.reason)
   if (store === 'postgres' && findPostgres() === undefined) context.skip(NO_POSTGRES)
@@ -33,8 +29,6 @@ test.concurrent.for(['file', 'postgres', 'redis'])('every workload prints result
   context.expect(sections.map((section) => section.split(' ')[0]).sort()).toEqual(expected.sort())
   // The first row of each table is halocksmith or the baseline, and ends with a number.
   for (const section of sections) context.expect(section).toMatch(/-:\|\n\|.*\d \|$/m)
-  const summary = sections.find((section) => section.startsWith('summary'))
-  for (const figure of IN_SUMMARY[store] ?? []) context.expect(summary).toContain(figure)
 })
 
 test('prints results on MySQL and MongoDB', { timeout: 400_000 }, async () => {
