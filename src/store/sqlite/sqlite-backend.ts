@@ -186,7 +186,7 @@ export class SqliteBackend implements DocumentBackend {
       if (!isBusyError(error)) throw translateFileError(this.dir, error)
     }
     const { peers } = this.opened ?? this.opener
-    if (peers !== undefined) void this.mutexRecovery.check(peers)
+    if (peers !== undefined) void this.mutexRecovery.check(peers, this.opened === undefined)
     return BUSY
   }
 

@@ -37,11 +37,13 @@ export class MutexRecovery {
    * Checks the owner if that is due. Call it whenever the database is busy. Never rejects.
    *
    * @param peers of the caller. It owns the mutex during a takeover, so other processes must be able to see that it is alive
+   * @param isOpening the caller holds no lock yet, and may be one of many that start together, so its first check comes later
    */
-  async check(peers: Peers): Promise<void> {
+  async check(peers: Peers, isOpening = false): Promise<void> {
     const nowMs = this.clock.now()
     const claim = readMutexOwner(this.dir)
-    if (this.owner?.claim !== claim) this.owner = { claim, sinceMs: nowMs, checkAtMs: nowMs + CHECK_AFTER_MS }
+    const delayMs = isOpening ? MAX_CHECK_INTERVAL_MS : CHECK_AFTER_MS
+    if (this.owner?.claim !== claim) this.owner = { claim, sinceMs: nowMs, checkAtMs: nowMs + delayMs }
     const { owner } = this
     if (claim === '' || nowMs < owner.checkAtMs) return
     owner.checkAtMs = Number.POSITIVE_INFINITY

@@ -25,6 +25,8 @@ const MIN_JITTER_MS = 2
 const MAX_JITTER_MS = 100
 /** A thread that has not committed yet holds no lock, and its attempts cost the most, so its delays are this much longer. */
 const NEWCOMER_FACTOR = 5
+/** Its limit rises only by this fraction of its wait, or the last processes of a small crowd would sleep while the database is idle. */
+const NEWCOMER_GROWTH = 1 / 8
 /**
  * A thread whose event loop was busy for this long between two retries gets far fewer of them than the processes that it competes with. It
  * makes up for that by busy-waiting for a fraction of that time.
@@ -191,7 +193,9 @@ export class TransactionQueue<Context> {
   }
 
   private waitToRetry(): Promise<void> {
-    const jitterMs = Math.min(MIN_JITTER_MS + this.blockedMs / 2, MAX_JITTER_MS) * (this.isNewcomer ? NEWCOMER_FACTOR : 1)
+    const { blockedMs } = this
+    const baseMs = Math.min(MIN_JITTER_MS + blockedMs / 2, MAX_JITTER_MS)
+    const jitterMs = this.isNewcomer ? Math.min(baseMs * NEWCOMER_FACTOR, MAX_JITTER_MS + blockedMs * NEWCOMER_GROWTH) : baseMs
     // The caller awaits its work, and nothing else may be keeping the process alive.
     return withProcessAlive(() => sleep(this.clock, 1 + jitterMs * Math.random()))
   }
