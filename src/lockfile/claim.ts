@@ -28,6 +28,8 @@ export class Claim {
   /** The directory that contains the claim: first a draft, and then `.owner`. */
   #dir: string | undefined
   #handle: Handle | undefined
+  /** The invalid claims that this one replaces. A mount of object storage may list a deleted file again. */
+  readonly #removed: string[] = []
 
   constructor(directory: LockDirectory) {
     this.#directory = directory
@@ -71,7 +73,7 @@ export class Claim {
   /** Whether another claim has joined or replaced this one. On mounts of object storage, a rename merges directories. */
   *hasRival(): Steps<boolean> {
     const names = this.isPublished ? yield* orNull(call<string[]>('readdir', this.#ownerDir)) : null
-    return names?.some((name) => name.endsWith(CLAIM_SUFFIX) && name !== this.#name) === true
+    return names?.some((name) => name.endsWith(CLAIM_SUFFIX) && name !== this.#name && !this.#removed.includes(name)) === true
   }
 
   /** Returns whether there still is a claim. */
@@ -111,6 +113,7 @@ export class Claim {
     const names = entries.filter(
       (name) => name.endsWith(CLAIM_SUFFIX) || name.endsWith(CLAIM_SUFFIX + OPEN_SUFFIX) || name.startsWith('.nfs'),
     )
+    this.#removed.push(...names)
     for (const name of names) yield* orNull(call('unlink', join(ownerDir, name)), 'ENOENT', 'EBUSY')
     // Windows cannot rename onto an empty directory.
     yield* orNull(call('rmdir', ownerDir), 'ENOENT', 'ENOTEMPTY', 'EEXIST')

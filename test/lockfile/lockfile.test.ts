@@ -346,6 +346,15 @@ test('replaces no stale lock if a rename has merged its claim with another', () 
   expect(() => lockfile.lockSync(file, { fs: replace('rename', merge) })).toThrow('already being held')
 })
 
+test('replaces a stale lock although the claim that it has removed is listed again', () => {
+  plantClaim({ pid: 0 }, 60)
+  const path = getClaimPath()
+  fs.mkdirSync(`${file}.lock`)
+  setAge(`${file}.lock`, 60)
+  const rename = (from: string, to: string) => [fs.renameSync(from, to), fs.writeFileSync(path, '')]
+  expect(() => lockfile.lockSync(file, { fs: replace('rename', rename) })()).not.toThrow()
+})
+
 test('reports a takeover that happened during a renewal', async () => {
   useFakeTime()
   const utimes = vi.fn(fs.utimesSync)

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { Worker } from 'node:worker_threads'
 
 /** The clock moves in whole seconds, so the libraries' different rounding of times never decides whether a lock is stale. */
-export const OPTIONS = { stale: 4_500, update: 2_000, realpath: false }
+const OPTIONS = { stale: 4_500, update: 2_000, realpath: false }
 
 /** A call within one command. With `method`, only the calls of that method count. */
 export interface Point {

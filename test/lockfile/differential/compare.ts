@@ -11,7 +11,8 @@ import { DIRECTORIES, disturb } from './disturb.js'
 import { type Action, type Fault, Participant, type World } from './participant.js'
 
 const CURRENT = fileURLToPath(new URL('../../../dist/lockfile/index.js', import.meta.url))
-const PEER = createRequire(import.meta.url).resolve('proper-lockfile')
+const require = createRequire(import.meta.url)
+const PEER = require.resolve('proper-lockfile')
 const EVENTS_PER_SEED = 30
 const ERROR_CODES = ['EIO', 'EACCES', 'EPERM', 'EBUSY', 'EMFILE', 'ENOSPC', 'ESTALE', 'ENOSYS']
 /** Somewhat more calls than each operation usually makes. */
