@@ -10,7 +10,7 @@ const PROCESSES = 3
 /** The shortest lease that proper-lockfile accepts. */
 const TTL_MS = 2_000
 /** Only the SQLite store detects process exit before the lease expires, so it gets more samples. */
-const PARAMS = { full: { sqliteKills: 40, otherKills: 4 }, tiny: { fileKills: 2, otherKills: 1 } }
+const PARAMS = { full: { sqliteKills: 40, otherKills: 4 }, tiny: { sqliteKills: 2, otherKills: 1 } }
 
 /** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
