@@ -27,6 +27,7 @@ import { stopAll, Worker } from './harness/workers.mjs'
 const WORKLOADS = [
   'latency',
   'network',
+  'occasional',
   'throughput',
   'one-process',
   'contention',

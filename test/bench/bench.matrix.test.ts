@@ -12,7 +12,7 @@ import { installMongodb } from '../support/servers/record-servers.js'
 const root = new URL('../../', import.meta.url)
 const WORKLOADS = readdirSync(new URL('bench/workloads', root)).map((file) => file.replace('.mjs', ''))
 const NOT_APPLICABLE: Record<string, string[]> = {
-  sqlite: ['network', 'polling', 'guarded', 'round-trips', 'statements'],
+  sqlite: ['network', 'occasional', 'polling', 'guarded', 'round-trips', 'statements'],
   postgres: ['polling', 'lockfile', 'crowd', 'first-lock'],
   redis: ['polling', 'guarded', 'lockfile', 'crowd', 'first-lock', 'round-trips', 'statements'],
 }
