@@ -144,13 +144,13 @@ export class Claim {
   #toLine(metadata: unknown): string {
     const record: ClaimRecord = {
       v: FORMAT,
-      ...getIdentity(),
       dir: this.#ownerDir,
       handle: this.#handle?.name,
       tag: this.#directory.tagSeconds,
       acquiredAt: this.#acquiredAt,
       stale: this.#directory.staleMs,
       metadata,
+      ...getIdentity(),
     }
     return `${JSON.stringify(record)}\n`
   }

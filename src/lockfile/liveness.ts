@@ -40,6 +40,8 @@ const FLAGS = ({ win32: [0x40, 0x10000000], darwin: [0x24, 0x14] } as Record<str
 export const OPEN_SUFFIX = '.open'
 
 let identity: Identity | undefined
+/** The last file descriptor that was found in `/proc`. Consecutive locks usually get the same one. */
+let verifiedFd: number | undefined
 
 export function getIdentity(): Identity {
   identity ??= readIdentity()
@@ -101,8 +103,8 @@ export function* openHandle(claimPath: string): Steps<Handle | undefined> {
   const fd = getIdentity().scope ? yield* orNull(retryOnce(() => call<number>('open', dir, 'r'))) : null
   if (fd === null) return undefined
   // The runtime or the `fs` option may have numbers of its own.
-  const isReal = ask(() => fs.readlinkSync(`/proc/self/fd/${fd}`)).result?.endsWith(basename(dir))
-  return { name: isReal ? fd : undefined, close: () => call('close', fd) }
+  if (fd !== verifiedFd && ask(() => fs.readlinkSync(`/proc/self/fd/${fd}`)).result?.endsWith(basename(dir))) verifiedFd = fd
+  return { name: fd === verifiedFd ? fd : undefined, close: () => call('close', fd) }
 }
 
 function createOpenFile(claimPath: string, flags: number): Handle {
