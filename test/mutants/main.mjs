@@ -12,7 +12,7 @@ import { describeResult, getScore, reportPage, scoreTable } from './report.mjs'
 /** @typedef {import('./mutant.mjs').Result} Result */
 
 const HERE = fileURLToPath(new URL('.', import.meta.url))
-const PAGE = fileURLToPath(new URL('../../docs/internals/mutants.md', import.meta.url))
+const PAGE = fileURLToPath(new URL('results.md', import.meta.url))
 /** The fraction of each language's mutants that is run. */
 const SAMPLE_RATES = { lua: 0.05, typescript: 0.03 }
 const QUICK_FACTOR = 0.4

@@ -52,7 +52,7 @@ function formatRow(name, results) {
 }
 
 /**
- * Renders `docs/internals/mutants.md`.
+ * Renders `results.md`.
  *
  * @param {readonly Result[]} results
  * @param {number} total the number of possible mutants
@@ -64,12 +64,11 @@ export function reportPage(results, total, reasonFor) {
     const { id, file, before, after } = mutant
     return `\`${file}\` (${id}): ${reasonFor(mutant) ?? 'no reason is known'}\n\n${diff(before, after)}`
   })
-  return `# Mutation tests
+  return `# Mutation test results
 
 <!-- Written by npm run test:mutants. -->
 
-A mutant is a copy of the code with one small injected bug. If no test fails, the tests would also miss that bug in a real change. Of
-${total.toLocaleString('en')} possible mutants of the Lua scripts and the TypeScript core, a fixed sample of ${results.length} is tested, with the quick tests
+Of ${total.toLocaleString('en')} possible mutants of the Lua scripts and the TypeScript core, a fixed sample of ${results.length} is tested, with the quick tests
 only. The database backends, the Redis clients, lock files and the command line are not mutated.
 
 ${FIRST_SCORE} That is the estimate for code outside the sample.

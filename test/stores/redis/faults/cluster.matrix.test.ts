@@ -10,7 +10,7 @@ import { retryHintFor } from '../../../support/store/session-listener.js'
 import { settles } from '../../../support/util/settles.js'
 import { eventually, until } from '../../../support/util/until.js'
 
-/** Cluster faults on real servers: S2, S6, S13 and S15 in docs/internals/faults.md. */
+/** Cluster faults on real servers: S2, S6, S13 and S15 in README.md. */
 
 const cluster = useCluster()
 const cleanups: (() => Promise<unknown>)[] = []
