@@ -12,7 +12,7 @@ import { createSpanRecorder } from './spans.js'
 
 export const INSTRUMENTATION_SCOPE = 'halocksmith'
 /** The version in package.json; a test compares them. */
-export const VERSION = '3.1.0'
+export const VERSION = '3.2.0'
 
 /** All events that a {@link TelemetryRecorder} can handle. */
 const EVENTS: readonly LockEventName[] = [
