@@ -50,13 +50,13 @@ const pathNames = lazy((): typeof import('./options/path-names.js') => require('
 preloadInJest()
 
 /**
- * Creates a {@link Locksmith}, which acquires distributed locks in Redis, PostgreSQL or SQLite. It connects on first use, by default to
- * Redis on `127.0.0.1:6379`. Create one and share it within the process; in Cloudflare Workers, create one for each request
+ * Creates a {@link Locksmith}, which acquires distributed locks in SQLite, PostgreSQL, MySQL, MongoDB or Redis. It connects on first use,
+ * by default to Redis on `127.0.0.1:6379`. Create one and share it within the process; in Cloudflare Workers, create one for each request
  * or Durable Object. A pending lock request keeps the process alive; a held lock does not.
  *
  * @throws LockOptionError if an option is invalid, unknown, or conflicts with another option
  * @example
- * const locksmith = createLocksmith({ url: 'redis://localhost:6379' }) // or 'postgres://…' or 'file:.locks'
+ * const locksmith = createLocksmith({ url: 'redis://localhost:6379' }) // or 'postgres://…', 'mysql://…', 'mongodb://…', 'file:.locks'
  * await locksmith.using('invoice:42', async () => sendInvoice(42))
  * await locksmith.close()
  */

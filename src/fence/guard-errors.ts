@@ -19,7 +19,7 @@ const NESTED_ERROR_KEYS = ['driverError', 'cause', 'parent', 'meta', 'driverAdap
 /** No library nests errors deeper. The limit is needed because an error may be its own cause. */
 const MAX_ERROR_DEPTH = 5
 
-const SEE_DOCS = 'See docs/postgres-transactions.md'
+const SEE_DOCS = 'See docs/fencing.md#privileges'
 
 /** Returns the error to throw when the statement that locks the rows has failed. Errors that are unrelated to the lock are unchanged. */
 export function translateGuardError(cause: unknown, lock: HeldLock, transaction: object, table: string): unknown {

@@ -172,7 +172,11 @@ export interface OwnerBinding {
 
 /** Receives the notifications that a store pushes to a session. */
 export interface SessionListener {
-  /** A waiting request was granted. Until it is renewed or requested again, its lease may last only for {@link LockStore.claimWindowMs}. */
+  /**
+   * A waiting request was granted. Until it is renewed or requested again, its lease may last only for {@link LockStore.claimWindowMs},
+   * because the waiter may be dead. To save a request, a store may push the full lease to a waiter that is connected and has sent a request
+   * within the last twentieth of that window.
+   */
   granted(id: string, grant: Grant): void
   /** The state of this request must be checked: its lock may have been force-released, or its grant arrived too late to be used. */
   changed(id: string): void

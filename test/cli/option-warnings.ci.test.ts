@@ -23,7 +23,7 @@ test('dashboard warns', async () => {
 test('doctor reports the warning as a finding', async () => {
   const { code, out, err } = await call('doctor', '--json')
   expect({ code, err }).toEqual({ code: 1, err: '' })
-  expect(JSON.parse(out)[0]).toMatchObject({ level: 'warning', remedy: 'See docs/troubleshooting.md#directory_name.' })
+  expect(JSON.parse(out)[0]).toMatchObject({ level: 'warning', remedy: 'See docs/errors.md#directory_name.' })
   expect(out.match(WARNING)).toHaveLength(1)
 })
 

@@ -44,45 +44,45 @@ async function runProcesses(code: string, processes: number, url?: string): Prom
 }
 
 test('Scheduled job: runs once across three instances, and not on a late instance', async () => {
-  const code = getGuideExample('scheduled-jobs', 'One run per interval')
+  const code = getGuideExample('jobs', 'Scheduled jobs')
   expect(await runProcesses(code, 3)).toEqual(['running the nightly job'])
   expect(await runProcesses(code, 1)).toEqual([])
 })
 
 test('CPU-bound work: runs to completion', async () => {
-  expect(await runProcesses(getGuideExample('mutex', 'CPU-bound work'), 1)).toEqual(['5000000050000000'])
+  expect(await runProcesses(getGuideExample('locks', 'CPU-bound work'), 1)).toEqual(['5000000050000000'])
 })
 
 test('Scheduled job: runs again after the cached result expires', async () => {
-  const code = getGuideExample('scheduled-jobs', 'One run per interval', { '86_400_000': '100' })
+  const code = getGuideExample('jobs', 'Scheduled jobs', { '86_400_000': '100' })
   expect(await runProcesses(code, 1)).toEqual(['running the nightly job'])
   expect(await runProcesses(code, 1)).toEqual(['running the nightly job'])
 })
 
 test('Scheduled job: a late instance reruns a failed job', async () => {
-  const failing = getGuideExample('scheduled-jobs', 'One run per interval', {
+  const failing = getGuideExample('jobs', 'Scheduled jobs', {
     "console.log('running the nightly job')": "throw new Error('not now')",
   })
   expect(await start(failing).exited).toMatchObject({ code: 1, stderr: expect.stringContaining('not now') })
-  expect(await runProcesses(getGuideExample('scheduled-jobs', 'One run per interval'), 1)).toEqual(['running the nightly job'])
+  expect(await runProcesses(getGuideExample('jobs', 'Scheduled jobs'), 1)).toEqual(['running the nightly job'])
 })
 
 test('Spacing calls: two processes share one rate', async () => {
   const startedMs = performance.now()
-  expect(await runProcesses(getGuideExample('mutex', 'Spacing calls', { '200': '1_000' }), 2)).toHaveLength(6)
+  expect(await runProcesses(getGuideExample('locks', 'Spacing calls', { '200': '1_000' }), 2)).toHaveLength(6)
   expect(performance.now() - startedMs).toBeGreaterThan(4_900)
 })
 
 test("Releasing by owner ID: releases another process's lock only for its owner", async () => {
   const lock = await makeLocksmith().acquire('document:7', { metadata: { ownerId: 'ann' } })
-  const code = getGuideExample('mutex', 'Releasing by owner ID', { 'await locksmith.acquire': '//' })
+  const code = getGuideExample('locks', 'Releasing by owner ID', { 'await locksmith.acquire': '//' })
   expect(await runProcesses(code, 1)).toEqual(['false', 'true'])
   await until(() => lock.signal.aborted)
 })
 
 test('A leader flag: follows the lock', async () => {
   const locksmith = makeLocksmith()
-  const program = start(getGuideExample('leader-election', 'A leader flag', { '1_000': '20' }))
+  const program = start(getGuideExample('jobs', 'A leader flag', { '1_000': '20' }))
   const untilPrinted = (text: string) => until(() => mergeOutput(program).at(-1) === text, { timeoutMs: 30_000 })
   await untilPrinted('leading')
   await locksmith.locks.request('leader', { steal: true }, () => untilPrinted('on standby'))
@@ -100,13 +100,13 @@ const MIGRATING = "console.log('applying pending migrations')"
 
 test('Migration: runs on one instance at a time', async () => {
   const slow = "console.log('begin'); await new Promise((resolve) => setTimeout(resolve, 100)); console.log('end')"
-  const output = await runProcesses(getGuideExample('mutex', 'Database migrations', { [MIGRATING]: slow }), 3)
+  const output = await runProcesses(getGuideExample('locks', 'Database migrations', { [MIGRATING]: slow }), 3)
   expect(output).toEqual(['begin', 'end', 'begin', 'end', 'begin', 'end'])
 })
 
 test('Migration: a failure exits with an error and releases the lock', async () => {
   const { code, stderr } = await start(
-    getGuideExample('mutex', 'Database migrations', { [MIGRATING]: "throw new Error('no such column')" }),
+    getGuideExample('locks', 'Database migrations', { [MIGRATING]: "throw new Error('no such column')" }),
   ).exited
   expect([code, stderr]).toEqual([1, expect.stringContaining('no such column')])
   expect(await makeLocksmith().tryAcquire('migration')).not.toBeNull()
@@ -117,14 +117,14 @@ describe('in PostgreSQL', () => {
 
   test('Scheduled job: runs once across three instances, and not on a late instance', async () => {
     const url = await createRoleWithDatabase(postgres)
-    expect(await runProcesses(getGuideExample('scheduled-jobs', 'One run per interval'), 3, url)).toHaveLength(1)
-    expect(await runProcesses(getGuideExample('scheduled-jobs', 'One run per interval'), 1, url)).toEqual([])
+    expect(await runProcesses(getGuideExample('jobs', 'Scheduled jobs'), 3, url)).toHaveLength(1)
+    expect(await runProcesses(getGuideExample('jobs', 'Scheduled jobs'), 1, url)).toEqual([])
   })
 
   test('Migration: runs on one instance at a time', async () => {
     const slow = "console.log('begin'); await new Promise((resolve) => setTimeout(resolve, 100)); console.log('end')"
     const output = await runProcesses(
-      getGuideExample('mutex', 'Database migrations', { [MIGRATING]: slow }),
+      getGuideExample('locks', 'Database migrations', { [MIGRATING]: slow }),
       3,
       await createRoleWithDatabase(postgres),
     )
@@ -134,7 +134,7 @@ describe('in PostgreSQL', () => {
 
 test.each(['SIGTERM', 'SIGINT'] as const)('Graceful shutdown: %s lets the running job finish and starts no other', async (signal) => {
   // Long enough for the signal to arrive before the job finishes.
-  const program = start(getGuideExample('shutdown', 'Signal handling', { '500': '2_000' }))
+  const program = start(getGuideExample('frameworks', 'Graceful shutdown', { '500': '2_000' }))
   await until(() => program.lines.length > 0, { description: 'the first job has started', timeoutMs: 30_000 })
   program.signal(signal)
   // A program started by npm receives Ctrl-C twice: from the terminal, then from npm.
@@ -146,7 +146,7 @@ test.each(['SIGTERM', 'SIGINT'] as const)('Graceful shutdown: %s lets the runnin
 })
 
 test('Leader: one instance leads, and another takes over when it is stopped', async () => {
-  const programs = Array.from({ length: 3 }, () => start(getGuideExample('leader-election', 'Basic usage')))
+  const programs = Array.from({ length: 3 }, () => start(getGuideExample('jobs', 'Leader election')))
   const leading = () => programs.filter(({ lines }) => lines.length > 0)
   const [first] = await until(() => leading().length > 0 && leading(), { description: 'a leader is elected', timeoutMs: 30_000 })
   const locksmith = makeLocksmith()
@@ -163,12 +163,12 @@ test('Leader: one instance leads, and another takes over when it is stopped', as
 })
 
 test('Leader: an instance that hangs during shutdown steps down, and another takes over', async () => {
-  const hanging = getGuideExample('leader-election', 'Basic usage', {
+  const hanging = getGuideExample('jobs', 'Leader election', {
     "console.log('leading')": "console.log('leading'); setInterval(() => {}, 1_000); await new Promise(() => {})",
   })
   const first = start(hanging)
   await until(() => first.lines.length > 0, { description: 'the first instance leads', timeoutMs: 30_000 })
-  const second = start(getGuideExample('leader-election', 'Basic usage'))
+  const second = start(getGuideExample('jobs', 'Leader election'))
   await until(async () => (await makeLocksmith().query({ name: 'leader' })).pending.length === 1, {
     description: 'the second instance is waiting',
     timeoutMs: 30_000,
@@ -181,7 +181,7 @@ test('Leader: an instance that hangs during shutdown steps down, and another tak
 })
 
 test('Leader: all instances exit cleanly when a deploy stops them at once', async () => {
-  const programs = Array.from({ length: 3 }, () => start(getGuideExample('leader-election', 'Basic usage')))
+  const programs = Array.from({ length: 3 }, () => start(getGuideExample('jobs', 'Leader election')))
   await until(async () => (await makeLocksmith().query({ name: 'leader' })).pending.length === 2, {
     description: 'two instances are waiting',
     timeoutMs: 30_000,
@@ -192,7 +192,7 @@ test('Leader: all instances exit cleanly when a deploy stops them at once', asyn
 
 test('Leader: with drainMs and a signal, the leader keeps the lock until its batch has finished', async () => {
   // The batch takes longer than the two seconds that close() allows without drainMs.
-  const code = getGuideExample('leader-election', 'Slow shutdown')
+  const code = getGuideExample('jobs', 'Slow shutdown')
   const locksmith = makeLocksmith()
   const waitForStandbys = (count: number) =>
     until(async () => (await locksmith.query({ name: 'leader' })).pending.length === count, {
@@ -208,7 +208,7 @@ test('Leader: with drainMs and a signal, the leader keeps the lock until its bat
   expect(await standby.exited).toEqual({ code: 0, stderr: '' })
   expect(standby.lines).toEqual([])
 
-  const successor = start(getGuideExample('leader-election', 'Basic usage'))
+  const successor = start(getGuideExample('jobs', 'Leader election'))
   await waitForStandbys(2)
   await lock.release()
   await until(() => leader.lines.length > 0, { description: 'the batch has started', timeoutMs: 30_000 })
@@ -219,28 +219,28 @@ test('Leader: with drainMs and a signal, the leader keeps the lock until its bat
 })
 
 test('Token refresh: one process requests the token, and all receive it', async () => {
-  const output = await runProcesses(getGuideExample('single-flight', 'Token refresh'), 3)
+  const output = await runProcesses(getGuideExample('jobs', 'Token refresh'), 3)
   expect(output.filter((text) => text === 'requesting a token')).toHaveLength(1)
   const tokens = output.filter((text) => text.startsWith('token '))
   expect([tokens.length, new Set(tokens).size]).toEqual([3, 1])
 })
 
 test('Webhook: an event is handled once, however often it is delivered', async () => {
-  expect(await runProcesses(getGuideExample('single-flight', 'Webhook deduplication'), 3)).toEqual(['handling evt_1'])
+  expect(await runProcesses(getGuideExample('jobs', 'Webhook deduplication'), 3)).toEqual(['handling evt_1'])
 })
 
 test('Webhook: an event is handled again after a failure', async () => {
-  const failing = getGuideExample('single-flight', 'Webhook deduplication', {
+  const failing = getGuideExample('jobs', 'Webhook deduplication', {
     "console.log('handling', event.id)": "console.log('handling', event.id); throw new Error('not now')",
     'await Promise.all(': 'for (const { reason } of await Promise.allSettled(',
     "'evt_1' })])": "'evt_1' })])) console.log(reason.code ?? reason.message)",
   })
   expect(await runProcesses(failing, 1)).toEqual(['handling evt_1', 'not now', 'LOCK_ONCE_FAILED'])
-  expect(await runProcesses(getGuideExample('single-flight', 'Webhook deduplication'), 1)).toEqual(['handling evt_1'])
+  expect(await runProcesses(getGuideExample('jobs', 'Webhook deduplication'), 1)).toEqual(['handling evt_1'])
 })
 
 test('Semaphore: concurrency across all processes stays within the limit', async () => {
-  const output = await runProcesses(getGuideExample('semaphore', 'Concurrency limit'), 3)
+  const output = await runProcesses(getGuideExample('locks', 'Semaphores'), 3)
   let running = 0
   const counts = output.map((text) => (running += text.startsWith('begin') ? 1 : -1))
   expect([output.length, Math.max(...counts), running]).toEqual([18, 2, 0])
@@ -251,7 +251,7 @@ test('Hot reload: the reloaded module reuses the locksmith', async () => {
   onTestFinished(() => rmSync(dir, { recursive: true }))
   mkdirSync(join(dir, 'node_modules'))
   symlinkSync(root, join(dir, 'node_modules/halocksmith'), 'junction')
-  writeFileSync(join(dir, 'locksmith.mjs'), getGuideExample('http-servers', 'Hot reload'))
+  writeFileSync(join(dir, 'locksmith.mjs'), getGuideExample('frameworks', 'Hot reload'))
   const module = JSON.stringify(new URL(`file://${dir}/locksmith.mjs`))
   const output = await runProcesses(
     `const [first, second] = [await import(${module}), await import(${module} + '?again')]
@@ -266,20 +266,20 @@ test('Failing open: the work runs without the lock', async () => {
   const brokenServer = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1')
   onTestFinished(() => void brokenServer.close())
   await once(brokenServer, 'listening')
-  const program = start(getGuideExample('mutex', 'Failing open'), `redis://127.0.0.1:${(brokenServer.address() as AddressInfo).port}`)
+  const program = start(getGuideExample('locks', 'Failing open'), `redis://127.0.0.1:${(brokenServer.address() as AddressInfo).port}`)
   expect(await program.exited).toMatchObject({ code: 0, stderr: expect.stringContaining('Continuing without a lock') })
   expect(mergeOutput(program)).toEqual(['creating thumbnails'])
 })
 
 test('Failing open: a busy lock is still an error', async () => {
   await makeLocksmith().acquire('thumbnails')
-  const program = start(getGuideExample('mutex', 'Failing open', { '3_000': '1_000' }))
+  const program = start(getGuideExample('locks', 'Failing open', { '3_000': '1_000' }))
   expect(await program.exited).toMatchObject({ code: 1, stderr: expect.stringContaining('LOCK_TIMEOUT') })
   expect(program.lines).toEqual([])
 })
 
 test('Failing open: the work does not run again if it throws LOCK_UNAVAILABLE itself', async () => {
-  const code = getGuideExample('mutex', 'Failing open', {
+  const code = getGuideExample('locks', 'Failing open', {
     '{ createLocksmith, isLockError }': '{ createLocksmith, isLockError, LockUnavailableError }',
     "console.log('creating thumbnails')": "{ console.log('creating thumbnails'); throw new LockUnavailableError('inner lock') }",
   })

@@ -3,7 +3,7 @@ import { read } from '../tidy/project-files.js'
 import { requirePostgres, requireRedis } from './required-servers.js'
 import { useActionWorker, useWorker } from './workerd.js'
 
-// The examples and errors of Cloudflare Workers in docs/serverless.md. Tests that outlast a lease are in cloudflare.matrix.test.ts.
+// The examples and errors of Cloudflare Workers in docs/runtimes.md. Tests that outlast a lease are in cloudflare.matrix.test.ts.
 
 const redis = requireRedis()
 const postgres = requirePostgres()
@@ -15,7 +15,7 @@ describe.each([
   ['PostgreSQL in a Worker', '', {}],
   ['Durable Objects', FORWARD, { objectClass: 'Invoices' }],
 ])('the example "%s"', (heading, suffix, options) => {
-  const section = read('docs/serverless.md').split(`\n### ${heading}\n`)[1]!
+  const section = read('docs/runtimes.md').split(`\n### ${heading}\n`)[1]!
   const source = /^```js\n([\s\S]*?)^```/m.exec(section)![1] + suffix
   const worker = useWorker(() => ({ source, env: { REDIS_URL: redis.url, DATABASE_URL: postgres.url }, ...options }))
 

@@ -5,7 +5,7 @@ import type { Runtime } from './install-runtimes.js'
 /** The runtimes that run the README's example and are tested against each other. Node.js 22 and 26 have rows in setups.ts. */
 export const RUNTIMES = ['Node.js 20', 'Node.js 24', 'Bun', 'Deno'] as const satisfies Runtime[]
 
-/** The permissions that docs/bundlers.md lists. */
+/** The permissions that docs/runtimes.md lists. */
 const DENO_FLAGS = ['--allow-net', '--allow-env', '--allow-sys']
 const DENO_FILE_FLAGS = ['--allow-read', '--allow-write']
 

@@ -4,7 +4,7 @@ import { inject, test } from 'vitest'
 import { createProject } from './project.js'
 import { runNode } from './run.js'
 
-// Mounts the dashboard in frameworks that the project does not depend on, mostly as shown in docs/dashboard.md.
+// Mounts the dashboard in frameworks that the project does not depend on, mostly as shown in docs/monitoring.md.
 
 /** Loads the page, queries the locks and releases one through the framework, which must not log any error. */
 const COMMON = `

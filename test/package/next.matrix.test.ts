@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterAll, expect, inject, onTestFinished, test, vi } from 'vitest'
 import { freePort } from '../../scripts/redis-server.mjs'
+import { getGuideExample } from '../support/guides.js'
 import { read } from '../tidy/project-files.js'
 import { createProject } from './project.js'
 import { Remote } from './remote.js'
@@ -29,11 +30,12 @@ export async function GET() {
   })
 }`
 
-/** The files that docs/nextjs.md shows. Each starts with a comment that contains its path. */
-const [REDIS_MODULE, POSTGRES_MODULE, HANDLER] = Array.from(
-  read('docs/nextjs.md').matchAll(/^```js\n\/\/ (\S+)\n([\s\S]*?)^```/gm),
+/** The files that docs/frameworks.md shows. Each starts with a comment that contains its path. */
+const [POSTGRES_MODULE, HANDLER] = Array.from(
+  read('docs/frameworks.md').matchAll(/^```js\n\/\/ (\S+)\n([\s\S]*?)^```/gm),
   ([, path = '', code = '']) => ({ path, code }),
 )
+const REDIS_MODULE = { path: 'lib/locksmith.js', code: getGuideExample('frameworks', 'Hot reload') }
 
 /** Writes the documented application to `app/<store>/`, so that one build tests both stores. */
 function writeDocumentedApp(project: string, store: string, locksmithModule: typeof HANDLER): void {

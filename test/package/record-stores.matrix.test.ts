@@ -163,7 +163,8 @@ describe.each(RECORD_SERVERS)('%s', (name) => {
   if (name !== 'mongodb-standalone') {
     test("runs the page's example of guard() in a minified bundle", async () => {
       if (page === 'mysql') await (target.server as MysqlServer).query('CREATE TABLE stock (id INT, amount INT)')
-      const [project, dir] = [await createExample([driver], getGuideExample(page, 'Transactions')), createTempDir()]
+      const example = getGuideExample('fencing', page === 'mysql' ? 'MySQL' : 'MongoDB')
+      const [project, dir] = [await createExample([driver], example), createTempDir()]
       const output = { file: join(dir, 'bundle.mjs'), minify: true, codeSplitting: false }
       await build({ input: join(project, 'first.mjs'), platform: 'node', logLevel: 'silent', output })
       expect(await runWithEnv({ DATABASE_URL: target.url }, dir, node, 'bundle.mjs')).toBe('Committed\n')

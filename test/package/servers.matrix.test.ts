@@ -10,7 +10,7 @@ import { until } from '../support/util/until.js'
 import { createProject } from './project.js'
 import { requireRedis } from './required-servers.js'
 
-// Runs the examples of docs/http-servers.md with frameworks that the project does not depend on.
+// Runs the examples of docs/frameworks.md with frameworks that the project does not depend on.
 
 const redis = requireRedis({ shared: false })
 const newLocksmith = useLocksmiths(redis)
@@ -25,7 +25,7 @@ test.each([
   const port = await freePort()
   // Longer than close() waits for a held lock.
   const slow = '() => new Promise((resolve) => setTimeout(resolve, 3_000, `report ${params.id}`))'
-  const program = getGuideExample('http-servers', title, { '() => `report ${params.id}`': slow, 3000: `${port}` })
+  const program = getGuideExample('frameworks', title, { '() => `report ${params.id}`': slow, 3000: `${port}` })
   await writeFile(join(project, `${title}.mjs`), program)
   const server = startProgram(process.execPath, [`${title}.mjs`], { cwd: project, env: { REDIS_URL: redis.url } })
   const post = async () => {

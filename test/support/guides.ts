@@ -1,14 +1,24 @@
 import { read } from '../tidy/project-files.js'
 
 /**
- * Returns the first JavaScript example under a second-level heading of `docs/<page>.md`, with replacements.
+ * Returns the text from a heading of `docs/<page>.md` to the next heading.
+ *
+ * @throws Error unless the page has exactly one such heading
+ */
+export function getGuideSection(page: string, heading: string): string {
+  const sections = read(`docs/${page}.md`).split(/^##+ /m)
+  const [section, duplicate] = sections.filter((text) => text.startsWith(`${heading}\n`))
+  if (section === undefined || duplicate !== undefined) throw new Error(`docs/${page}.md must have exactly one heading "${heading}"`)
+  return section
+}
+
+/**
+ * Returns the first JavaScript example under a heading of `docs/<page>.md`, with replacements.
  *
  * @throws Error if the example or a string to replace is missing
  */
 export function getGuideExample(page: string, heading: string, replacements: Readonly<Record<string, string>> = {}): string {
-  const sections = read(`docs/${page}.md`).split(/^## /m)
-  const section = sections.find((text) => text.startsWith(`${heading}\n`)) ?? ''
-  const example = /^```js.*\n([\s\S]*?)^```/m.exec(section)?.[1]
+  const example = /^```js.*\n([\s\S]*?)^```/m.exec(getGuideSection(page, heading))?.[1]
   if (example === undefined) throw new Error(`docs/${page}.md has no example under "${heading}"`)
   return Object.entries(replacements).reduce((code, [from, to]) => {
     if (!code.includes(from)) throw new Error(`the example under "${heading}" in docs/${page}.md does not contain ${from}`)

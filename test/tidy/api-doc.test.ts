@@ -94,6 +94,11 @@ function memberHeadings(owner: string): Extract {
   return (page) => captureAll(page, new RegExp(`^### ${owner}\\.(\\w+)(?:\\(\\))?$`, 'gm'))
 }
 
+/** Extracts the members from the block of signatures under a heading. */
+function signatures(heading: string): Extract {
+  return (page) => captureAll(getSection(page, heading), /^(?:readonly )?([a-z]\w*)[(<:]/gm)
+}
+
 /** Extracts the codes from the headings under `## ${title}`. */
 function codeHeadings(title: string): Extract {
   return (page) => captureAll(page.split(/^## /m).find((text) => text.startsWith(`${title}\n`)) ?? '', /^### (\w+)/gm)
@@ -103,6 +108,9 @@ function codeHeadings(title: string): Extract {
 function exported(entry: string): Extract {
   return (page) => getCodeSpans(getSection(page, 'Exports').split(`\n- \`${entry}\``)[1]?.split('\n- ')[0])
 }
+
+/** These are described in upgrading.md. */
+const V2_EXPORTS = ['default', 'HALocksmith']
 
 const storeOptions = cells('createLocksmith()', 'Store', 1)
 const storeExports = getExports('src/store/index.ts', store)
@@ -128,27 +136,22 @@ const CHECKS: Record<string, Check[]> = {
       exported('halocksmith/opentelemetry'),
     ],
     ['exports of halocksmith/clients', getExports('src/store/redis/clients/index.ts', clients), exported('halocksmith/clients')],
-    ['deprecated aliases', deprecated, (page) => captureAll(getSection(page, 'Deprecated aliases'), /`(\w+)` →/g)],
     [
       'functions and classes',
-      [
-        ...['lockFunction', 'release'],
-        ...Object.values({ ...main, ...memory, ...testing, ...fence }).flatMap((value) =>
-          typeof value === 'function' && !(value.prototype instanceof Error) ? [value.name] : [],
-        ),
-      ],
+      Object.entries({ ...main, ...memory, ...testing, ...fence }).flatMap(([name, value]) =>
+        typeof value === 'function' && !(value.prototype instanceof Error) && !V2_EXPORTS.includes(name) ? [value.name] : [],
+      ),
       (page) => captureAll(page, /^### (?:new )?(\w+)\(\)$/gm),
     ],
 
     ['members of a Locksmith', getMembers('locksmith/locksmith', 'Locksmith'), memberHeadings('locksmith')],
     ['members of a HeldLock', getMembers('locks/held-lock', 'HeldLock'), memberHeadings('lock')],
-    ['members of a Mutex', getMembers('locks/lock-definition', 'LockDefinition'), memberHeadings('mutex')],
-    ['members of a Semaphore', getMembers('locks/semaphore', 'Semaphore'), memberHeadings('semaphore')],
-    ['members of a ReadWriteLock', getMembers('locks/read-write-lock', 'ReadWriteLock'), memberHeadings('readWriteLock')],
-    ['members of a LockFunction', getMembers('v2/lock-function', 'LockFunction'), memberHeadings('lockFunction')],
-    ['members of a TestStore', getMembers('testing/test-store', 'TestStore'), memberHeadings('testStore')],
-    ['members of a FakeClock', getMembers('testing/fake-clock', 'FakeClock'), memberHeadings('fakeClock')],
-    ['members of a Fence', getMembers('fence/fence', 'Fence'), memberHeadings('fence')],
+    ['members of a Mutex', getMembers('locks/lock-definition', 'LockDefinition'), signatures('Mutex')],
+    ['members of a Semaphore', getMembers('locks/semaphore', 'Semaphore'), signatures('Semaphore')],
+    ['members of a ReadWriteLock', getMembers('locks/read-write-lock', 'ReadWriteLock'), signatures('ReadWriteLock')],
+    ['members of a TestStore', getMembers('testing/test-store', 'TestStore'), signatures('new TestStore()')],
+    ['members of a FakeClock', getMembers('testing/fake-clock', 'FakeClock'), signatures('new FakeClock()')],
+    ['members of a Fence', getMembers('fence/fence', 'Fence'), signatures('fence()')],
     ['properties of a LockInfo', getMembers('locks/lock-info', 'LockInfo'), cells('LockInfo', 'Property')],
     ['properties of a ReleaseOutcome', getMembers('locks/held-lock', 'ReleaseOutcome'), cells('lock.release()', 'Property')],
 
@@ -166,23 +169,23 @@ const CHECKS: Record<string, Check[]> = {
     ['options of query()', getMembers('locksmith/locksmith', 'QueryFilter'), cells('locksmith.query()', 'Option')],
     ['options of close()', getMembers('locksmith/locksmith', 'CloseOptions'), cells('locksmith.close()', 'Option')],
     ['options of a Semaphore', getMembers('locks/semaphore', 'SemaphoreOptions'), cells('Semaphore', 'Option')],
-    ['options of the v2 API', getMembers('v2/options', 'HalocksmithOptions'), cells('halocksmith()', 'Option')],
     ['options of a MemoryStore', getMembers('store/memory/memory-store', 'MemoryStoreOptions'), cells('new MemoryStore()', 'Option')],
   ],
   'errors.md': [
     [
       'error codes and their classes',
       errors.map(({ code, name }) => `${code}: ${name}`),
-      (page) => getRows(page, 'Error codes', 'Code').map(([code, name]) => `${getCodeSpans(code)}: ${getCodeSpans(name)}`),
+      (page) => Array.from(page.matchAll(/^### (\w+)\n\n`(\w+)`:/gm), ([, code, name]) => `${code}: ${name}`),
     ],
     [
       'error properties',
       errors.flatMap(Object.getOwnPropertyNames).filter((name) => name !== 'stack' && isCurrent(name)),
       cells('Error properties', 'Property'),
     ],
-    ['warning codes', warnings, cells('Warning codes', 'Code')],
+    ['error codes', ERROR_CODES, codeHeadings('Error codes')],
+    ['warning codes', warnings, codeHeadings('Warning codes')],
   ],
-  'events.md': [
+  'monitoring.md': [
     [
       'channels and their fields',
       events.map(({ channel, fields }) => `${channel}: ${fields}`),
@@ -190,9 +193,13 @@ const CHECKS: Record<string, Check[]> = {
     ],
     ['fields', events.flatMap(({ fields }) => fields), cells('Fields', 'Field')],
   ],
-  'troubleshooting.md': [
-    ['error codes', ERROR_CODES, codeHeadings('Error codes')],
-    ['warning codes', warnings, codeHeadings('Warning codes')],
+  'custom-stores.md': [
+    ['deprecated aliases', deprecated, (page) => captureAll(getSection(page, 'Deprecated aliases'), /`(\w+)` →/g)],
+  ],
+  'upgrading.md': [
+    ['functions and classes', [main.default.name, main.HALocksmith.name], (page) => captureAll(getSection(page, 'v2 API'), /(\w+)\(options\)/g)],
+    ['members of a LockFunction', getMembers('v2/lock-function', 'LockFunction'), (page) => captureAll(getSection(page, 'v2 API'), /^\| `lock\.(\w+)/gm)],
+    ['options of the v2 API', getMembers('v2/options', 'HalocksmithOptions'), cells('v2 API', 'Option')],
   ],
 }
 

@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { findDeadLinks } from './links.js'
-import { projectFiles, read } from './project-files.js'
+import { listFiles, projectFiles, read } from './project-files.js'
 
 /** Checks the links from Markdown pages to other pages, tests and sources. */
 
@@ -11,6 +11,19 @@ const pages = projectFiles().filter((file) => file.endsWith('.md'))
 
 test.each(pages)('%s has no dead links', (page) => {
   expect(findDeadLinks(page, read(page), (path) => existsSync(`${root}/${path}`))).toEqual([])
+})
+
+test('the index links every page of the manual', () => {
+  const index = read('docs/README.md')
+  const manual = pages.flatMap((page) => /^docs\/([^/]+)$/.exec(page)?.[1] ?? [])
+  expect(manual.filter((page) => !index.includes(`](${page})`))).toEqual(['README.md'])
+})
+
+test('the pages and anchors that the sources cite exist', () => {
+  const cited = listFiles('src', '.ts').flatMap((file) => read(file).match(/docs\/[a-z/-]+\.md(#[\w-]+)?/g) ?? [])
+  const links = cited.map((target) => `[](${target})`).join()
+  expect(cited).not.toEqual([])
+  expect(findDeadLinks('README.md', links, (path) => existsSync(`${root}/${path}`))).toEqual([])
 })
 
 describe('the check detects', () => {

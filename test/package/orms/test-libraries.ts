@@ -2,22 +2,22 @@ import { cp, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeAll, expect, inject, test } from 'vitest'
 import type { TestPostgres } from '../../support/servers/postgres.js'
-import { read } from '../../tidy/project-files.js'
+import { getGuideSection } from '../../support/guides.js'
 import { createProject } from '../project.js'
 import { requirePostgres } from '../required-servers.js'
 import { runWithEnv } from '../run.js'
 import { LIBRARIES, type Library } from './libraries.js'
 
-const PAGE = read('docs/postgres-transactions.md')
-/** The code in each row of the table of libraries. */
+const TABLE = getGuideSection('fencing', 'Libraries')
+/** The code in each row of the table of libraries, except for the rows that link to another database. */
 const ROWS = new Map(
-  Array.from(PAGE.matchAll(/^\| (\S+) \| `(\{.*?\})`.* \| `(.*?guard\(.*?)`/gm), ([, name = '', options = '', line = '']) => [
+  Array.from(TABLE.matchAll(/^\| ([\w.-]+) \| `(\{.*?\})`.* \| `(.*?guard\(.*?)`/gm), ([, name = '', options = '', line = '']) => [
     name,
     { options, line },
   ]),
 )
 /** The documented grants and policy. */
-const STATEMENTS = Array.from(PAGE.matchAll(/^```sql\n([\s\S]*?)^```/gm), ([, code]) => code)
+const STATEMENTS = Array.from(getGuideSection('fencing', 'Privileges').matchAll(/^```sql\n([\s\S]*?)^```/gm), ([, code]) => code)
 
 let databaseCount = 0
 

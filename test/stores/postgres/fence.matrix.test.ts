@@ -1,12 +1,12 @@
-import { readFileSync } from 'node:fs'
+import { getGuideSection } from '../../support/guides.js'
 import { beforeAll, beforeEach, expect, test } from 'vitest'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { until } from '../../support/util/until.js'
 
 /** Runs the SQL statements from the documentation verbatim on a real server. */
 
-const page = readFileSync(new URL('../../../docs/fencing.md', import.meta.url), 'utf8')
-const [create, raise, write] = Array.from(page.matchAll(/^```sql\n([\s\S]*?)^```/gm), ([, sql]) => sql) as [string, string, string]
+const section = getGuideSection('fencing', 'Data in another database')
+const [create, raise, write] = Array.from(section.matchAll(/^```sql\n([\s\S]*?)^```/gm), ([, sql]) => sql) as [string, string, string]
 const postgres = usePostgres()
 
 /** Runs statements in a session in which the documented statements are prepared. */

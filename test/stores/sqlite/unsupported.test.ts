@@ -29,7 +29,7 @@ test.each([
   const dir = createTempDir()
   const error = await getRejection(makeLocksmith(dir).acquire('k'))
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-  for (const word of [dir, 'network file system', fileSystem, 'Use a local directory, PostgreSQL or Redis'])
+  for (const word of [dir, 'network file system', fileSystem, 'Use a local directory, or a server store'])
     expect(error.message).toContain(word)
   expect(fs.readdirSync(dir)).toEqual([])
 })

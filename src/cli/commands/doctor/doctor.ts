@@ -47,7 +47,7 @@ export async function doctorCommand(locksmith: Locksmith, { values }: ParsedArgs
   // A new destination receives the warnings that the first validation of the options has already emitted.
   const warnings = new Warnings(({ code, message }) =>
     findings.push(
-      warning(message, 'The store may not be configured as you intended.', `See docs/troubleshooting.md#${code.toLowerCase()}.`),
+      warning(message, 'The store may not be configured as you intended.', `See docs/errors.md#${code.toLowerCase()}.`),
     ),
   )
   const { provider, settings } = resolveStoreOptions(options, warnings)

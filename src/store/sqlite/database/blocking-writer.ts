@@ -21,7 +21,7 @@ export function getLastWriteMs(dir: string): number | undefined {
 }
 
 export function createOverloadedError(dir: string): StoreFailure {
-  return new ContentionFailure(`SQLite store at ${dir}: other processes keep the database locked. Use fewer processes, PostgreSQL or Redis`)
+  return new ContentionFailure(`SQLite store at ${dir}: other processes keep the database locked. Use fewer processes, or a server store`)
 }
 
 export function createBlockedError(dir: string): StoreFailure {

@@ -36,7 +36,7 @@ function checkFileSystem(dir: string, existing: string): DirectoryKind {
   const remote = getNetworkFileSystem(existing)
   if (remote !== undefined) {
     const reason = `the directory is on a network file system (${remote}), where locks cannot exclude processes on other machines`
-    throw createDirectoryFailure('refused', dir, `${reason}. Use a local directory, PostgreSQL or Redis`)
+    throw createDirectoryFailure('refused', dir, `${reason}. Use a local directory, or a server store`)
   }
   return isHostMount(existing) ? 'shared' : 'local'
 }

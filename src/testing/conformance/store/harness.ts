@@ -6,9 +6,9 @@ import type { RecordBackend } from '../../../store/index.js'
 
 /** An opened store for one test case. No other code may use its locks. */
 export interface StoreUnderTest {
-  /** The store under test. */
+  /** The store under test. If it does not use `performance.now()`, it exposes its clock as `clock`. */
   readonly store: LockStore
-  /** A second store instance for the same locks, as in another process. Defaults to `store`. */
+  /** A second store instance for the same locks, as in another process. Required if instances share a server. Defaults to `store`. */
   readonly peer?: LockStore
   /** Advances the store's clock, and resolves once all effects have occurred. Without this method, the suite waits in real time. */
   advance?(ms: number): Promise<void>
