@@ -19,17 +19,21 @@ const NOT_APPLICABLE: Record<string, string[]> = {
 const bench = (...args: string[]) =>
   promisify(execFile)(process.execPath, ['bench/main.mjs', ...args], { cwd: fileURLToPath(root), timeout: 280_000 })
 
-test.concurrent.for(['sqlite', 'postgres', 'redis'])('every workload prints results on %s', { timeout: 300_000 }, async (store, context) => {
-  const redis = inject('redisProgram')
-  if (store === 'redis' && redis.path === null) context.skip(redis.reason)
-  if (store === 'postgres' && findPostgres() === undefined) context.skip(NO_POSTGRES)
-  const { stdout } = await bench('--tiny', '--no-fsync', '--store', store)
-  const sections = stdout.split('\n## ').slice(1)
-  const expected = WORKLOADS.filter((name) => !NOT_APPLICABLE[store]?.includes(name))
-  context.expect(sections.map((section) => section.split(' ')[0]).sort()).toEqual(expected.sort())
-  // The first row of each table is halocksmith or the baseline, and ends with a number.
-  for (const section of sections) context.expect(section).toMatch(/-:\|\n\|.*\d \|$/m)
-})
+test.concurrent.for(['sqlite', 'postgres', 'redis'])(
+  'every workload prints results on %s',
+  { timeout: 300_000 },
+  async (store, context) => {
+    const redis = inject('redisProgram')
+    if (store === 'redis' && redis.path === null) context.skip(redis.reason)
+    if (store === 'postgres' && findPostgres() === undefined) context.skip(NO_POSTGRES)
+    const { stdout } = await bench('--tiny', '--no-fsync', '--store', store)
+    const sections = stdout.split('\n## ').slice(1)
+    const expected = WORKLOADS.filter((name) => !NOT_APPLICABLE[store]?.includes(name))
+    context.expect(sections.map((section) => section.split(' ')[0]).sort()).toEqual(expected.sort())
+    // The first row of each table is halocksmith or the baseline, and ends with a number.
+    for (const section of sections) context.expect(section).toMatch(/-:\|\n\|.*\d \|$/m)
+  },
+)
 
 test('prints results on MySQL and MongoDB', { timeout: 400_000 }, async () => {
   vi.stubEnv('PATH', `${process.env.PATH}:${dirname(await installMongodb())}`)

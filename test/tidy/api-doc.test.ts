@@ -96,7 +96,7 @@ function memberHeadings(owner: string): Extract {
 
 /** Extracts the members from the block of signatures under a heading. */
 function signatures(heading: string): Extract {
-  return (page) => captureAll(getSection(page, heading), /^(?:readonly )?([a-z]\w*)[(<:]/gm)
+  return (page) => captureAll(getSection(page, heading), /^(?:readonly )?([a-z]\w*)[(<:]/gm).filter((name) => `${name}()` !== heading)
 }
 
 /** Extracts the codes from the headings under `## ${title}`. */
@@ -193,12 +193,18 @@ const CHECKS: Record<string, Check[]> = {
     ],
     ['fields', events.flatMap(({ fields }) => fields), cells('Fields', 'Field')],
   ],
-  'custom-stores.md': [
-    ['deprecated aliases', deprecated, (page) => captureAll(getSection(page, 'Deprecated aliases'), /`(\w+)` →/g)],
-  ],
+  'custom-stores.md': [['deprecated aliases', deprecated, (page) => captureAll(getSection(page, 'Deprecated aliases'), /`(\w+)` →/g)]],
   'upgrading.md': [
-    ['functions and classes', [main.default.name, main.HALocksmith.name], (page) => captureAll(getSection(page, 'v2 API'), /(\w+)\(options\)/g)],
-    ['members of a LockFunction', getMembers('v2/lock-function', 'LockFunction'), (page) => captureAll(getSection(page, 'v2 API'), /^\| `lock\.(\w+)/gm)],
+    [
+      'functions and classes',
+      [main.default.name, main.HALocksmith.name],
+      (page) => captureAll(getSection(page, 'v2 API'), /(\w+)\(options\)/g),
+    ],
+    [
+      'members of a LockFunction',
+      getMembers('v2/lock-function', 'LockFunction'),
+      (page) => captureAll(getSection(page, 'v2 API'), /^\| `lock\.(\w+)/gm),
+    ],
     ['options of the v2 API', getMembers('v2/options', 'HalocksmithOptions'), cells('v2 API', 'Option')],
   ],
 }

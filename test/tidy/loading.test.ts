@@ -15,7 +15,7 @@ const CORE_MODULES = ['/acquire/', '/lease/', '/locks/', '/options/', '/store/',
 const LAZY_MODULES = [
   ...['@redis/client', '/dashboard/', '/fence/', '/nestjs/', '/opentelemetry/', '@opentelemetry', '/cli/', '/testing/'],
   ...['/clients/glide/', '/clients/ioredis/', '/clients/legacy/', 'cluster.ts', 'sentinel.ts', '/redis/quorum/'],
-  ...['promoter.ts', 'setnx-store.ts', 'file-backend.ts', 'postgres-backend.ts', 'lease/renewal-worker-client.ts'],
+  ...['promoter.ts', 'setnx-store.ts', 'sqlite-backend.ts', 'postgres-backend.ts', 'lease/renewal-worker-client.ts'],
   'path-names.ts',
 ]
 /** Node's modules that are slow to load. */
@@ -48,7 +48,7 @@ test('creating a locksmith loads only the modules for its store', () => {
 })
 
 test.each([
-  ['file:unused', 'file-backend.ts'],
+  ['file:unused', 'sqlite-backend.ts'],
   ['postgres://127.0.0.1/unused', 'postgres-backend.ts'],
 ])('a locksmith for %s loads no other store', (url, engine) => {
   expect(findLoaded(loadedAfter(`main.createLocksmith({ url: '${url}' })`), [...LAZY_MODULES, '/clients/', '/topology/'])).toEqual([engine])
@@ -66,6 +66,6 @@ test('an external client loads only its adapter', () => {
 })
 
 test('loads everything eagerly under Jest, which may reset modules later', () => {
-  const expected = [...CORE_MODULES, ...REDIS_MODULES, 'file-backend.ts', 'postgres-backend.ts', '/clients/ioredis/']
+  const expected = [...CORE_MODULES, ...REDIS_MODULES, 'sqlite-backend.ts', 'postgres-backend.ts', '/clients/ioredis/']
   expect(findLoaded(loadedAfter('', { JEST_WORKER_ID: '1' }), expected)).toEqual(expected)
 })

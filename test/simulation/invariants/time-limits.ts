@@ -52,7 +52,8 @@ export const TIME_LIMITS: Record<string, Invariant> = {
       const { caller, calledAtMs, label } = request
       const endMs = getWaitEndMs(request)
       const wasInUse = caller.link.repliesMs.some((atMs) => atMs <= calledAtMs && atMs > calledAtMs - IN_USE_MS)
-      const decidedAtMs = calledAtMs + getRunningMs(caller, calledAtMs, endMs) - getRollbackMs(request) - HOLDER_LOOKUP_MS - getGraceMs(request, endMs)
+      const decidedAtMs =
+        calledAtMs + getRunningMs(caller, calledAtMs, endMs) - getRollbackMs(request) - HOLDER_LOOKUP_MS - getGraceMs(request, endMs)
       if (wasInUse && outlastsSilence(request, calledAtMs, decidedAtMs))
         yield [endMs, `${label} waits ${formatMs(endMs - calledAtMs)} for a silent server`]
     }

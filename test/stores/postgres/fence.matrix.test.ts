@@ -1,5 +1,5 @@
-import { getGuideSection } from '../../support/guides.js'
 import { beforeAll, beforeEach, expect, test } from 'vitest'
+import { getGuideSection } from '../../support/guides.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { until } from '../../support/util/until.js'
 

@@ -1,7 +1,6 @@
 import { describe, expect, test, vi } from 'vitest'
 import type { HeldLock } from '../../../src/locks/held-lock.js'
 import { EXCLUSIVE } from '../../../src/locks/mutex.js'
-import type { AcquireOptions } from '../../../src/options/acquire.js'
 import { toPublicId } from '../../../src/util/claim-id.js'
 import {
   acquireAndHandOff,

@@ -46,9 +46,7 @@ export async function doctorCommand(locksmith: Locksmith, { values }: ParsedArgs
   const findings: Finding[] = []
   // A new destination receives the warnings that the first validation of the options has already emitted.
   const warnings = new Warnings(({ code, message }) =>
-    findings.push(
-      warning(message, 'The store may not be configured as you intended.', `See docs/errors.md#${code.toLowerCase()}.`),
-    ),
+    findings.push(warning(message, 'The store may not be configured as you intended.', `See docs/errors.md#${code.toLowerCase()}.`)),
   )
   const { provider, settings } = resolveStoreOptions(options, warnings)
   findings.push(...(await withProcessAlive(() => CHECKS[provider.name as keyof typeof CHECKS](locksmith, settings as never, options))))
