@@ -328,6 +328,8 @@ describe.runIf(process.platform === 'linux')('the claim of a living holder', () 
     ['readFileSync', /^\/proc.*task/],
     ['statSync', /^\/proc/],
   ] as const)('does not lock a copy if %s fails once', (name, pattern) => {
+    // The next lock then gets another file descriptor, which has to be verified.
+    using _other = lockfile.lockSync(`${file}-other`, { realpath: false })
     const original: (...args: any[]) => any = fs[name]
     let count = 0
     using _spy = vi
