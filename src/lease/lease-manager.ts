@@ -20,8 +20,8 @@ import { LeasesByName } from './leases-by-name.js'
 import type { RenewalWorkerClient } from './renewal-worker-client.js'
 import type { SessionContext } from './session-context.js'
 
-/** A lease that {@link Lease.isShort} is extended after this time. Shorter critical sections save that request. */
-const TOP_UP_AFTER_MS = 50
+/** A lease that {@link Lease.needsConfirmation} is renewed after this time. Shorter critical sections save that request. */
+const CONFIRM_AFTER_MS = 50
 
 /** The delay before renewing again if the clock may have missed time since the request was sent. */
 const RECHECK_MS = 25
@@ -259,13 +259,14 @@ export class LeaseManager {
 
   private firstDueMs(lease: Lease): number {
     const { ttlMs } = lease.terms
-    if (lease.isShort) return Math.max(this.clock.now(), lease.grantedAtMs + Math.min(TOP_UP_AFTER_MS, ttlMs / 4))
+    const sinceMs = lease.sharedGrant.isUnconfirmed ? lease.sharedGrant.receivedAtMs : lease.grantedAtMs
+    if (lease.needsConfirmation) return Math.max(this.clock.now(), sinceMs + Math.min(CONFIRM_AFTER_MS, ttlMs / 4))
     return lease.willRenew ? renewalDueMs(lease.deadlineMs, ttlMs) : lease.deadlineMs
   }
 
   private nextDueMs(lease: Lease): number {
     if (lease.mayHaveExpired) return this.clock.now() + RECHECK_MS
-    if (lease.isShort) return this.firstDueMs(lease)
+    if (lease.needsConfirmation) return this.firstDueMs(lease)
     const { deadlineMs, grantedAtMs } = lease
     const { ttlMs, maxHoldMs } = lease.terms
     const dueMs = renewalDueMs(deadlineMs, ttlMs)
@@ -345,7 +346,7 @@ export class LeaseManager {
   }
 }
 
-/** Only regular renewals are sent early. Retries and extensions of short leases keep their delays. */
+/** Only regular renewals are sent early. Retries and confirmations keep their delays. */
 function canRenewEarly(lease: Lease, nowMs: number): boolean {
-  return lease.dueMs <= nowMs + lease.terms.ttlMs / 30 && lease.state === 'held' && !lease.isShort
+  return lease.dueMs <= nowMs + lease.terms.ttlMs / 30 && lease.state === 'held' && !lease.needsConfirmation
 }

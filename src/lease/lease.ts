@@ -83,8 +83,8 @@ export class Lease implements HeapEntry {
   private sharedToken: number | undefined
   /** The current holder, if it has not been reported to the store yet. */
   holderUpdate: HolderUpdate | undefined
-  /** A lease of fixed length that may end early, because it was pushed or handed off. One renewal gives it the rest of its `ttlMs`. */
-  isShort: boolean
+  /** An early renewal has to confirm a pushed grant, or give a lease of fixed length the rest of its `ttlMs` after a handoff. */
+  needsConfirmation: boolean
   private currentState: LeaseState = 'held'
   private controller: AbortController | undefined
   private loss: LockLostError | undefined
@@ -107,7 +107,7 @@ export class Lease implements HeapEntry {
     this.context = context
     const { autoExtend, info } = terms
     const isHandoff = fencingToken !== sharedGrant.firstToken
-    this.isShort = !autoExtend && (isHandoff || sharedGrant.wasPushed)
+    this.needsConfirmation = sharedGrant.isUnconfirmed || (isHandoff && !autoExtend)
     if (isHandoff || info !== sharedGrant.info) this.holderUpdate = { fencingToken, info }
     this.renewalsLeft = autoExtend ? Number.POSITIVE_INFINITY : 0
   }
@@ -229,7 +229,7 @@ export class Lease implements HeapEntry {
     if (this.willRenew) return this.clampTtlMs(ttlMs)
     // This does not extend the lease either, but the reply confirms how long it lasts.
     if (this.mayHaveExpired) return this.clampTtlMs(VERIFY_TTL_MS)
-    return this.isShort ? Math.max(1, Math.floor(ttlMs - (this.clock.now() - this.grantedAtMs))) : VERIFY_TTL_MS
+    return this.needsConfirmation ? Math.max(1, Math.floor(ttlMs - (this.clock.now() - this.grantedAtMs))) : VERIFY_TTL_MS
   }
 
   /**
@@ -256,7 +256,7 @@ export class Lease implements HeapEntry {
     this.sharedGrant.confirm(validUntilMs, leaseMs, (sinceMs) => missedMs(this.clock, sinceMs))
     if (!this.isActive) return
     if (leaseMs > VERIFY_TTL_MS) {
-      this.isShort = false
+      this.needsConfirmation = false
       this.renewalsLeft -= 1
     }
     if (this.currentState === 'unknown' && !this.mayHaveExpired) {

@@ -67,8 +67,8 @@ export class SharedGrant {
     grant: Grant,
     /** When this process received the grant. */
     readonly receivedAtMs: number,
-    /** The grant arrived in a notification, so it may have lasted only for the claim window. */
-    readonly wasPushed = false,
+    /** The grant arrived in a notification, which may be forged or cover only the claim window, and has not been renewed yet. */
+    public isUnconfirmed = false,
   ) {
     this.request = request
     this.info = sentInfo
@@ -113,6 +113,7 @@ export class SharedGrant {
    * @param missedMs returns how much time the clock may have missed since a given time. An older lease may merely appear longer
    */
   confirm(validUntilMs: number, leaseMs: number, missedMs: (sinceMs: number) => number = () => 0): void {
+    this.isUnconfirmed &&= leaseMs <= VERIFY_TTL_MS
     // A 1 ms renewal proves that the lease exists, but not how long it lasts.
     if (leaseMs <= VERIFY_TTL_MS && validUntilMs < this.validUntilMs) return
     const isLonger = validUntilMs - missedMs(validUntilMs - leaseMs) > this.validUntilMs - missedMs(this.validFromMs)

@@ -95,7 +95,7 @@ describe('a claim', () => {
     expect(entry.value).toMatchObject({
       claimId: matchClaimId('session.1'),
       fencingToken: 7,
-      sharedGrant: { id: 'session.1', firstToken: 7, wasPushed: false, inDoubt: false },
+      sharedGrant: { id: 'session.1', firstToken: 7, isUnconfirmed: false, inDoubt: false },
     })
     expectEmpty()
   })
@@ -118,7 +118,7 @@ describe('a claim', () => {
     coordinator.onGranted(entry.id, { fencingToken: 9, validUntilMs })
     await flushPromises()
     expect([String(entry.value.claimId), entry.value.fencingToken]).toEqual([entry.id, 9])
-    expect(entry.value.sharedGrant).toMatchObject({ id: entry.id, validUntilMs, wasPushed: true, inDoubt: false })
+    expect(entry.value.sharedGrant).toMatchObject({ id: entry.id, validUntilMs, isUnconfirmed: true, inDoubt: false })
     expectEmpty()
   })
 
@@ -156,7 +156,7 @@ describe('a claim', () => {
     await poll.reply(waiting())
     await clock.advance(1_289)
     await store.take('acquire').reply(granted())
-    expect(entry.value).toMatchObject({ sharedGrant: { wasPushed: false } })
+    expect(entry.value).toMatchObject({ sharedGrant: { isUnconfirmed: false } })
     expectEmpty()
   })
 

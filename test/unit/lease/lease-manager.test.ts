@@ -125,16 +125,18 @@ describe('leases that are due within a thirtieth of their duration', () => {
   test('do not include a grant that is not due for confirmation', async () => {
     for (let i = 0; i < 10; i++) addLease()
     await clock.advance(FIRST_RENEWAL_MS - 1)
-    addLease({ autoExtend: false }, { pushed: true, validForMs: 500 })
+    addLease({}, { pushed: true, validForMs: 500 })
     await clock.advance(1)
     expect(store.pending).toHaveLength(10)
   })
 })
 
 describe('a grant received by notification', () => {
-  test('is renewed to the full ttlMs at once', async () => {
+  test('is renewed to the full ttlMs after 50 ms', async () => {
     const lease = addLease({}, { pushed: true, validForMs: 500 })
-    await clock.advance(0)
+    await clock.advance(49)
+    expect(store.pending).toEqual([])
+    await clock.advance(1)
     const renewal = store.take('renew')
     expect(renewal.args[2]).toBe(TTL_MS)
     await renewal.reply(held())

@@ -209,7 +209,7 @@ describe('a lease after a handoff', () => {
 
   test.each([true, false])('needs an early renewal only if it gets no others (autoExtend: %s)', (autoExtend) => {
     const sharedGrant = createSharedGrant(clock.now(), { id: 's.1', ttlMs: TTL_MS })
-    expect(new Lease({ ...terms, autoExtend }, { sharedGrant, fencingToken: 8 }, clock).isShort).toBe(!autoExtend)
+    expect(new Lease({ ...terms, autoExtend }, { sharedGrant, fencingToken: 8 }, clock).needsConfirmation).toBe(!autoExtend)
   })
 
   test('extends the shared grant for later holders when it is renewed', () => {
