@@ -1,4 +1,5 @@
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
+import { openRecordStore } from '../../../src/store/engine/records/record-engine.js'
 import { createRecordStore, type RecordBackend, type RecordWrite } from '../../../src/store/index.js'
 import { systemClock } from '../../../src/util/time/clock.js'
 import { expectGrant } from '../../support/store/claims.js'
@@ -183,4 +184,12 @@ test('a waiter may hand off a grant from a process whose estimate of the time wa
   })
   localMs += 1_001
   expect((await expectGrant(waiter.store, 'b.1')).allowsHandoff).toBe(true)
+})
+
+test('preparing a guard without a request does not count as a reply of the server', async () => {
+  const answer = async () => false
+  const guard = { dialect: 'mongodb', table: 'locks', prepare: answer, isLocked: answer, tryRevoke: answer } as const
+  const store = openRecordStore({ ...(await open()).backend, guard }, '')
+  onTestFinished(() => store.close())
+  expect([await store.guardRow?.('k')?.record?.prepare(), store.lastReplyAtMs]).toEqual([false, undefined])
 })

@@ -223,7 +223,9 @@ class RecordEngine implements DocumentBackend, RowStorage {
   private createGuardRow(guard: GuardBackend, name: string, mark: (id: string) => Promise<boolean>): GuardRow {
     const key = toKey(this.prefix + name) + GUARD_SUFFIX
     const call = (method: 'prepare' | 'isLocked') => () => this.caller.call(() => guard[method](key, this.guardExpiryMs))
-    return { table: guard.table, key, isLocked: call('isLocked'), record: { dialect: guard.dialect, prepare: call('prepare'), mark } }
+    // MongoDB needs no request for this, so its result must not count as a reply of the server.
+    const prepare = guard.dialect === 'mongodb' ? () => guard.prepare(key, this.guardExpiryMs) : call('prepare')
+    return { table: guard.table, key, isLocked: call('isLocked'), record: { dialect: guard.dialect, prepare, mark } }
   }
 
   private get nowMs(): number {
