@@ -27,6 +27,8 @@ export class Releaser {
   readonly releases = new CompactingMap<Lease, Promise<ReleaseResult>>()
   /** The cancellations of abandoned requests that are in flight. They never reject. */
   readonly cancellations = new Set<Promise<unknown>>()
+  /** When the store last responded to the release of a held lock. */
+  lastReplyAtMs = Number.NEGATIVE_INFINITY
 
   constructor(
     private readonly store: LockStore,
@@ -53,6 +55,7 @@ export class Releaser {
         this.warnIfNotCached(name, resultFailure)
         this.releases.delete(lease)
         if (status === 'unanswered') void this.send(name, id, lease.deadlineMs, options)
+        else this.lastReplyAtMs = clock.now()
         // If the lock is absent although its lease is certainly still valid, an earlier attempt released it and the reply was lost.
         const wasReleased = status === 'absent' && isInDoubt && clock.now() + missedMs(clock, sharedGrant.validFromMs) < lease.deadlineMs
         return lease.finishRelease(wasReleased ? 'released' : status)

@@ -9,13 +9,12 @@ import type { Subscription } from './subscription.js'
 
 /** How long running callbacks have to finish once their signals have aborted. */
 const GRACE_PERIOD_MS = 2_000
-/** How long to wait for releases, and then for connections. The sum is below 1.6 s, after which process managers send SIGKILL. */
+/** How long to wait for the next release, and then for connections. The sum is below 1.6 s, after which process managers send SIGKILL. */
 const RELEASE_TIMEOUT_MS = 1_200
 const DISCONNECT_TIMEOUT_MS = 200
 
 export async function shutDown(drainMs: number, services: LockServices, coordinator: AcquireCoordinator, subscription: Subscription) {
-  const { clock, leaseManager } = services
-  const { releases } = services.releaser
+  const { clock, leaseManager, releaser } = services
   const isSection = ({ terms }: Lease) => terms.isSection === true
   const release = (leases: Lease[]) => Promise.allSettled(leases.map((lease) => releaseUnlessDetached(lease, services, 'close')))
   // Must come first, or locks would be handed off to claims that are about to be rejected.
@@ -27,14 +26,14 @@ export async function shutDown(drainMs: number, services: LockServices, coordina
   await leaseManager.waitUntilDrained(GRACE_PERIOD_MS, isSection)
   const sectionsReleased = release([...leaseManager.leases])
   // Other locks are already being released, by their holders or because they were granted during shutdown.
-  const othersReleased = claimsCanceled.then(() => Promise.allSettled(releases.values()))
-  const allReleased = Promise.all([handlesReleased, sectionsReleased, othersReleased])
-  let previousCount: number
-  do {
-    previousCount = releases.size
-    await waitAtMost(RELEASE_TIMEOUT_MS, clock, allReleased)
-    // Keep waiting while releases make progress: a very large number of locks takes longer. One that times out is no progress.
-  } while (releases.size > 0 && releases.size < previousCount && services.store.lastError === undefined)
+  const othersReleased = claimsCanceled.then(() => Promise.allSettled(releaser.releases.values()))
+  let isReleased = false
+  const allReleased = Promise.all([handlesReleased, sectionsReleased, othersReleased]).finally(() => {
+    isReleased = true
+  })
+  // Each reply restarts the timeout, because a very large number of locks takes longer.
+  for (let waitMs = RELEASE_TIMEOUT_MS; !isReleased && waitMs > 0; waitMs = releaser.lastReplyAtMs + RELEASE_TIMEOUT_MS - clock.now())
+    await waitAtMost(waitMs, clock, allReleased)
   services.silenceMonitor.close()
   await waitAtMost(DISCONNECT_TIMEOUT_MS, clock, Promise.all([leaseManager.close(), subscription.close()]))
 }

@@ -20,6 +20,7 @@ const HOLDER_LOOKUP_MS = 100
 const STEP_MS = 1_000
 /** A single attempt ends after this long without a response, if the connection was in use. */
 const SILENCE_LIMIT_MS = 2_000
+const CLOSE_SILENCE_LIMIT_MS = 1_500
 const IN_USE_MS = 9_000
 const FORCE_RELEASE_NOTICE_MS = 2_000
 /** Two seconds, measured in steps, from the first request that fails. */
@@ -64,7 +65,8 @@ export const TIME_LIMITS: Record<string, Invariant> = {
       const { caller, calledAtMs, settledAtMs, limitMs = NEVER, label, method } = call
       const lateMs = getRunningMs(caller, calledAtMs, settledAtMs) - limitMs - getGraceMs(call, settledAtMs)
       const dueMs = Math.min(settledAtMs, caller.process.killedAtMs) - lateMs
-      if (lateMs > TOLERANCE_MS && outlastsSilence(call, method === 'close' ? calledAtMs : dueMs - SILENCE_LIMIT_MS, settledAtMs))
+      const silenceMs = method === 'close' ? CLOSE_SILENCE_LIMIT_MS : SILENCE_LIMIT_MS
+      if (lateMs > TOLERANCE_MS && outlastsSilence(call, dueMs - silenceMs, settledAtMs, silenceMs))
         yield [settledAtMs, `${label} takes ${formatMs(settledAtMs - calledAtMs)}, with a limit of ${limitMs} ms`]
     }
   },
@@ -113,8 +115,8 @@ function getGraceMs({ caller, calledAtMs }: Call, untilMs: number): number {
 }
 
 /** Whether the process ran for longer than the limit without a reply, and without a stall. */
-function outlastsSilence({ caller }: Call, fromMs: number, untilMs: number): boolean {
+function outlastsSilence({ caller }: Call, fromMs: number, untilMs: number, limitMs = SILENCE_LIMIT_MS): boolean {
   const eventsMs = [...caller.link.repliesMs, ...caller.process.stalls.map((stall) => stall.untilMs)].sort((a, b) => a - b)
   const timesMs = [fromMs, ...eventsMs.filter((atMs) => atMs > fromMs && atMs < untilMs)]
-  return timesMs.some((atMs, i) => getRunningMs(caller, atMs, timesMs[i + 1] ?? untilMs) > 1.01 * SILENCE_LIMIT_MS + TOLERANCE_MS)
+  return timesMs.some((atMs, i) => getRunningMs(caller, atMs, timesMs[i + 1] ?? untilMs) > 1.01 * limitMs + TOLERANCE_MS)
 }

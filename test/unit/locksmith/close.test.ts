@@ -112,6 +112,20 @@ test('waits for all releases as long as they keep making progress', async () => 
   expect((await slow.query({})).held).toEqual([])
 })
 
+test('waits at most 1.5 seconds for a store that stops responding after one release', async () => {
+  const release = store.release.bind(store)
+  vi.spyOn(store, 'release').mockImplementation((name, ...args) =>
+    name === 'a' ? sleep(clock, 10).then(() => release(name, ...args)) : new Promise(() => {}),
+  )
+  for (const name of ['a', 'b']) await locksmith.acquire(name)
+  const onClosed = vi.fn()
+  void locksmith.close().then(onClosed)
+  await clock.advance(1_200)
+  expect(onClosed).not.toHaveBeenCalled()
+  await clock.advance(300)
+  expect(onClosed).toHaveBeenCalled()
+})
+
 describe('drainMs', () => {
   test('lets callbacks finish without aborting them, and keeps renewing', async () => {
     const job = createJob()
