@@ -25,3 +25,17 @@ export function getGuideExample(page: string, heading: string, replacements: Rea
     return code.replace(from, to)
   }, example)
 }
+
+const AsyncFunction = (async () => {}).constructor as FunctionConstructor
+
+/**
+ * Runs one alternative of the example under a heading that has a paragraph `// Wrong` and a paragraph `// Right`.
+ *
+ * @param scope the variables that the example uses without defining them
+ */
+export function runGuideAlternative(page: string, heading: string, alternative: 'Wrong' | 'Right', scope: object): Promise<void> {
+  const example = /^```js\n((?:(?!```)[\s\S])*\/\/ Wrong[\s\S]*?)^```/m.exec(getGuideSection(page, heading))?.[1]
+  if (example === undefined) throw new Error(`docs/${page}.md has no wrong example under "${heading}"`)
+  const other = RegExp(`^( *)// ${alternative === 'Wrong' ? 'Right' : 'Wrong'}.*\n(\\1.+\n)+`, 'm')
+  return new AsyncFunction(...Object.keys(scope), example.replace(other, ''))(...Object.values(scope))
+}

@@ -5,6 +5,7 @@ import { createLocksmith } from '../../../src/index.js'
 import { MysqlBackend } from '../../../src/store/mysql/mysql-backend.js'
 import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
 import { processWarnings } from '../../../src/warnings.js'
+import { runGuideAlternative } from '../../support/guides.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
@@ -50,6 +51,20 @@ describe.each([
       await transactOnPool(client)(async ({ handle }) => {
         for (const key of ['a', 'b', 'c']) await locksmith.using(key, { reentrant }, (lock) => guard(lock, handle))
       })
+  })
+
+  test("after a rollback, only the manual's wrong form of two locks rejects, and its retry passes", async () => {
+    const locksmith = create()
+    const rollBack = () =>
+      transactOnPool(client)(({ handle }) => locksmith.using('b', (lock) => guard(lock, handle)).then(() => Promise.reject('undone')))
+    const run = (alternative: 'Wrong' | 'Right') =>
+      transactOnPool(client)(({ handle }) => runGuideAlternative('fencing', 'MySQL', alternative, { locksmith, guard, connection: handle }))
+    await locksmith.using('a', (lock) => transactOnPool(client)(({ handle }) => guard(lock, handle)))
+    await expect(rollBack()).rejects.toBe('undone')
+    await expect(run('Wrong')).rejects.toMatchObject({ code: 'LOCK_LOST', key: 'b' })
+    await run('Wrong')
+    await expect(rollBack()).rejects.toBe('undone')
+    await run('Right')
   })
 
   test.each([0, 1])("rejects a snapshot that has only transaction %i of the previous holder's two", async (committed) => {
