@@ -1,6 +1,9 @@
 import postgresJs from 'postgres'
 import { describe, expect, onTestFinished, type TestContext, test } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
+import { ReconnectingConnection } from '../../../src/store/postgres/connection/reconnecting-connection.js'
+import { createDriverForUrl } from '../../../src/store/postgres/drivers/drivers.js'
+import { StoreFailure } from '../../../src/store/store.js'
 import { collectEvents, getRejection, useLocksmiths, waitForWaiters } from '../../support/locksmiths.js'
 import { skipAhead } from '../../support/real-clocks.js'
 import { findPgBouncer, NO_PGBOUNCER, type PgBouncerOptions, startPgBouncer } from '../../support/servers/pgbouncer.js'
@@ -39,6 +42,28 @@ async function expectNotification(holder: Locksmith): Promise<void> {
   await createLocksmith({ url: getUrl() }).forceRelease('forced')
   await until(() => lock.signal.aborted)
 }
+
+test('a connection that is reset during its setup is replaced by exactly one', async () => {
+  const proxy = await PostgresProxy.start(postgres.server.port)
+  const connection: ReconnectingConnection = new ReconnectingConnection(
+    createDriverForUrl(getUrl(proxy)).connect,
+    {
+      async onConnected({ query }) {
+        if (proxy.acceptedCount === 1) proxy.dropReplies()
+        await query('SELECT 1', '')
+      },
+      // The store subscribes again at this point, before the setup has failed.
+      onConnectionLost: () => void connection.open(),
+    },
+    (error) => new StoreFailure('unreachable', String(error), error),
+  )
+  onTestFinished(() => connection.close())
+  await expect(connection.open()).rejects.toThrow(StoreFailure)
+  await connection.query('SELECT 1')
+  expect(proxy.acceptedCount).toBe(2)
+  connection.close()
+  await until(() => proxy.openCount === 0)
+})
 
 describe.each([
   ['pg', (url: string) => ({ url })],

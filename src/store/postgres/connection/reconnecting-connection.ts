@@ -100,12 +100,14 @@ export class ReconnectingConnection {
     if (this.closed) return Promise.reject(closedFailure())
     if (this.connectionPromise === undefined) {
       this.addInFlight(1)
-      this.connectionPromise = this.establish()
+      const attempt: Promise<DriverConnection> = this.establish()
         .catch((error) => {
-          this.connectionPromise = undefined
+          // A connection that is lost during its setup has already been dropped, so a newer attempt may have started.
+          if (this.connectionPromise === attempt) this.connectionPromise = undefined
           throw this.translateError(error)
         })
         .finally(() => this.addInFlight(-1))
+      this.connectionPromise = attempt
     }
     return this.connectionPromise
   }
@@ -206,7 +208,7 @@ export class ReconnectingConnection {
     try {
       await this.withReplyTimeout(SETUP_TIMEOUT_MS, connection, this.events.onConnected(this.trackReplies(connection)))
     } catch (error) {
-      this.current = undefined
+      if (this.current === connection) this.current = undefined
       connection.close()
       throw error
     }
