@@ -1,7 +1,7 @@
 /** Schedules many deadlines on one timer. Most entries are short-lived, and a timer for each would cost more than the entry itself. */
 
 import { DeadlineHeap, type HeapEntry } from '../collections/deadline-heap.js'
-import type { Clock, Timer } from './clock.js'
+import { type Clock, STALL_THRESHOLD_MS, type Timer } from './clock.js'
 
 export class DeadlineTimer<T extends HeapEntry> {
   private readonly heap = new DeadlineHeap<T>()
@@ -53,9 +53,14 @@ export class DeadlineTimer<T extends HeapEntry> {
   private arm(): void {
     const { first } = this.heap
     if (first === undefined || first.dueMs >= this.timerDueMs || this.closed) return
-    this.timer?.cancel()
     this.timerDueMs = first.dueMs
-    this.timer = this.clock.after(first.dueMs - this.clock.now(), () => this.fire(), this.early)
+    let nowMs: number
+    // If the process is paused after it has read the clock, the timer is late by the duration of the pause, and has to be set again.
+    do {
+      this.timer?.cancel()
+      nowMs = this.clock.now()
+      this.timer = this.clock.after(first.dueMs - nowMs, () => this.fire(), this.early)
+    } while (nowMs < first.dueMs && this.clock.now() - nowMs > STALL_THRESHOLD_MS)
   }
 
   private fire(): void {

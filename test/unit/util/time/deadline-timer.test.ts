@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { FakeClock } from '../../../../src/testing/fake-clock.js'
 import type { HeapEntry } from '../../../../src/util/collections/deadline-heap.js'
 import { DeadlineTimer } from '../../../../src/util/time/deadline-timer.js'
@@ -78,4 +78,14 @@ test('keeps firing after the callback throws', async () => {
   await expect(clock.advance(60)).rejects.toThrow('of the first')
   await clock.advance(1_000)
   expect(firedAtMs).toEqual([50, 100])
+})
+
+test('fires on time if the process is paused while it sets the timer', async () => {
+  const { clock, rings: firedAtMs, timer } = setUp()
+  const staleMs = clock.now()
+  await clock.advance(700)
+  vi.spyOn(clock, 'now').mockReturnValueOnce(staleMs)
+  timer.set(entry(), START_MS + 1_000)
+  await clock.advance(2_000)
+  expect(firedAtMs).toEqual([1_000])
 })
