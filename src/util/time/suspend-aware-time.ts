@@ -49,15 +49,18 @@ export class SuspendAwareTime {
   private wallOffsetMs: number
   /** The uptime minus the monotonic clock, at the last check for a gap. */
   private uptimeOffsetMs: number
+  /** The finest resolution of any reading of the uptime. A single reading can be a whole second by chance. */
+  private resolutionMs: number
 
   constructor(
     private readonly clocks: ClockSources,
     /** Called from within {@link now} when a gap is detected. */
     private readonly onGap: () => void,
   ) {
-    const { wallOffsetMs, uptimeOffsetMs } = readClocks(this.clocks)
+    const { wallOffsetMs, uptimeOffsetMs, resolutionMs } = readClocks(this.clocks)
     this.wallOffsetMs = wallOffsetMs
     this.uptimeOffsetMs = uptimeOffsetMs
+    this.resolutionMs = resolutionMs
   }
 
   now(): number {
@@ -79,10 +82,11 @@ export class SuspendAwareTime {
 
   private catchUp(): number {
     const { monotonicMs, wallOffsetMs, uptimeOffsetMs, resolutionMs } = readClocks(this.clocks)
+    this.resolutionMs = Math.min(this.resolutionMs, resolutionMs)
     const [byWallMs, byUptimeMs] = [wallOffsetMs - this.wallOffsetMs, uptimeOffsetMs - this.uptimeOffsetMs]
     // The uptime shows whether the system was suspended. If the wall clock agrees, it gives the more precise duration.
-    const missedMs = Math.abs(byWallMs - byUptimeMs) <= resolutionMs ? byWallMs : byUptimeMs
-    const suspendedMs = byUptimeMs > Math.max(TOLERANCE_MS, resolutionMs) ? missedMs + ROUNDING_MS : 0
+    const missedMs = Math.abs(byWallMs - byUptimeMs) <= this.resolutionMs ? byWallMs : byUptimeMs
+    const suspendedMs = byUptimeMs > Math.max(TOLERANCE_MS, this.resolutionMs) ? missedMs + ROUNDING_MS : 0
     const steppedMs = byWallMs - suspendedMs
     const uncertainMs = steppedMs > TOLERANCE_MS ? steppedMs : 0
     this.wallOffsetMs = wallOffsetMs

@@ -56,6 +56,14 @@ describe('after a suspend', () => {
     expect(onMissed).toHaveBeenCalledTimes(3)
   })
 
+  test('counts a short one even if the uptime is then a whole second', () => {
+    machine.run(250)
+    time = new SuspendAwareTime(machine, onMissed)
+    const before = time.now()
+    machine.sleep(750)
+    expect(time.now() - before).toBeGreaterThanOrEqual(750)
+  })
+
   test('reports the time as missed only for a clock that excludes suspends', () => {
     time.now()
     machine.sleep(HOUR_MS)
