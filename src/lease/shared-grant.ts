@@ -39,6 +39,8 @@ export class SharedGrant {
    * lost, the token may exceed that of the holder that replaced it.
    */
   isTokenUnconfirmed = false
+  /** The grant comes from `restore()`. Its token may be that of a handoff, which the store has not seen. */
+  isRestored = false
   readonly firstToken: number
   /** The largest token used so far. */
   lastToken: number
@@ -89,9 +91,9 @@ export class SharedGrant {
     return this.request.id
   }
 
-  /** Whether a token larger than the store's has been used. The release reports it. */
+  /** Whether a token larger than the store's may have been used. The release reports it. */
   get hasUnreportedToken(): boolean {
-    return this.lastToken !== this.firstToken
+    return this.isRestored || this.lastToken !== this.firstToken
   }
 
   get isFinished(): boolean {

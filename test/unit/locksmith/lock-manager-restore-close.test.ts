@@ -30,9 +30,9 @@ describe('restore()', () => {
     await renewal.reply({ status: 'held', validUntilMs: clock.now() + 5_000 })
     const lock = await restoring
     expect(lock).toMatchObject({ name: 'a', fencingToken: 7, state: 'held', remainingMs: 4_940 })
-    // A restored lock has no in-doubt request, so the release cancels nothing.
+    // A restored lock has no in-doubt request, so the release cancels nothing. Its token may come from a handoff, so it is reported.
     void lock.release()
-    expect(store.take('release').args).toEqual(['a', parseSerializedLocks(serialized)[0]?.id, undefined])
+    expect(store.take('release').args).toEqual(['a', parseSerializedLocks(serialized)[0]?.id, { fencingToken: 7 }])
     expect(store.pending).toEqual([])
   })
 
