@@ -169,10 +169,11 @@ export class AcquireRequester {
     const nowMs = this.context.clock.now()
     // A lease can be shorter than requested, but a reply is never older than its request.
     const validFromMs = Math.max(grant.validUntilMs - claim.ttlMs, pushed ? Number.NEGATIVE_INFINITY : (slot.sentAtMs as number))
-    if (deadlineMs(grant.validUntilMs, claim.ttlMs) <= nowMs + missedMs(this.context.clock, validFromMs)) {
-      // The grant is too old to use. Resending the request renews it, or puts the claim back into the queue.
+    const remainingMs = deadlineMs(grant.validUntilMs, claim.ttlMs) - nowMs
+    if (remainingMs <= missedMs(this.context.clock, validFromMs)) {
+      // The grant may be too old to use. Resending the request renews it, or puts the claim back into the queue.
       const failure = new StoreFailure('unreachable', `the grant arrived too late for its lease of ${claim.ttlMs} ms. Increase ttlMs`)
-      if (pushed) this.resend(slot)
+      if (pushed || remainingMs > 0) this.resend(slot)
       else this.onFailure(slot, failure)
       return
     }

@@ -10,7 +10,7 @@ import type { Timer } from '../util/time/clock.js'
 /** A lock that was granted within `waitMs` has at least this long for its confirmation. */
 export const MIN_CONFIRMATION_MS = 1_000
 
-export type ConfirmationContext = Pick<SessionContext, 'clock'> & Partial<Pick<SessionContext, 'silenceMonitor'>>
+export type ConfirmationContext = Pick<SessionContext, 'clock'> & Partial<Pick<SessionContext, 'silenceMonitor' | 'store'>>
 
 /**
  * Settles like `confirming`, or resolves to false at `untilMs`. A single attempt has no deadline.

@@ -4,6 +4,7 @@
  * lease is checked at one point, synchronously before the caller's code runs, however the lock was obtained.
  */
 
+import { createStoreError } from '../acquire/acquire-errors.js'
 import type { WaitOptions } from '../acquire/claim.js'
 import { LockUnavailableError } from '../errors.js'
 import { SingleHeldLock } from '../locks/held-lock.js'
@@ -39,13 +40,15 @@ export class HolderStarter {
     lastUntilMs?: number,
   ): Promise<T> {
     const { waitMs } = options
-    const { clock } = this.context
+    const { clock, store } = this.context
     const deadlineMs = waitMs === Number.POSITIVE_INFINITY ? waitMs : clock.now() + waitMs
     return acquire(options).then((result) => {
       if (!isLock(result) || (canStart(result) && !this.delayedStarts.has(result.name))) return start(result)
       const untilMs = lastUntilMs ?? Math.max(deadlineMs, clock.now() + MIN_CONFIRMATION_MS)
       const retry = () => {
         if (lastUntilMs !== undefined) throw createRenewalError(result)
+        // A second request would restart the time limit of a single attempt.
+        if (waitMs === 0 && store?.lastError !== undefined) throw createStoreError(result.name, store.lastError)
         const remainingMs = Math.ceil(deadlineMs - clock.now())
         return this.run(
           { ...options, waitMs: waitMs === 0 ? 0 : Math.max(1, remainingMs) },

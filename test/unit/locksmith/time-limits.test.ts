@@ -62,6 +62,18 @@ test('a single attempt ends after two seconds without any reply, and its late gr
   expect(store.pending).toEqual(['release'])
 })
 
+test('a single attempt does not start over when the renewal of a late grant fails in an outage', async () => {
+  const acquiring = lockManager.acquire('a', EXCLUSIVE, {}, true)
+  const outcome = acquiring.catch((error) => error.code)
+  await flushPromises()
+  await store.take('acquire').reply({ ...grantedReply(), validUntilMs: clock.now() + TTL_MS / 2 })
+  await clock.advance(1_500)
+  Object.assign(store, { lastError: unreachableFailure() })
+  await store.take('renew').fail(unreachableFailure())
+  expect(await getOutcomeAfter(500, outcome)).toBe('LOCK_UNAVAILABLE')
+  expect(store.pending).toEqual(['release'])
+})
+
 test('a single attempt gives an idle store time to reconnect', async () => {
   await clock.advance(60_000)
   const entry = startAcquire({ waitMs: 0 })
@@ -100,6 +112,17 @@ test('a jump of the wall clock just before a single attempt does not fail it', a
   const entry = startAcquire({ waitMs: 0 })
   await flushPromises()
   await store.take('acquire').reply({ ...grantedReply(), validUntilMs: clock.now() + TTL_MS - 3 })
+  expect(entry.lock?.state).toBe('held')
+})
+
+test('a jump of the wall clock during a single attempt repeats its request', async () => {
+  const entry = startAcquire({ waitMs: 0 })
+  await clock.advance(1)
+  const jumpedAtMs = clock.now()
+  Object.assign(clock, { missedMs: (sinceMs: number) => (sinceMs < jumpedAtMs ? 3_600_000 : 0) })
+  await store.take('acquire').reply({ ...grantedReply(), validUntilMs: clock.now() + TTL_MS - 1 })
+  expect(entry.lock).toBeUndefined()
+  await store.take('acquire').reply(grantedReply())
   expect(entry.lock?.state).toBe('held')
 })
 
