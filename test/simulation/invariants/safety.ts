@@ -1,5 +1,6 @@
 /** The promises that hold in every failure. */
 
+import { SPARE_TOKENS } from '../../../src/store/store.js'
 import { type History, type Hold, NEVER } from '../history.js'
 import { getOverlapMs } from '../world/world.js'
 import {
@@ -156,8 +157,19 @@ export const SAFETY: Record<string, Invariant> = {
 
 /** After a deletion, tokens depend on the server's clock, as estimated when the lock is requested. */
 function isOrderLostWithData(history: History, earlier: Hold, later: Hold): boolean {
+  if (usesLostRange(history, earlier) || usesLostRange(history, later)) return true
   const requestedMs = getGrantRequestedMs(history, later)
   if (!hasLostData({ ...history, clockChanges: [] }, Math.min(requestedMs, getGrantRequestedMs(history, earlier)), later.startMs))
     return false
   return history.clockChanges.length > 0 || requestedMs - earlier.startMs < 100 + getRoundTripMs(history.participants)
+}
+
+/** If the clock was also set back, the spare tokens of a deleted grant are larger than the store's, and its process still uses them. */
+function usesLostRange({ holds, deletionsMs, clockChanges }: History, { request, token, startMs }: Hold): boolean {
+  const isLost = (other: Hold) =>
+    other.request.caller === request.caller &&
+    sharesName(other.request, request) &&
+    Math.abs(token - other.token) <= SPARE_TOKENS &&
+    deletionsMs.some((atMs) => atMs > other.request.calledAtMs && atMs < startMs)
+  return request.share !== 'exclusive' && clockChanges.some(({ atMs, byMs }) => byMs < 0 && atMs < startMs) && holds.some(isLost)
 }

@@ -78,10 +78,13 @@ export const TIME_LIMITS: Record<string, Invariant> = {
         const lateMs = getRunningMs(caller, call.settledAtMs, endMs)
         if (startMs > call.calledAtMs || !sharesName(call, request) || !isUndisturbed(history, history.participants, startMs, endMs))
           continue
-        if (
-          !hasLostData(history, request.calledAtMs, endMs) &&
-          lateMs > FORCE_RELEASE_NOTICE_MS + 8 * getRoundTripMs(history.participants) + TOLERANCE_MS
+        // The holder's check shares its turn with the writes of local waiters, which compete with other processes.
+        const hasLocalWaiter = history.requests.some(
+          (other) =>
+            other.caller === caller && sharesName(other, request) && other.calledAtMs < endMs && getWaitEndMs(other) > call.settledAtMs,
         )
+        const requestMs = (hasLocalWaiter ? 30 : 8) * getRoundTripMs(history.participants)
+        if (!hasLostData(history, request.calledAtMs, endMs) && lateMs > FORCE_RELEASE_NOTICE_MS + requestMs + TOLERANCE_MS)
           yield [endMs, `${label} works for ${formatMs(lateMs)} after ${call.label}`]
       }
     }
