@@ -103,8 +103,11 @@ export class Simulation {
     switch (fault) {
       case 'pause':
       case 'suspend':
-      case 'freeze':
         return process.stall(fault, durationMs)
+      case 'freeze':
+        // A freeze and a clock that is set back hide each other. The manual excludes a pause that no clock shows.
+        if (process.unreadClockChange !== 'back') process.stall(fault, durationMs)
+        return
       case 'preempt':
         process.preemption = { readings: dice.intInRange([1, 300]), durationMs }
         return
@@ -128,8 +131,10 @@ export class Simulation {
         return
       case 'setProcessClock': {
         const byMs = dice.pick([-1, 1]) * dice.logUniform(10, 3_600_000)
+        if (byMs < 0 && process.unreadClockChange === 'ahead') return
         process.wallOffsetMs += byMs
         if (byMs > 0) process.clockJumpsMs.push(nowMs)
+        else process.unreadClockChange = 'back'
         return log(`the clock of ${process.name} is set by ${byMs.toFixed(0)} ms`)
       }
       case 'setServerClockBack':

@@ -45,6 +45,8 @@ export class SimulatedProcess {
   readonly freezes: Period[] = []
   /** When its wall clock jumped ahead of its other clocks. */
   readonly clockJumpsMs: number[] = []
+  /** A freeze (`ahead`) or a wall clock that was set `back`, until the process has read that clock. */
+  unreadClockChange: 'ahead' | 'back' | undefined
   /** When faults affected the process or its connections. Includes the stalls. */
   readonly disturbances: Period[] = []
   /** The package's own `systemClock` for this process. */
@@ -80,6 +82,7 @@ export class SimulatedProcess {
   }
 
   wallMs(): number {
+    this.unreadClockChange = undefined
     return Math.floor(this.nowMs * this.rate + this.wallOffsetMs)
   }
 
@@ -98,6 +101,7 @@ export class SimulatedProcess {
     if (kind !== 'pause') this.stoppedMs += durationMs
     if (kind === 'suspend') this.wakeUps.push({ fromMs: period.untilMs, untilMs: period.untilMs + 1_000 })
     if (kind !== 'freeze') return
+    this.unreadClockChange = 'ahead'
     this.freezes.push(period)
     this.clockJumpsMs.push(period.untilMs)
   }
