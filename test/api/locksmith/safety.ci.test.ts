@@ -82,7 +82,8 @@ describeEachStore((store) => {
   describe('after the store has lost a lock', () => {
     /** A locksmith verifies its locks when it subscribes, which would reveal the loss. `once()` subscribes before it starts. */
     async function createSubscribed() {
-      const locksmith = create()
+      // The new holder's write looks like contention, which would end local handoffs after 50 ms.
+      const locksmith = create({ handOverMs: 60_000 })
       await locksmith.once('subscribe', () => {})
       return locksmith
     }
