@@ -104,13 +104,14 @@ export class StoreFixture {
     await this.advance(Math.ceil(this.store.claimWindowMs / 20) + CLOCK_ERROR_MS)
   }
 
-  /**
-   * Asserts that a reported lease lasts at least until `minMs`. A store that estimates the server's clock from earlier replies can be off
-   * by their round-trip time, so the time spent in requests is tolerated.
-   */
+  /** The time spent in requests. A store that estimates the server's clock from earlier replies can be off by their round-trip time. */
+  get requestsMs(): number {
+    return Math.max(0, this.now() - this.startedAtMs - this.advancedMs)
+  }
+
+  /** Asserts that a reported lease lasts at least until `minMs`, with a tolerance of {@link requestsMs}. */
   assertValidUntil(validUntilMs: number, minMs: number, message: string): void {
-    const requestsMs = Math.max(0, this.now() - this.startedAtMs - this.advancedMs)
-    assert.ok(validUntilMs >= minMs - requestsMs, `${message}, but it is ${minMs - validUntilMs} ms too short`)
+    assert.ok(validUntilMs >= minMs - this.requestsMs, `${message}, but it is ${minMs - validUntilMs} ms too short`)
   }
 
   /** Offsets the server's wall clock. `close` resets it. */

@@ -93,7 +93,8 @@ export const grantCases: StoreCase[] = [
       await fixture.store.release('brief', id)
       const { grant, atMs } = await session.waitForGrant(next.id)
       assert.ok(grant.validUntilMs <= atMs + ttlMs)
-      for (const { expiresInMs } of await fixture.getHolders('brief')) assert.ok(expiresInMs <= ttlMs, `${expiresInMs} ms`)
+      for (const { expiresInMs } of await fixture.getHolders('brief'))
+        assert.ok(expiresInMs <= ttlMs + fixture.requestsMs, `${expiresInMs} ms`)
       // The grant may have expired by now, and the store would not notice without another request.
       await fixture.store.release('brief', next.id)
     },

@@ -19,7 +19,7 @@ export const queryCases: StoreCase[] = [
       const expected = { name: 'seen', id, mode: 'counted', permits: 2, limit: 5, info: INFO, fencingToken: reply.fencingToken }
       assert.deepEqual(rest, expected)
       assert.ok(ageMs >= 25 && ageMs < 10_000, `unexpected ageMs ${ageMs}`)
-      assert.ok(expiresInMs > 10_000 && expiresInMs <= 20_000 - 25, `unexpected expiresInMs ${expiresInMs}`)
+      assert.ok(expiresInMs > 10_000 && expiresInMs <= 20_000 - 25 + fixture.requestsMs, `unexpected expiresInMs ${expiresInMs}`)
       assert.deepEqual([held.length, pending], [1, []])
     },
   },
