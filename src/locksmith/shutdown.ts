@@ -34,6 +34,6 @@ export async function shutDown(drainMs: number, services: LockServices, coordina
   // Each reply restarts the timeout, because a very large number of locks takes longer.
   for (let waitMs = RELEASE_TIMEOUT_MS; !isReleased && waitMs > 0; waitMs = releaser.lastReplyAtMs + RELEASE_TIMEOUT_MS - clock.now())
     await waitAtMost(waitMs, clock, allReleased)
-  services.silenceMonitor.close()
   await waitAtMost(DISCONNECT_TIMEOUT_MS, clock, Promise.all([leaseManager.close(), subscription.close()]))
+  services.silenceMonitor.close()
 }

@@ -1,5 +1,6 @@
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { EXCLUSIVE } from '../../../src/locks/mutex.js'
+import { Subscription } from '../../../src/locksmith/subscription.js'
 import {
   acquireLock,
   clock,
@@ -86,6 +87,14 @@ test('release() resolves after five seconds', async () => {
   const releasing = (await acquireLock()).release()
   expect(await getOutcomeAfter(4_999, releasing)).toBe('pending')
   expect(await getOutcomeAfter(1, releasing)).toEqual({ released: false, reason: 'lost' })
+})
+
+test('release() keeps its limit while close() waits for the connections', async () => {
+  const releasing = (await acquireLock()).release()
+  vi.spyOn(Subscription.prototype, 'close').mockReturnValueOnce(new Promise(() => {}))
+  await clock.advance(3_700)
+  void lockManager.close()
+  expect(await getOutcomeAfter(1_300, releasing)).toEqual({ released: false, reason: 'lost' })
 })
 
 test('close() does not wait longer because an earlier release has timed out', async () => {
