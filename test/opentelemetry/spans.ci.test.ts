@@ -33,8 +33,10 @@ test('each request gets its own wait and hold spans, with accurate timestamps', 
   const { spans } = traced({ nameOf: (name) => name.replace(/\d+/, '*') })
   const [first, second] = [makeLocksmith(), makeLocksmith()]
   const lock = await first.acquire('invoice:1')
+  const calledAtMs = Date.now()
   const ids = ['one', 'two'].map((name) => inRequest(name, () => second.using('invoice:1', () => {})))
   await waitForWaiters(first, 'invoice:1', expectedServerWaiters(1, 2))
+  const releasedAtMs = Date.now()
   await lock.release()
   for (const id of await Promise.all(ids)) {
     const children = spans().filter(({ parentSpanContext }) => parentSpanContext?.spanId === id)
@@ -42,12 +44,12 @@ test('each request gets its own wait and hold spans, with accurate timestamps', 
     const [wait, hold] = children
     expect(wait?.attributes).toEqual({ 'halocksmith.lock.name': 'invoice:*', 'halocksmith.wait.outcome': 'granted' })
     expect(hold?.attributes).toEqual({ 'halocksmith.lock.name': 'invoice:*', 'halocksmith.fencing_token': expect.any(Number) })
-    const request = spans().find((span) => span.spanContext().spanId === id)
     const toMs = ([seconds, nanos]: readonly [number, number]) => seconds * 1_000 + nanos / 1e6
     expect(toMs(wait?.duration ?? [0, 0])).toBeGreaterThan(1)
-    // The clocks are read at slightly different times, in whole milliseconds.
-    expect(toMs(wait?.startTime ?? [0, 0])).toBeGreaterThan(toMs(request?.startTime ?? [0, 0]) - 2)
-    expect(toMs(wait?.endTime ?? [0, 0])).toBeLessThan(toMs(request?.endTime ?? [0, 0]) + 2)
+    // The wall clock has whole milliseconds.
+    expect(toMs(wait?.startTime ?? [0, 0])).toBeGreaterThan(calledAtMs - 2)
+    expect(toMs(wait?.endTime ?? [0, 0])).toBeGreaterThan(releasedAtMs - 2)
+    expect(toMs(wait?.endTime ?? [0, 0])).toBeLessThan(Date.now() + 2)
   }
 })
 
