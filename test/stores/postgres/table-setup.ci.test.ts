@@ -80,9 +80,10 @@ describe('the default table', () => {
     const url = database.url(await database.createUser(['CREATE ON SCHEMA public']))
     expect((await startTogether(database, [url, database.url()])).sort()).toEqual(['acquired', 'busy'])
     expect(await listTables(database)).toEqual([PUBLIC])
-    await database.query(`DROP TABLE ${PUBLIC}`)
-    await createLocksmith({ url }).acquire('k')
-    expect(await createLocksmith({ url: database.url(), postgres: { create: false } }).tryAcquire('k')).toBeNull()
+    // The holder above would create a dropped table again, possibly as the other role.
+    const other = await postgres.createDatabase()
+    await createLocksmith({ url: other.url(await other.createUser(['CREATE ON SCHEMA public'])) }).acquire('k')
+    expect(await createLocksmith({ url: other.url(), postgres: { create: false } }).tryAcquire('k')).toBeNull()
   })
 
   test.each(['read committed', 'serializable'])('is not created again by a role that cannot see it (%s)', async (isolation) => {
