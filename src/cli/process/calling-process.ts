@@ -3,7 +3,7 @@
 import { readlinkSync } from 'node:fs'
 import { hasPosixProcesses, type Platform } from '../../util/platform.js'
 import { UsageError } from '../args/usage.js'
-import { getCommandLine, getStartTime, ignoresSignal, isAlive, readProcFile } from './proc.js'
+import { getCommandLine, getStartTime, ignoresSignal, isAlive, readProcessFile } from './proc.js'
 import { getWindowsCommandLine } from './windows/processes.js'
 
 const DEV_NULL = '/dev/null'
@@ -55,7 +55,7 @@ export class CallingProcess {
     // An unreadable start time is no evidence that the pid was reused.
     const startTime = getStartTime(this.pid)
     if (startTime !== undefined && this.startTime !== undefined && startTime !== this.startTime) return false
-    this.children = readProcFile(this.pid, `task/${this.pid}/children`).split(' ').map(Number).filter(Boolean)
+    this.children = readProcessFile(this.pid, `task/${this.pid}/children`).split(' ').map(Number).filter(Boolean)
     return true
   }
 

@@ -1,9 +1,10 @@
 /** Inspects and signals other processes. Most information comes from `/proc`, and is unavailable without it, as on macOS and Windows. */
 
 import { spawnSync } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readdirSync } from 'node:fs'
 import { constants } from 'node:os'
 import { hasProcFileSystem } from '../../util/platform.js'
+import { readProcFile } from '../../util/process/proc-file.js'
 
 /** The index of the exit status, in wait(2) format, in the result of {@link readProcStat}. */
 const EXIT_STATUS_INDEX = 49
@@ -12,23 +13,18 @@ const EXIT_STATUS_INDEX = 49
 export const SPAWN_SYNC_TIMEOUT_MS = 1_000
 
 /** Returns an empty string if the process has exited or belongs to another user, or if there is no `/proc`. */
-export function readProcFile(pid: number | 'self', file: string, encoding: BufferEncoding = 'latin1'): string {
-  if (!hasProcFileSystem()) return ''
-  try {
-    return readFileSync(`/proc/${pid}/${file}`, encoding)
-  } catch {
-    return ''
-  }
+export function readProcessFile(pid: number | 'self', file: string, encoding: BufferEncoding = 'latin1'): string {
+  return hasProcFileSystem() ? readProcFile(`${pid}/${file}`, encoding) : ''
 }
 
 /** Returns the fields of `/proc/PID/stat` after the name, which may contain any character: state, ppid, pgrp, session and so on. */
-const readProcStat = (pid: number | 'self'): readonly string[] => (readProcFile(pid, 'stat').split(') ').pop() ?? '').split(' ')
+const readProcStat = (pid: number | 'self'): readonly string[] => (readProcessFile(pid, 'stat').split(') ').pop() ?? '').split(' ')
 
 /** Returns the start time of a process, in clock ticks since boot. */
 export const getStartTime = (pid: number): string | undefined => readProcStat(pid)[19]
 
 export const getCommandLine = (pid: number): string =>
-  readProcFile(pid, 'cmdline', 'utf8').replace(/\0+$/, '').replaceAll('\0', ' ') || readPsField(pid, 'args')
+  readProcessFile(pid, 'cmdline', 'utf8').replace(/\0+$/, '').replaceAll('\0', ' ') || readPsField(pid, 'args')
 
 const readPsField = (pid: number, field: string): string =>
   (spawnSync('ps', ['-o', `${field}=`, '-p', String(pid)], { encoding: 'utf8', timeout: SPAWN_SYNC_TIMEOUT_MS }).stdout ?? '').trim()
@@ -69,7 +65,7 @@ export function getProcessGroup(pid: number): number | undefined {
 }
 
 export function ignoresSignal(pid: number, signal: NodeJS.Signals): boolean {
-  const mask = /^SigIgn:\s*([\da-f]+)/m.exec(readProcFile(pid, 'status'))?.[1] ?? '0'
+  const mask = /^SigIgn:\s*([\da-f]+)/m.exec(readProcessFile(pid, 'status'))?.[1] ?? '0'
   return ((BigInt(`0x${mask}`) >> BigInt(constants.signals[signal] - 1)) & 1n) === 1n
 }
 
@@ -78,5 +74,5 @@ export function findMarkedProcesses(envMarker: string): number[] {
   const [, , , session] = readProcStat('self')
   if (session === undefined) return []
   const pids = readdirSync('/proc').map(Number).filter(Number.isInteger)
-  return pids.filter((pid) => readProcFile(pid, 'environ').includes(envMarker) && readProcStat(pid)[3] === session)
+  return pids.filter((pid) => readProcessFile(pid, 'environ').includes(envMarker) && readProcStat(pid)[3] === session)
 }

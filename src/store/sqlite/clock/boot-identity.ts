@@ -1,7 +1,7 @@
 /** Identifies the machine's current boot and clocks, for `shared-clock.ts`. Sandboxes and containers may hide or replace any part. */
 
-import { readFileSync } from 'node:fs'
 import { hasBootId } from '../../../util/platform.js'
+import { readProcFile } from '../../../util/process/proc-file.js'
 import { hrtimeMs, monotonicMs } from '../../../util/time/native-timers.js'
 
 export interface BootIdentity {
@@ -19,19 +19,11 @@ export interface BootIdentity {
 const SAME_ORIGIN_MS = 500
 
 export function readBootIdentity(): BootIdentity {
-  const id = readProcFile('sys/kernel/random/boot_id')
+  const id = readProcFile('sys/kernel/random/boot_id').trim()
   // A time namespace shifts the monotonic clock and the uptime, and keeps the boot id.
-  const offsets = readProcFile('self/timens_offsets').replace(/\s+/g, ' ')
+  const offsets = readProcFile('self/timens_offsets').trim().replace(/\s+/g, ' ')
   const shift = /[1-9]/.test(offsets) ? ` ${offsets}` : ''
   const isKnown = !hasBootId() || (id !== '' && shift === '')
   const hasOwnOrigin = Math.abs(monotonicMs() - hrtimeMs()) < SAME_ORIGIN_MS
   return { id, uptimeOrigin: id && id + shift, hasOwnOrigin, hasMachineClock: isKnown && !hasOwnOrigin }
-}
-
-function readProcFile(path: string): string {
-  try {
-    return readFileSync(`/proc/${path}`, 'utf8').trim()
-  } catch {
-    return ''
-  }
 }

@@ -1,11 +1,12 @@
 /** The `doctor` checks for the SQLite store and its directory. */
 
-import { readFileSync, realpathSync, statfsSync, statSync } from 'node:fs'
+import { realpathSync, statfsSync, statSync } from 'node:fs'
 import { sep } from 'node:path'
 import type { Locksmith } from '../../../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../../../options/locksmith.js'
 import { countProcesses, type ProcessCounts, readDatabaseInfo, type SqliteDatabaseInfo } from '../../../../store/sqlite/diagnostics.js'
 import { findProcessFileProblem } from '../../../../store/sqlite/directory/access.js'
+import { readProcFile } from '../../../../util/process/proc-file.js'
 import { type Finding, note, unchecked, warning } from '../finding.js'
 import { measureLatency } from '../latency.js'
 import { checkAbandonedLocks, checkAcquire } from '../locks.js'
@@ -91,26 +92,17 @@ function checkDiskSpace(dir: string): Finding {
 
 /** Returns the file system type, such as `ext4`, or undefined if it is unknown, as on systems other than Linux. */
 function getFileSystemType(path: string): string | undefined {
-  try {
-    const mounts = readFileSync('/proc/self/mounts', 'utf8')
-      .split('\n')
-      .map((line) => line.split(' '))
-      // Spaces in paths are escaped in octal, as `\040`.
-      .map(([, mountPoint = '', type]) => ({
-        mountPoint: mountPoint.replace(/\\(\d{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8))),
-        type,
-      }))
-    const ancestors = mounts.filter(
-      ({ mountPoint }) => mountPoint !== '' && `${path}${sep}`.startsWith(mountPoint === sep ? mountPoint : mountPoint + sep),
-    )
-    // Of several mounts on one mount point, the last is visible.
-    return ancestors.reduce((best, mount) => (mount.mountPoint.length >= best.mountPoint.length ? mount : best), {
-      mountPoint: '',
-      type: undefined as string | undefined,
-    }).type
-  } catch {
-    return undefined
-  }
+  const ancestors = readProcFile('self/mounts')
+    .split('\n')
+    .map((line) => line.split(' '))
+    // Spaces in paths are escaped in octal, as `\040`.
+    .map(([, mountPoint = '', type]) => ({
+      mountPoint: mountPoint.replace(/\\(\d{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8))),
+      type,
+    }))
+    .filter(({ mountPoint }) => mountPoint !== '' && `${path}${sep}`.startsWith(mountPoint === sep ? mountPoint : mountPoint + sep))
+  // Of several mounts on one mount point, the last is visible.
+  return ancestors.sort((a, b) => a.mountPoint.length - b.mountPoint.length).at(-1)?.type
 }
 
 function describeProcesses(processes: ProcessCounts | undefined): Finding[] {
