@@ -1,4 +1,4 @@
-/** Finds direct evidence that the hold behind a claim continues or has ended. Questions to the kernel bypass the `fs` option. */
+/** Finds direct evidence that the hold behind a claim continues or has ended. These system calls bypass the `fs` option. */
 
 import fs, { type Stats } from 'node:fs'
 import { hostname, tmpdir } from 'node:os'
@@ -74,7 +74,7 @@ export function* judge({ scope, pid, tid, start, dir, handle }: Evidence, claimP
   const isFound = (stats: Stats | null): boolean => found !== null && stats?.ino === found.ino && stats.dev === found.dev
   if (isId(handle)) {
     // A copy has another inode, and a renamed directory is no longer at the holder's path.
-    const { result, error } = ask(() => [`fd/${handle}`, `root${dir}`].every((path) => isFound(fs.statSync(`/proc/${pid}/${path}`))))
+    const { result, error } = retry(() => [`fd/${handle}`, `root${dir}`].every((path) => isFound(fs.statSync(`/proc/${pid}/${path}`))))
     if (!error || hasCode(error, 'ENOENT')) return result ? 'alive' : 'void'
   }
   // Those entries are hidden from other users. A path that leads elsewhere proves nothing, because the holder may have other mounts.
@@ -83,11 +83,11 @@ export function* judge({ scope, pid, tid, start, dir, handle }: Evidence, claimP
 
 function judgeThread(pid: number, tid: unknown, start: unknown): Verdict {
   if (!isId(tid) || start === undefined) return 'unknown'
-  const { result: thread, error } = ask(() => readThread(`${pid}/task/${tid}`))
+  const { result: thread, error } = retry(() => readThread(`${pid}/task/${tid}`))
   if (thread) return thread.start === `${start}` && !thread.isZombie ? 'alive' : 'dead'
   if (!hasCode(error, 'ENOENT', 'ESRCH', 'EACCES', 'EPERM')) throw error
   // The `hidepid` mount option hides whole processes, so a missing thread counts only if its process is visible.
-  return hasCode(error, 'ENOENT', 'ESRCH') && ask(() => readThread(`${pid}`)).result ? 'dead' : 'unknown'
+  return hasCode(error, 'ENOENT', 'ESRCH') && retry(() => readThread(`${pid}`)).result ? 'dead' : 'unknown'
 }
 
 function judgeOpenFile(claimPath: string, handle: unknown, flags: number): Verdict {
@@ -103,7 +103,7 @@ export function* openHandle(claimPath: string): Steps<Handle | undefined> {
   const fd = getIdentity().scope ? yield* orNull(retryOnce(() => call<number>('open', dir, 'r'))) : null
   if (fd === null) return undefined
   // The runtime or the `fs` option may have numbers of its own.
-  if (fd !== verifiedFd && ask(() => fs.readlinkSync(`/proc/self/fd/${fd}`)).result?.endsWith(basename(dir))) verifiedFd = fd
+  if (fd !== verifiedFd && retry(() => fs.readlinkSync(`/proc/self/fd/${fd}`)).result?.endsWith(basename(dir))) verifiedFd = fd
   return { name: fd === verifiedFd ? fd : undefined, close: () => call('close', fd) }
 }
 
@@ -135,10 +135,10 @@ function isId(value: unknown): value is number {
   return Number.isInteger(value) && (value as number) > 0
 }
 
-/** Asks the kernel again after an error, because without an answer, a claim that nobody holds would block until it is stale. */
-function ask<Result>(question: () => Result): { result?: Result; error?: unknown } {
-  const answer = attempt(question)
-  return answer.error ? attempt(question) : answer
+/** Repeats a failed system call once, because without its result, a claim that nobody holds would block until it is stale. */
+function retry<Result>(action: () => Result): { result?: Result; error?: unknown } {
+  const outcome = attempt(action)
+  return outcome.error ? attempt(action) : outcome
 }
 
 export function attempt<Result>(action: () => Result): { result?: Result; error?: unknown } {
