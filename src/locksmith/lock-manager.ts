@@ -51,6 +51,8 @@ import { Subscription } from './subscription.js'
 /** A claim can receive a cached result instead of the lock only if its mode accepts one. */
 type Acquired<Mode extends LockMode> = SingleHeldLock | (Mode extends { readonly acceptCachedResult: true } ? CacheHit : never)
 
+/** Replaces the built-in type, which the oldest supported TypeScript lacks. */
+type NoInfer<T> = [T][T extends unknown ? 0 : never]
 type ClaimOptions = ResolvedAcquireOptions & WaitOptions
 type Names = string | readonly string[]
 type Start<Result, T> = (result: Result) => T | Promise<T>
