@@ -9,7 +9,7 @@ import { type RunRecord, readEvents } from '../support/histories/history.js'
 import { HistoryFile } from '../support/histories/history-file.js'
 import { getOvertakeLimit } from '../support/histories/rules/fairness.js'
 import { withModeOptions } from '../support/mode.mjs'
-import type { ContendedLock } from '../support/processes/contender.js'
+import type { ContendedLock, Contender } from '../support/processes/contender.js'
 import { isExpectedResidue, TestRedis } from '../support/servers/redis.js'
 import { Random } from '../support/util/random.mjs'
 import { eventually } from '../support/util/until.js'
@@ -201,12 +201,17 @@ class Run<S extends Deployment> {
     }
   }
 
+  /** Two blocks of one process in a row can use up its lease. Where no lock may be lost, the processes therefore take turns. */
   #createBlockFault(): Fault {
+    const { contenders } = this.#pool
+    const takesTurns = this.topology.guarantees.servedWithinMs !== undefined
+    let turn = this.options.seed
     return {
       description: 'a process blocks its event loop',
       inject: async (_, random) => {
         const durationMs = BLOCK_FRACTION * this.topology.ttlMs
-        random.pick(this.#pool.contenders).block(random.pick(['timer', 'start', 'end']), durationMs)
+        const contender = takesTurns ? (contenders.at(turn++ % contenders.length) as Contender) : random.pick(contenders)
+        contender.block(random.pick(['timer', 'start', 'end']), durationMs)
         const endMs = performance.now() + durationMs
         return () => this.#pool.runFor(endMs - performance.now(), this.#signal)
       },
