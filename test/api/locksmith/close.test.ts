@@ -89,7 +89,8 @@ describeEachStore((store) => {
       await store.expectNoLocks()
     })
 
-    test('leaves no holder when it races with a grant', async () => {
+    // On MongoDB, each round starts a worker thread and loads the driver, which takes about a second.
+    test('leaves no holder when it races with a grant', { timeout: 240_000 }, async () => {
       const other = create()
       await other.using('k', () => {})
       for (let round = 0; round < 40; round++) {
