@@ -212,6 +212,8 @@ async function transfer(application: Application, holder: Holder): Promise<void>
   }
   const serialized = holder.isWorking ? await application.call('serialize', names, serialize) : undefined
   if (serialized === undefined) return
+  // The sender stops before it sends the lock. Afterward, it may be paused until the receiver has released it.
+  holder.finish()
   const receiver = dice.pick(deployment.applications.slice(-application.scenario.processCount))
   receiver.spawn(process.nowMs + dice.logUniform(0.1, 1_000), async () => {
     let next = undefined as Holder | undefined
