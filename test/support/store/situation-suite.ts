@@ -111,7 +111,9 @@ const SITUATIONS: readonly Situation[] = [
       const locks = await Promise.all(names.map((each) => a.acquire(each)))
       const waiting = Promise.all(names.map((each) => getOutcome(b, each)))
       await until(async () => (await a.query({ prefix: name })).pending.length === names.length, PATIENT)
-      expect(await Promise.all(locks.map((lock) => lock.release()))).toEqual(names.map(() => ({ released: true })))
+      const results = await Promise.all(locks.map((lock) => lock.release()))
+      const losses = locks.filter(({ state }) => state === 'lost').map(({ signal }) => signal.reason.message)
+      expect(results, losses.join('\n')).toEqual(names.map(() => ({ released: true })))
       expect(await waiting).toEqual(names.map(() => 'granted'))
       expect(await bystander.release()).toEqual({ released: true })
     },
