@@ -97,7 +97,8 @@ describe.each(SINCE_3_1)('$commit and the current version', (release) => {
         .map((path) => {
           const stats = statSync(join(dir, path))
           // On any machine, the claim must be that of another one.
-          const text = stats.isFile() ? readFileSync(join(dir, path), 'utf8').replace(/"scope":"[^"]*"/, '"scope":"elsewhere"') : undefined
+          const claim = stats.isFile() ? readFileSync(join(dir, path), 'utf8') : undefined
+          const text = claim?.replace(/"scope":"[^"]*"/, '"scope":"elsewhere"').replace(dir, '/srv/app')
           return { path, text, mtimeFractionMs: stats.mtimeMs % 1_000 }
         })
       return { entries, pid: process.pid }

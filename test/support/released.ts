@@ -30,17 +30,19 @@ export const THIRD_RELEASE = load('28a67e6')
 const FOURTH = load('4ea823e')
 /** 3.1.0. Added the records and guard records of MySQL, MongoDB and custom backends, lock files, and PostgreSQL's reservations. */
 const FIFTH = load('a99f9cb')
+/** 3.2.0. Added MySQL's commit row, the current claim of lock files, and the notification `lease end`. */
+const SIXTH = load('d418083')
 
 /** The versions whose processes may share locks with the current version. */
-export const RELEASES: readonly ReleasedVersion[] = [FIRST_RELEASE, SECOND, THIRD_RELEASE, FOURTH, FIFTH]
+export const RELEASES: readonly ReleasedVersion[] = [FIRST_RELEASE, SECOND, THIRD_RELEASE, FOURTH, FIFTH, SIXTH]
 /** The versions that reject a semaphore request while other processes use a different limit. */
 export const WITH_FIXED_LIMITS = [FIRST_RELEASE, SECOND]
 /** The versions whose `once` reads results as plain JSON. */
 export const WITH_PLAIN_RESULTS = [SECOND]
 /** The versions that have the SQLite and PostgreSQL stores. */
-export const ON_ALL_STORES = [THIRD_RELEASE, FOURTH, FIFTH]
+export const ON_ALL_STORES = [THIRD_RELEASE, FOURTH, FIFTH, SIXTH]
 /** The versions that have the formats that 3.1.0 added. */
-export const SINCE_3_1 = [FIFTH]
+export const SINCE_3_1 = [FIFTH, SIXTH]
 
 const unpacked = new Map<string, string>()
 
