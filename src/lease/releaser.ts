@@ -50,9 +50,10 @@ export class Releaser {
       timer = this.silenceMonitor.watch(untilMs, () => resolve({ status: 'unanswered', isInDoubt: true }))
       releaseWithRetry(store, clock, name, id, Math.min(endMs, untilMs), options, true).then(resolve, reject)
     }).then(
-      ({ status, isInDoubt, resultFailure }) => {
+      (result) => {
+        const { status, isInDoubt } = result
         timer?.cancel()
-        this.warnIfNotCached(name, resultFailure)
+        this.warnIfNotCached(name, result)
         this.releases.delete(lease)
         if (status === 'unanswered') void this.send(name, id, lease.deadlineMs, options)
         else this.lastReplyAtMs = clock.now()
@@ -109,15 +110,16 @@ export class Releaser {
   /** Ignores failures: a grant then expires with its lease, and a queue entry expires because nothing polls for it. */
   private send(name: string, id: string, untilMs: number, options: ReleaseOptions | undefined): Promise<unknown> {
     return releaseWithRetry(this.store, this.clock, name, id, untilMs, options).then(
-      ({ resultFailure }) => this.warnIfNotCached(name, resultFailure),
+      (result) => this.warnIfNotCached(name, result),
       () => undefined,
     )
   }
 
-  private warnIfNotCached(name: string, failure: Error | undefined): void {
-    if (failure === undefined) return
-    const problem = `Failed to cache the result of once(${JSON.stringify(name)}), so other callers will run the callback again`
-    this.warnings.warn('ONCE_RESULT', `${problem}: ${failure.message}`, name)
+  private warnIfNotCached(name: string, { resultFailure, hasFallback }: ReleaseRetryResult): void {
+    if (resultFailure === undefined) return
+    const effect = hasFallback ? 'reject with LOCK_ONCE_FAILED' : 'run the callback again'
+    const problem = `Failed to cache the result of once(${JSON.stringify(name)}), so other callers will ${effect}`
+    this.warnings.warn('ONCE_RESULT', `${problem}: ${resultFailure.message}`, name)
   }
 }
 

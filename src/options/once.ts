@@ -33,6 +33,8 @@ interface RunTimes {
 export interface ResolvedOnceOptions {
   /** Returns how long to cache the result. May call the user's function. */
   getKeepMs(times: RunTimes, result: unknown): unknown
+  /** With `everyMs`, a successful run is never repeated, even if its result cannot be shared. */
+  readonly isScheduled?: boolean
   readonly acquireOptions: ResolvedAcquireOptions
 }
 
@@ -48,7 +50,7 @@ export function resolveOnceOptions(options: OnceOptions<never> | undefined, base
     const fixedKeepMs = checkDuration('keepMs', keepMs === undefined ? 0 : keepMs, 0, Math.floor)
     if (everyMs === undefined) return { getKeepMs: () => fixedKeepMs, acquireOptions }
     const intervalMs = checkDuration('everyMs', everyMs, 1, Math.ceil)
-    return { getKeepMs: (times: RunTimes) => getIntervalKeepMs(intervalMs, times), acquireOptions }
+    return { getKeepMs: (times: RunTimes) => getIntervalKeepMs(intervalMs, times), isScheduled: true, acquireOptions }
   })
 }
 

@@ -4,7 +4,12 @@ import { sleep } from '../util/async/timeout.js'
 import { withProcessAlive } from '../util/process/keep-alive.js'
 import type { Clock } from '../util/time/clock.js'
 import { retryDelayMs } from '../util/time/lease-timing.js'
-import { type LockStore, type ReleaseOptions, type ReleaseReply, StoreFailure } from './store.js'
+import { type CachedResult, type LockStore, type ReleaseOptions, type ReleaseReply, StoreFailure } from './store.js'
+
+export interface ResultWithFallback extends CachedResult {
+  /** Is cached instead if the store rejects `text`, so that other callers still learn of the run. */
+  readonly fallbackText?: string
+}
 
 export interface ReleaseRetryResult {
   readonly status: 'released' | 'absent' | 'unanswered'
@@ -12,6 +17,8 @@ export interface ReleaseRetryResult {
   readonly isInDoubt: boolean
   /** Why the lock was released without caching its result. */
   readonly resultFailure?: Error
+  /** The fallback of the result was cached. */
+  readonly hasFallback?: boolean
 }
 
 /**
@@ -32,24 +39,16 @@ export function releaseWithRetry(
 ): Promise<ReleaseRetryResult> {
   // The first attempt nearly always succeeds, so that path allocates only one promise.
   return store.release(name, id, options).then(toConfirmedResult, (error) => {
-    const retries = retryRelease(() => store.release(name, id, options), clock, untilMs, error).catch((failure) => {
+    const retries = retryRelease(() => store.release(name, id, options), clock, untilMs, error).catch(async (failure) => {
       if (options?.outcome === undefined) throw failure
-      return releaseWithoutResult(store, name, id, options, failure)
+      // The result may have caused the failure: it can be too large, or another application may use its key.
+      const { fallbackText, keepMs }: ResultWithFallback = options.outcome
+      const outcome = fallbackText === undefined ? undefined : { text: fallbackText, keepMs }
+      const retried = await releaseWithRetry(store, clock, name, id, untilMs, { ...options, outcome }).catch(() => Promise.reject(failure))
+      return { ...retried, isInDoubt: true, resultFailure: failure, hasFallback: outcome !== undefined && !retried.resultFailure }
     })
     return isAwaited ? withProcessAlive(() => retries) : retries
   })
-}
-
-/** Retries without the cached result, which may have caused the failure: it can be too large, or another application may use its key. */
-async function releaseWithoutResult(
-  store: Pick<LockStore, 'release'>,
-  name: string,
-  id: string,
-  options: ReleaseOptions,
-  failure: Error,
-): Promise<ReleaseRetryResult> {
-  const { status } = await store.release(name, id, { ...options, outcome: undefined }).catch(() => Promise.reject(failure))
-  return { status, isInDoubt: true, resultFailure: failure }
 }
 
 function toConfirmedResult({ status }: ReleaseReply): ReleaseRetryResult {

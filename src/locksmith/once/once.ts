@@ -11,13 +11,13 @@ import { EXCLUSIVE } from '../../locks/mutex.js'
 import { checkCallback, warnIfWaitIgnored } from '../../options/call-styles.js'
 import { checkName } from '../../options/names.js'
 import { type OnceOptions, type ResolvedOnceOptions, resolveOnceOptions } from '../../options/once.js'
-import type { CachedResult } from '../../store/store.js'
+import type { ResultWithFallback } from '../../store/release-with-retry.js'
 import type { LockManager } from '../lock-manager.js'
 import { withoutSharing } from '../section/reentrant.js'
 import { runSection, type SectionCompletion } from '../section/run-section.js'
 import { computeKeepMs } from './keep-time.js'
 import { type LocalFailure, recordFailure, watchFailures } from './local-failures.js'
-import { decodeResult, encodeError, encodeResult } from './result-codec.js'
+import { decodeResult, encodeError, encodeResult, REJECTED_RESULT } from './result-codec.js'
 
 /** The stored encoding of each object result, for `forget(name, seen)`. The caller may have mutated the object since. */
 const encodings = new WeakMap<object, string>()
@@ -44,7 +44,7 @@ export async function once<T>(
     if ('fencingToken' in result) return run(manager, result, options, calledAtMs, fn)
     const decoded = decodeResult(result.cachedResult)
     if ('value' in decoded) return rememberEncoding(decoded.value, result.cachedResult) as T
-    if ('isTooLong' in decoded) {
+    if ('isTooLong' in decoded && !options.isScheduled) {
       // The result was too large to store: run `fn` here too, and leave the cached result in place.
       const waitMs = Math.max(0, Math.ceil(calledAtMs + acquireOptions.waitMs - manager.clock.now()))
       return manager.hold(name, EXCLUSIVE, { ...claimOptions, waitMs, isLongWaitExpected: true }, (lock) =>
@@ -52,8 +52,10 @@ export async function once<T>(
       )
     }
     const prefix = `Another caller ran once(${JSON.stringify(name)})`
-    if ('reason' in decoded)
-      throw new LockOnceFailedError(`${prefix}, but its result is not serializable: ${decoded.reason}`, { key: name })
+    if (!('error' in decoded)) {
+      const problem = 'reason' in decoded ? `is not serializable: ${decoded.reason}` : 'is too large to store'
+      throw new LockOnceFailedError(`${prefix}, but its result ${problem}. Return nothing, or small, plain data`, { key: name })
+    }
     const cause = failure?.encoded === result.cachedResult ? failure.error : decoded.error
     throw new LockOnceFailedError(`${prefix}, and its callback failed: ${decoded.error.message}`, { key: name, cause })
   }
@@ -86,16 +88,17 @@ function checkArguments(manager: LockManager, name: string, options: OnceOptions
 function run<T>(
   manager: LockManager,
   lock: SingleHeldLock,
-  { getKeepMs, acquireOptions }: ResolvedOnceOptions,
+  { getKeepMs, isScheduled, acquireOptions }: ResolvedOnceOptions,
   calledAtMs: number,
   fn: CriticalSection<T>,
 ): Promise<T> {
   const startedAtMs = manager.clock.now()
-  const toCachedResult = (completion: SectionCompletion): CachedResult | undefined => {
+  const toCachedResult = (completion: SectionCompletion): ResultWithFallback | undefined => {
     if ('value' in completion) {
       const text = encodeAndWarn(lock, completion.value)
       const times = { calledAtMs, startedAtMs, finishedAtMs: manager.clock.now() }
-      return { text, keepMs: computeKeepMs(lock, () => getKeepMs(times, completion.value)) }
+      const keepMs = computeKeepMs(lock, () => getKeepMs(times, completion.value))
+      return isScheduled ? { text, keepMs, fallbackText: REJECTED_RESULT } : { text, keepMs }
     }
     if (wasAborted(completion.error, [lock.signal, acquireOptions.signal])) return undefined
     const text = encodeError(completion.error)
@@ -103,7 +106,7 @@ function run<T>(
     return { text, keepMs: 0 }
   }
   return runSection(lock, manager.wrapSection(ONCE, acquireOptions, fn), async (completion) => {
-    let result: CachedResult | undefined
+    let result: ResultWithFallback | undefined
     try {
       result = toCachedResult(completion)
     } catch {

@@ -42,6 +42,9 @@ const ZLIB_HEADER = 0x78
 /** Larger than any string that this library encodes. */
 const MAX_INFLATED_BYTES = 64 * 1_048_576
 
+/** Records a successful run whose result the store has rejected. */
+export const REJECTED_RESULT = 'xthe store rejected it'
+
 export type DecodedResult =
   | { readonly value: unknown }
   | { readonly error: Error }

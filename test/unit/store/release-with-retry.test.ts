@@ -60,7 +60,18 @@ describe('when the server rejects the cached result', () => {
     expect(retry.args).toEqual(['a', 's.1', { keepMs: 5 }])
     await retry.reply({ status })
     // The script may have released the lock before it failed.
-    await expect(releasing).resolves.toEqual({ status, isInDoubt: true, resultFailure: refusedFailure() })
+    await expect(releasing).resolves.toEqual({ status, isInDoubt: true, resultFailure: refusedFailure(), hasFallback: false })
+  })
+
+  test.each([true, false])('tries the fallback of the result first; accepted: %s', async (isAccepted) => {
+    const options = { outcome: { ...outcome, fallbackText: 'x' } }
+    const releasing = releaseWithRetry(store, clock, 'a', 's.1', clock.now() + 1_000, options)
+    await store.take('release').fail(refusedFailure())
+    const retry = store.take('release')
+    expect(retry.args[2]).toEqual({ outcome: { text: 'x', keepMs: 1_000 } })
+    if (!isAccepted) await retry.fail(refusedFailure())
+    await (isAccepted ? retry : store.take('release')).reply({ status: 'released' })
+    await expect(releasing).resolves.toMatchObject({ status: 'released', hasFallback: isAccepted })
   })
 
   test('rejects with the original error if the release also fails without the result', async () => {
