@@ -6,7 +6,8 @@ import { ContentionFailure, StoreFailure } from '../store/store.js'
 import type { Claim } from './claim.js'
 
 export function createClosedError(name: string): LockClosedError {
-  return new LockClosedError(`Failed to acquire lock ${JSON.stringify(name)}: the locksmith was closed`, { key: name })
+  const remedy = 'close() rejects all requests, also those of running callbacks during drainMs. Await the work first, then call close()'
+  return new LockClosedError(`Failed to acquire lock ${JSON.stringify(name)}: the locksmith was closed. ${remedy}`, { key: name })
 }
 
 /** @param failure why the last request failed, or undefined if the store has not replied yet */

@@ -170,7 +170,8 @@ export interface Locksmith extends AsyncDisposable {
   /**
    * Releases a lock regardless of who holds it, and aborts the holders' signals. For operators. Resolves to the number of holders removed.
    *
-   * @param holder an entry of `held` from `query()`. If given, only that holder is removed, unless it has already released the lock
+   * @param holder an entry of `held` from `query()`. If given, only that holder is removed. If it has since handed the lock off
+   *   within its process, its successor may be removed instead
    * @throws LockOptionError if `holder` is not a holder of this name, or a custom store cannot remove a single holder
    */
   forceRelease(name: string, holder?: LockInfo): Promise<number>
@@ -185,8 +186,11 @@ export interface Locksmith extends AsyncDisposable {
    * Shuts down gracefully: rejects new and pending requests, aborts the signals of all held locks, and releases the locks from `acquire()`.
    * Running callbacks keep their locks and have two seconds to finish. Finally, it closes the connections that the locksmith opened.
    *
+   * Requests that running callbacks make are rejected too, also during `drainMs`. So stop taking work, await it, and then call `close()`.
+   *
    * @example
-   * process.on('SIGTERM', () => locksmith.close({ drainMs: 10_000 }))
+   * await locksmith.using('report', () => sendReport())
+   * await locksmith.close()
    */
   close(options?: CloseOptions): Promise<void>
 }

@@ -35,7 +35,9 @@ export class ShutdownHooks {
   }
 
   async onApplicationShutdown(): Promise<void> {
-    await this.locksmith.close?.({ drainMs: this.drainMs })
+    // A callback that started during the earlier hooks may need more locks, so its locksmith drains while the replacement is closed.
+    const draining = this.drainMs ? getRotation(this.locksmith)?.rotate(this.drainMs, 0) : undefined
+    await Promise.all([draining, this.locksmith.close?.({ drainMs: this.drainMs })])
   }
 }
 

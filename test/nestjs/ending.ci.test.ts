@@ -128,3 +128,27 @@ test('a locksmith that a provider closes stays closed', async () => {
   await app.close()
   expect(await getRejection(locksmith.acquire('a'))).toMatchObject({ code: 'LOCK_CLOSED' })
 })
+
+test.each(['before the shutdown', 'in beforeApplicationShutdown'])(
+  'a callback that started %s can take more locks during drainMs',
+  async (when) => {
+    const steps: Steps = {}
+    const { app, locksmith } = await start(steps, HalocksmithModule.forRoot({ store: new TestStore(), drainMs: 30_000 }))
+    let job: Promise<unknown> | undefined
+    const startJob = () =>
+      new Promise<void>((onStart) => {
+        job = locksmith.using('job', async () => {
+          onStart()
+          // The remaining hooks need no I/O, so the shutdown has reached the drain by then.
+          await new Promise((resolve) => setImmediate(resolve))
+          return [await locksmith.using('second', () => 'using'), await locksmith.once('third', () => 'once')]
+        })
+      })
+    if (when === 'before the shutdown') await startJob()
+    else steps.beforeApplicationShutdown = startJob
+    const closing = app.close()
+    await until(() => job !== undefined)
+    expect(await job).toEqual(['using', 'once'])
+    await closing
+  },
+)
