@@ -269,6 +269,8 @@ export class QueueSlot {
   sentAtMs: number | undefined
   /** The claim info (JSON that describes the caller, see `lock-info.ts`) that the last request sent to the store. */
   sentInfo = ''
+  /** The requests of this slot had different claim info. A grant keeps that of the request which the store had at the time. */
+  private hasInfoChanged = false
   /** The outcome of a request is unknown: it got no reply and may still reach the store. Outlives every `state`, so it is not one. */
   inDoubt = false
   /** A notification since the last request said that other processes wait. The reply may be older than that notification. */
@@ -304,6 +306,11 @@ export class QueueSlot {
 
   get id(): string {
     return this.request.id
+  }
+
+  /** See {@link SharedGrant.info}. */
+  get storedInfo(): string | undefined {
+    return this.hasInfoChanged ? undefined : this.sentInfo
   }
 
   /** See {@link WaitQueue.parkedSlot}. */
@@ -351,6 +358,7 @@ export class QueueSlot {
   markSent(nowMs: number, isProbe: boolean): void {
     this.state = isProbe ? 'probing' : 'inFlight'
     this.sentAtMs = nowMs
+    this.hasInfoChanged ||= this.sentInfo !== '' && this.sentInfo !== this.pending.currentInfo
     this.sentInfo = this.pending.currentInfo
     this.isContended = false
   }

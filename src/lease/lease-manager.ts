@@ -102,7 +102,10 @@ export class LeaseManager {
     this.worker?.track(lease)
     const mayBeStale = missedMs(this.clock, lease.sharedGrant.validFromMs) > 0
     this.schedule(lease, mayBeStale ? this.clock.now() : this.firstDueMs(lease))
-    if (this.earlyNotifications.delete(lease.id)) this.verify(lease.id)
+    // In memory, the update takes effect at once, so the holder starts without waiting for the reply.
+    const updatesInfo = lease.sharedGrant.info === undefined && this.context.store.isSynchronous === true
+    if (updatesInfo) lease.sharedGrant.info = lease.terms.info
+    if (this.earlyNotifications.delete(lease.id) || updatesInfo) this.verify(lease.id)
   }
 
   /** Stops managing a lease. Does nothing if it is not tracked. */
@@ -326,6 +329,7 @@ export class LeaseManager {
         this.handleLost(lease)
       } else {
         if (lease.holderUpdate === holderUpdate) lease.holderUpdate = undefined
+        if (lease.isActive) lease.sharedGrant.info = lease.terms.info
         this.confirm(lease, lease.terms.autoExtend ? reply.validUntilMs : Math.min(reply.validUntilMs, sentAtMs + ttlMs), ttlMs)
         if (lease.state === 'lost') this.untrack(lease)
         // Publish only real renewals: not a 1 ms verification, and not the confirmation of a fixed-length lease.

@@ -108,7 +108,9 @@ export class Lease implements HeapEntry {
     const { autoExtend, info } = terms
     const isHandoff = fencingToken !== sharedGrant.firstToken
     this.needsConfirmation = sharedGrant.isUnconfirmed || (isHandoff && !autoExtend)
-    if (isHandoff || info !== sharedGrant.info) this.holderUpdate = { fencingToken, info }
+    // The update may reach the store even if this holder never learns of it.
+    if (info !== sharedGrant.info) sharedGrant.info = undefined
+    if (isHandoff || sharedGrant.info === undefined) this.holderUpdate = { fencingToken, info }
     this.renewalsLeft = autoExtend ? Number.POSITIVE_INFINITY : 0
   }
 
@@ -173,6 +175,8 @@ export class Lease implements HeapEntry {
   /** Whether a holder can start without a renewal. Unlike `remainingMs`, does not mark an expired lease as lost. */
   get canStart(): boolean {
     if (!this.isActive || this.sharedGrant.isTokenUnconfirmed || this.conflictCheck !== undefined) return false
+    // Other processes would see the metadata of the previous holder.
+    if (this.sharedGrant.info === undefined) return false
     return this.deadlineMs - this.getLatestPossibleNowMs(this.clock.now()) >= minStartingLeaseMs(this.terms.ttlMs)
   }
 

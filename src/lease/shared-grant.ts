@@ -14,20 +14,20 @@ const TOKENS_PER_MS = 990
 /** Whether other processes wait for a lock: `unknown`, `none`, or the time at which they started waiting. */
 export type Contention = 'unknown' | 'none' | number
 
-/** The request that a grant belongs to. `sentInfo` and `inDoubt` initialize {@link SharedGrant.info} and {@link SharedGrant.inDoubt}. */
+/** The request that a grant belongs to. `storedInfo` and `inDoubt` initialize {@link SharedGrant.info} and {@link SharedGrant.inDoubt}. */
 interface SentRequest {
   readonly request: Pick<
     ClaimRequest,
     'id' | 'mode' | 'permits' | 'limit' | 'ttlMs' | 'priority' | 'minReplicas' | 'acceptCachedResult' | 'keepForMs'
   >
-  readonly sentInfo: string
+  readonly storedInfo: string | undefined
   readonly inDoubt: boolean
 }
 
 export class SharedGrant {
   request: SentRequest['request']
-  /** The claim info (JSON that describes the caller, see `lock-info.ts`) that the store has. */
-  readonly info: string
+  /** The claim info (JSON that describes the caller, see `lock-info.ts`) that the store has, or undefined if that is uncertain. */
+  info: string | undefined
   /** The outcome of a request with this id is unknown: it got no reply and may still reach the store. The release cancels it. */
   inDoubt: boolean
   /** Set once the grant has ended. Every later cancellation of its id repeats them. */
@@ -65,7 +65,7 @@ export class SharedGrant {
   private readonly wasUncontended: boolean
 
   constructor(
-    { request, sentInfo, inDoubt }: SentRequest,
+    { request, storedInfo, inDoubt }: SentRequest,
     grant: Grant,
     /** When this process received the grant. */
     readonly receivedAtMs: number,
@@ -73,7 +73,7 @@ export class SharedGrant {
     public isUnconfirmed = false,
   ) {
     this.request = request
-    this.info = sentInfo
+    this.info = storedInfo
     this.inDoubt = inDoubt
     this.allowsHandoff = grant.allowsHandoff === true
     this.spareTokensOnly = grant.spareTokensOnly === true

@@ -1,7 +1,8 @@
 /**
  * Ensures that every holder starts with at least two thirds of its lease. A lock can have less by then: a pushed grant may last only for the
  * claim window, a reply may be late, the first of several names waits for the others, and any callback may block the event loop. So the
- * lease is checked at one point, synchronously before the caller's code runs, however the lock was obtained.
+ * lease is checked at one point, synchronously before the caller's code runs, however the lock was obtained. The same renewal gives the
+ * store the holder's metadata, if it has that of another claim.
  */
 
 import { createStoreError } from '../acquire/acquire-errors.js'

@@ -39,7 +39,7 @@ export async function restoreGrants(serialized: string, context: RestoreContext)
     const request = { id, ...lockMode, ttlMs, priority: 0, minReplicas, keepForMs }
     const terms = { name, claimId: id, info, ttlMs, autoExtend, maxHoldMs, minHoldMs, minReplicas }
     const grant = { fencingToken, validUntilMs: reply.validUntilMs }
-    const sharedGrant = new SharedGrant({ request, sentInfo: info, inDoubt: false }, grant, clock.now())
+    const sharedGrant = new SharedGrant({ request, storedInfo: info, inDoubt: false }, grant, clock.now())
     sharedGrant.isRestored = true
     restored.push([terms, { sharedGrant, fencingToken, grantedAtMs: sharedGrant.receivedAtMs }])
   }

@@ -318,6 +318,8 @@ export interface LockStore {
   readonly canAcquireBeforeSubscribe?: boolean | undefined
   /** @deprecated Use `canAcquireBeforeSubscribe`. */
   readonly listensLater?: boolean | undefined
+  /** Whether each request has taken effect when its method returns, as in the memory of this process. Absent: false. */
+  readonly isSynchronous?: boolean | undefined
   /** A single attempt has had no response for half of its time limit. The store may repeat its requests on a new connection. */
   reconnectIfSilent?(): void
   /** Loads the code needed to connect, and never rejects. Wait timeouts start afterwards. Returns undefined if nothing is left to load. */

@@ -8,7 +8,7 @@ import { DocumentStore } from '../../src/store/engine/documents/document-store.j
 import { BackendCaller } from '../../src/store/engine/records/backend-caller.js'
 import { ReconnectingConnection } from '../../src/store/postgres/connection/reconnecting-connection.js'
 import { SqliteBackend } from '../../src/store/sqlite/sqlite-backend.js'
-import { type Clock, hrtimeClock, memoryClock, systemClock } from '../../src/util/time/clock.js'
+import { type Clock, hrtimeClock, MemoryClock, systemClock } from '../../src/util/time/clock.js'
 import { until } from './util/until.js'
 
 /** A lease that expires only if a test skips ahead. */
@@ -17,7 +17,7 @@ export const LEASE_MS = 15_000
 /** The time after which a renewal of that lease is due. */
 export const RENEWAL_DUE_MS = 0.35 * LEASE_MS
 
-const CLOCKS = [systemClock, memoryClock, hrtimeClock] as (Clock & { rearm(): void })[]
+const CLOCKS = [systemClock, hrtimeClock] as (Clock & { rearm(): void })[]
 
 /** Statements in flight, which a skip would time out. */
 let inFlight = 0
@@ -58,6 +58,11 @@ export async function skipAhead(ms: number): Promise<void> {
     clock.now = () => now() + ms
     clock.rearm()
   }
+  const { now } = MemoryClock.prototype
+  MemoryClock.prototype.now = function () {
+    return now.call(this) + ms
+  }
+  for (const timer of new MemoryClock().pending.values()) timer.rearm()
   await new Promise<void>((resolve) => void systemClock.after(1, resolve))
 }
 
@@ -87,10 +92,10 @@ export function useWaitsAfterReply(): Set<number> {
   const waitsMs = new Set<number>()
   beforeEach(() => {
     waitsMs.clear()
-    const spy = vi.spyOn(WaitTimeouts.prototype, 'arm').mockImplementation(function (this: WaitTimeouts, pending, delayMs, isLast) {
+    const spy = vi.spyOn(WaitTimeouts.prototype, 'arm').mockImplementation(function (this: WaitTimeouts, pending, delayMs) {
       waitsMs.add(pending.waitOptions.waitMs)
       const armAfterReply = (): void => {
-        if (pending.queue?.hasAnswered === true || pending.queue?.lastError !== undefined) arm.call(this, pending, 0, isLast)
+        if (pending.queue?.hasAnswered === true || pending.queue?.lastError !== undefined) arm.call(this, pending, 0)
         else pending.timeoutTimer = systemClock.after(1, armAfterReply)
       }
       pending.timeoutTimer = systemClock.after(delayMs, armAfterReply)

@@ -26,8 +26,8 @@ afterAll(async () => {
   vi.unstubAllGlobals()
   vi.unstubAllEnvs()
   // A locksmith that was left open must not publish events or warnings while a later file listens.
-  const { hrtimeClock, memoryClock, storeClock, systemClock } = await import('../../src/util/time/clock.js')
-  for (const clock of [hrtimeClock, memoryClock, storeClock, systemClock]) {
+  const { hrtimeClock, MemoryClock, storeClock, systemClock } = await import('../../src/util/time/clock.js')
+  for (const clock of [hrtimeClock, new MemoryClock(), storeClock, systemClock]) {
     for (const timer of [...(clock as typeof systemClock).pending.values()]) timer.cancel()
   }
 })

@@ -4,7 +4,7 @@ import { checkDuration, checkObject, readOption, rejectUnknownOptions } from '..
 import { LockOptionError } from '../../errors.js'
 import { TickBudget } from '../../util/async/yielding.js'
 import { getSessionId } from '../../util/claim-id.js'
-import { type Clock, memoryClock } from '../../util/time/clock.js'
+import { type Clock, MemoryClock } from '../../util/time/clock.js'
 import { wallMs } from '../../util/time/native-timers.js'
 import { addDeprecatedReplyFields, builtinStores, defineDeprecatedNames, normalizeRequest } from '../deprecated-names.js'
 import { createSharedState } from '../engine/rules/lock-state.js'
@@ -69,6 +69,7 @@ export class MemoryStore implements LockStore {
   readonly claimWindowMs: number
   readonly checkEveryMs: number
   readonly hasAnswered = true
+  readonly isSynchronous?: boolean | undefined = true
   private readonly context: RulesContext
   private readonly locks = new Map<string, LockStateMachine>()
   private readonly listeners = new Map<string, SessionListener>()
@@ -78,7 +79,7 @@ export class MemoryStore implements LockStore {
 
   constructor(rawOptions: MemoryStoreOptions = {}) {
     const options = readOption('options', rawOptions, () => checkOptions(rawOptions))
-    this.clock = options.clock ?? memoryClock
+    this.clock = options.clock ?? new MemoryClock()
     this.claimWindowMs = resolveDuration('claimWindowMs', options.claimWindowMs, 5_000)
     this.checkEveryMs = resolveDuration('checkEveryMs', options.checkEveryMs, 2_000)
     const waiterLifeMs = resolveDuration('waiterLifeMs', options.waiterLifeMs, 10_000)

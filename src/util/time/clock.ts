@@ -58,11 +58,11 @@ interface Timers {
 const nodeTimers: Timers = { setTimeout: node.setTimeout, clearTimeout: node.clearTimeout }
 
 class NodeTimer implements Timer {
-  private timers: Timers
+  timers: Timers
   private handle: unknown
 
   constructor(
-    private readonly clock: NodeClock,
+    readonly clock: NodeClock,
     private readonly dueMs: number,
     delayMs: number,
     private readonly fire: () => void,
@@ -174,11 +174,13 @@ class SystemClock extends NodeClock {
   }
 }
 
+/** The global `setTimeout` at load time, possibly a browser environment's. A different one later on is a test's fake timer. */
+const originalSetTimeout = node.unwrapFake('setTimeout', globalThis.setTimeout)
+
 class ProcessClock extends NodeClock {
   timers: Timers = nodeTimers
-  /** The global `setTimeout` at load time, possibly a browser environment's. A different one later on is a test's fake timer. */
-  private readonly originalSetTimeout = node.unwrapFake('setTimeout', globalThis.setTimeout)
-  private currentSetTimeout = this.originalSetTimeout
+  /** The global function that {@link timers} was selected for. */
+  protected currentSetTimeout: unknown = originalSetTimeout
 
   now(): number {
     const { setTimeout, performance } = globalThis
@@ -189,8 +191,47 @@ class ProcessClock extends NodeClock {
   /** Moves pending timers to the new timer functions, because the old ones may never fire. */
   private switchTimers(setTimeout: typeof globalThis.setTimeout): void {
     this.currentSetTimeout = setTimeout
-    this.timers = setTimeout === this.originalSetTimeout ? nodeTimers : { setTimeout, clearTimeout: globalThis.clearTimeout }
+    this.timers = setTimeout === originalSetTimeout ? nodeTimers : { setTimeout, clearTimeout: globalThis.clearTimeout }
     this.rearm()
+  }
+}
+
+const FAKE_TIMER_POLL_MS = 100
+
+/** Real timers that do not fire while a test's fake timers are installed. */
+const deferredTimers: Timers = {
+  setTimeout(fire, delayMs) {
+    const onTimeout = () => (globalThis.setTimeout === originalSetTimeout ? fire() : timer.refresh())
+    const timer: NodeJS.Timeout = node.setTimeout(onTimeout, Math.max(delayMs, FAKE_TIMER_POLL_MS))
+    return timer
+  },
+  clearTimeout: node.clearTimeout,
+}
+
+const memoryTimers = new CompactingSet<NodeTimer>()
+
+/**
+ * The clock of one memory store. Like {@link storeClock}, but it ignores suspends, because no other process is involved.
+ *
+ * Only the stores that a test uses follow its fake timers. Those that earlier tests have abandoned would renew their locks forever. Their
+ * timers are deferred instead of dropped, because an abandoned waiter keeps the process alive until it times out.
+ */
+export class MemoryClock extends ProcessClock {
+  override readonly pending = memoryTimers
+
+  override rearm(): void {
+    const { currentSetTimeout } = this
+    const others = new Set<MemoryClock>()
+    for (const timer of memoryTimers.values()) {
+      const clock = timer.clock as MemoryClock
+      if (clock.currentSetTimeout !== currentSetTimeout && timer.timers !== deferredTimers) {
+        Object.assign(clock, { currentSetTimeout, timers: deferredTimers })
+        others.add(clock)
+      }
+      if (clock === this || others.has(clock)) timer.rearm()
+    }
+    // Their next use selects timers again.
+    for (const clock of others) clock.currentSetTimeout = undefined
   }
 }
 
@@ -224,6 +265,3 @@ export const systemClock = new SystemClock()
 
 /** The default for stores that have no clock of their own: `performance.now()`, which follows a test's fake timers. */
 export const storeClock: Clock & { rearm(): void } = new StoreClock()
-
-/** The clock of the memory store. Like {@link storeClock}, but it ignores suspends, because no other process is involved. */
-export const memoryClock: Clock = new ProcessClock()

@@ -23,5 +23,5 @@ export function createSharedGrant(nowMs: number, overrides: SharedGrantOverrides
   } = overrides
   const { fencingToken = 7, validUntilMs = nowMs + ttlMs, othersWait, allowsHandoff, spareTokensOnly } = overrides
   const grant = { fencingToken, validUntilMs, othersWait, allowsHandoff, spareTokensOnly }
-  return new SharedGrant({ request: { id, mode, permits, limit, ttlMs, priority }, sentInfo: info, inDoubt }, grant, nowMs, pushed)
+  return new SharedGrant({ request: { id, mode, permits, limit, ttlMs, priority }, storedInfo: info, inDoubt }, grant, nowMs, pushed)
 }

@@ -24,7 +24,7 @@ import { TTL_MS } from '../../support/store/lock-manager.js'
 describe('a lock received by handoff', () => {
   test('uses the options of its own claim', async () => {
     const first = await acquireLock()
-    const entry = startAcquire({ metadata: { job: 'x' }, minHoldMs: 500 })
+    const entry = startAcquire({ minHoldMs: 500 })
     await flushPromises()
     await store.take('acquire').reply(waitingReply())
     await clock.advance(400)
@@ -39,9 +39,24 @@ describe('a lock received by handoff', () => {
     expect(requests.at(-1)?.args[2]).toMatchObject({ keepMs: 200 })
   })
 
-  test('is renewed with the token and info of the current holder', async () => {
+  test('starts only when the store has its metadata', async () => {
     const first = await acquireLock()
     const entry = startAcquire({ metadata: { job: 'x' } })
+    await flushPromises()
+    await store.take('acquire').reply(waitingReply())
+    await clock.advance(1)
+    void first.release()
+    await flushPromises()
+    const renewal = store.take('renew')
+    expect(renewal.args).toEqual(['a', sharedGrantId(), TTL_MS, { fencingToken: FIRST_TOKEN + 1, info: '["h",1,null,{"job":"x"}]' }, 0])
+    expect(entry.lock).toBeUndefined()
+    await renewal.reply(heldReply())
+    expect(entry.lock?.state).toBe('held')
+  })
+
+  test('is renewed with the token of the current holder', async () => {
+    const first = await acquireLock()
+    const entry = startAcquire()
     await flushPromises()
     await store.take('acquire').reply(waitingReply())
     await clock.advance(1)
@@ -50,7 +65,7 @@ describe('a lock received by handoff', () => {
     await store.take('release').reply({ status: 'released' })
     await clock.advance(TTL_MS / 3)
     const renewal = store.take('renew')
-    const holder = { fencingToken: FIRST_TOKEN + 1, info: '["h",1,null,{"job":"x"}]' }
+    const holder = { fencingToken: FIRST_TOKEN + 1, info: '["h",1]' }
     expect(renewal.args).toEqual(['a', sharedGrantId(), TTL_MS, holder, 0])
     // The holder update is resent until the store acknowledges it.
     await renewal.fail(unreachableFailure())

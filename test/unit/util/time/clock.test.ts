@@ -1,7 +1,8 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { memoryClock, storeClock, systemClock } from '../../../../src/util/time/clock.js'
+import { MemoryClock, storeClock, systemClock } from '../../../../src/util/time/clock.js'
 
 const DAY_MS = 24 * 3_600_000
+const memoryClock = new MemoryClock()
 
 const machine = vi.hoisted(() => ({ steppedMs: 0, suspendedMs: 0 }))
 vi.mock('../../../../src/util/time/native-timers.js', async (original) => {
