@@ -1,7 +1,8 @@
 /** Times out pending acquire calls (claims) when their `waitMs` has elapsed. */
 
 import type { LockStore } from '../store/store.js'
-import { type Clock, STALL_THRESHOLD_MS } from '../util/time/clock.js'
+import type { Clock } from '../util/time/clock.js'
+import { setReplyTimer } from '../util/time/reply-timer.js'
 import { createStoreError } from './acquire-errors.js'
 import type { PendingClaim } from './wait-queue.js'
 
@@ -22,18 +23,16 @@ export class WaitTimeouts {
     private readonly onTimeout: (pending: PendingClaim, error: Error | undefined) => void,
   ) {}
 
-  arm(pending: PendingClaim, delayMs: number, isLast = false): void {
-    const dueMs = this.clock.now() + delayMs
-    pending.timeoutTimer = this.clock.after(delayMs, () => {
+  arm(pending: PendingClaim, delayMs: number): void {
+    const onTimeout = () => {
       const nowMs = this.clock.now()
       const { hasAnswered, lastError } = pending.queue ?? {}
       const isStatusKnown = hasAnswered === true || (lastError ?? this.store.lastError) !== undefined
       const graceMs = isStatusKnown ? 0 : pending.startedAtMs + FIRST_REPLY_GRACE_MS - nowMs
       if (graceMs > 0) this.arm(pending, Math.min(graceMs, Math.max(pending.waitOptions.waitMs, RECHECK_MS)))
-      // The event loop was blocked, so the first reply may have arrived without being read yet. Wait one more tick.
-      else if (!isLast && hasAnswered !== true && nowMs > dueMs + STALL_THRESHOLD_MS) this.arm(pending, 0, true)
       else this.onTimeout(pending, this.getUnavailableError(pending))
-    })
+    }
+    pending.timeoutTimer = setReplyTimer(this.clock, delayMs, onTimeout, 0)
   }
 
   /** Returns undefined if no request has failed, and the store has reported the lock as busy or is responding to other requests. */

@@ -4,7 +4,10 @@ import { createHash } from 'node:crypto'
 import { LockOptionError, LockUnavailableError } from '../index.js'
 import { createView } from '../store/deprecated-names.js'
 import { ClientError, type RedisClient } from '../store/redis/clients/index.js'
-import { clearTimeout, monotonicMs, setTimeout } from '../util/time/native-timers.js'
+import { withTimeout } from '../util/async/timeout.js'
+import { withProcessAlive } from '../util/process/keep-alive.js'
+import { systemClock } from '../util/time/clock.js'
+import { monotonicMs, setTimeout } from '../util/time/native-timers.js'
 import { withAdapter } from './adapter-cache.js'
 import { getFenceKey } from './keys.js'
 import { wrapWithFence } from './script.js'
@@ -108,7 +111,7 @@ function waitForConnection(adapter: RedisClient): Promise<void> | undefined {
     adapter.connect()
     isSynchronous = false
   })
-  return withTimeout(up, () => createView(adapter, 'client').lastError?.message ?? 'the client is not connected')
+  return withDeadline(up, () => createView(adapter, 'client').lastError?.message ?? 'the client is not connected')
     .catch((error) => {
       const message = `Failed to send the fenced write: ${(error as Error).message}. Nothing was written. Check the Redis connection`
       throw new LockUnavailableError(message, { cause: error })
@@ -118,16 +121,13 @@ function waitForConnection(adapter: RedisClient): Promise<void> | undefined {
 
 /** Sends a command with a timeout. Error replies are rethrown unchanged. */
 function sendCommand(adapter: RedisClient, args: readonly string[], key: string, atMostOnce = false): Promise<unknown> {
-  return withTimeout(adapter.command(args, key, atMostOnce), () => `no reply within ${TIMEOUT_MS} ms`).catch((error) => {
+  return withDeadline(adapter.command(args, key, atMostOnce), () => `no reply within ${TIMEOUT_MS} ms`).catch((error) => {
     if ((error as ClientError).code === 'REPLY') throw error
     const message = `Failed to confirm the fenced write: ${(error as Error).message}. It may have been applied. Check the Redis connection`
     throw new LockUnavailableError(message, { cause: error })
   })
 }
 
-function withTimeout<T>(promise: Promise<T>, getMessage: () => string): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new ClientError('CONNECTION', getMessage())), TIMEOUT_MS)
-    promise.then(resolve, reject).finally(() => clearTimeout(timer))
-  })
+function withDeadline<T>(promise: Promise<T>, getMessage: () => string): Promise<T> {
+  return withProcessAlive(() => withTimeout(TIMEOUT_MS, systemClock, promise, () => new ClientError('CONNECTION', getMessage())))
 }

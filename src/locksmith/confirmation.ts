@@ -6,6 +6,7 @@ import type { SessionContext } from '../lease/session-context.js'
 import { raceWithSignal } from '../util/async/abort.js'
 import { withProcessAlive } from '../util/process/keep-alive.js'
 import type { Timer } from '../util/time/clock.js'
+import { setReplyTimer } from '../util/time/reply-timer.js'
 
 /** A lock that was granted within `waitMs` has at least this long for its confirmation. */
 export const MIN_CONFIRMATION_MS = 1_000
@@ -27,7 +28,7 @@ export function waitForConfirmation(
   let timer: Timer | undefined
   const limited = new Promise<boolean>((resolve, reject) => {
     if (waitMs === 0) timer = silenceMonitor?.watchAttempt((cause) => reject(createStoreError(name, cause)))
-    else if (untilMs < Number.POSITIVE_INFINITY) timer = clock.after(untilMs - clock.now(), () => resolve(false))
+    else if (untilMs < Number.POSITIVE_INFINITY) timer = setReplyTimer(clock, untilMs - clock.now(), () => resolve(false), 0)
     confirming.then(resolve, reject)
   })
   return withProcessAlive(() => raceWithSignal(limited, signal)).finally(() => timer?.cancel())

@@ -53,6 +53,9 @@ const PUBLIC_API = ['index.ts', 'memory.ts', 'store/index.ts', 'store/redis/clie
 /** Internals that the outer ring may also import: timers, yielding, validation and labels (for consistent messages), and aliases. */
 const SHARED_INTERNALS = [
   'util/time/native-timers.ts',
+  'util/time/clock.ts',
+  'util/async/timeout.ts',
+  'util/process/keep-alive.ts',
   'util/async/yielding.ts',
   'util/labels.ts',
   'checks.ts',
@@ -196,7 +199,7 @@ describe('the check detects', () => {
     ['store/redis/redis-store.ts', 'store/sqlite/url.ts'],
     ['locksmith/locksmith.ts', 'store/redis/scripts.generated.ts'],
     ['testing/index.ts', 'locksmith/locksmith.ts'],
-    ['testing/index.ts', 'util/time/clock.ts'],
+    ['testing/index.ts', 'util/lazy.ts'],
     ['index.ts', 'testing/index.ts'],
     ['testing/index.ts', 'nestjs/index.ts'],
     ['cli/main.ts', 'dashboard/query-cache.ts'],

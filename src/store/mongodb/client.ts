@@ -2,6 +2,7 @@
 
 import { systemClock } from '../../util/time/clock.js'
 import { AbortController } from '../../util/time/native-timers.js'
+import { setReplyTimer } from '../../util/time/reply-timer.js'
 import { StoreFailure } from '../store.js'
 import type { Topology } from './topology.js'
 import { OLDEST_DRIVER } from './versions.js'
@@ -106,7 +107,7 @@ export class ClientRunner implements CommandRunner {
   /** Takes a connection out of the pool until it responds. */
   private async checkIdleConnection(): Promise<void> {
     const controller = new AbortController()
-    const timer = systemClock.after(PING_TIMEOUT_MS, () => controller.abort())
+    const timer = setReplyTimer(systemClock, PING_TIMEOUT_MS, () => controller.abort())
     await this.send(PING, controller.signal).catch(() => {})
     timer.cancel()
   }

@@ -1,6 +1,7 @@
 /** The store's one connection, which is opened on demand and does not keep the process alive. It never occupies the application's pool. */
 
 import { systemClock } from '../../util/time/clock.js'
+import { setReplyTimer } from '../../util/time/reply-timer.js'
 import { closedFailure, StoreFailure } from '../store.js'
 import { setTlsIdentity } from '../tls-identity.js'
 import { isConflict, READ_ONLY, translateMysqlError } from './failures.js'
@@ -172,7 +173,9 @@ class Session {
   }
 
   private limit<Result>(step: Promise<Result>, timeoutMs: number): Promise<Result> {
-    const timer = systemClock.after(timeoutMs, () => this.end(new Error(`no response for ${timeoutMs / 1_000} s while connecting`)))
+    const timer = setReplyTimer(systemClock, timeoutMs, () =>
+      this.end(new Error(`no response for ${timeoutMs / 1_000} s while connecting`)),
+    )
     return step.finally(() => timer.cancel())
   }
 

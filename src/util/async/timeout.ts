@@ -1,11 +1,12 @@
 /** Promise timeouts and delays on a {@link Clock}. Like all clock timers, they do not keep the process alive. */
 
 import type { Clock } from '../time/clock.js'
+import { setReplyTimer } from '../time/reply-timer.js'
 
 /** Settles like `promise`, or rejects with the result of `createError` if it is still pending after `limitMs`. */
 export function withTimeout<T>(limitMs: number, clock: Clock, promise: Promise<T>, createError: () => Error): Promise<T> {
   return new Promise((resolve, reject) => {
-    const timer = clock.after(limitMs, () => reject(createError()))
+    const timer = setReplyTimer(clock, limitMs, () => reject(createError()))
     const cancel = () => timer.cancel()
     promise.then(cancel, cancel)
     promise.then(resolve, reject)

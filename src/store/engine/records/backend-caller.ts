@@ -2,7 +2,8 @@
 
 import { runOutsideContext } from '../../../util/async/context.js'
 import { createKeepAliveToggle, KeepAlive } from '../../../util/process/keep-alive.js'
-import { STALL_THRESHOLD_MS, systemClock, type Timer } from '../../../util/time/clock.js'
+import { systemClock, type Timer } from '../../../util/time/clock.js'
+import { setReplyTimer } from '../../../util/time/reply-timer.js'
 import { ReplyTimes } from '../../reply-times.js'
 import { closedFailure, StoreFailure } from '../../store.js'
 import type { BuiltInBackend } from './backend.js'
@@ -115,13 +116,10 @@ export class BackendCaller {
   }
 
   private scheduleCheck(delayMs: number): void {
-    const dueMs = systemClock.now() + delayMs
-    this.timer = systemClock.after(delayMs, () => {
+    this.timer = setReplyTimer(systemClock, delayMs, () => {
       const nowMs = systemClock.now()
       this.timer = undefined
       if (this.backend.isConnecting) this.queuedUntilMs = nowMs
-      // After a blocked event loop, a reply may be waiting to be read.
-      if (delayMs > 0 && nowMs > dueMs + STALL_THRESHOLD_MS) return this.scheduleCheck(0)
       for (const { sentMs, reject } of this.pending) {
         const remainingMs = Math.max(sentMs, this.queuedUntilMs) + TIMEOUT_MS - nowMs
         if (remainingMs > 0) return this.scheduleCheck(Math.min(remainingMs, CHECK_INTERVAL_MS))

@@ -4,6 +4,7 @@ import { withTimeout } from '../../../util/async/timeout.js'
 import { createKeepAliveToggle, KeepAlive } from '../../../util/process/keep-alive.js'
 import { systemClock } from '../../../util/time/clock.js'
 import { AbortController } from '../../../util/time/native-timers.js'
+import { setReplyTimer } from '../../../util/time/reply-timer.js'
 import { ReplyTimes } from '../../reply-times.js'
 import { closedFailure, type StoreFailure } from '../../store.js'
 import type { ConnectFunction, DriverConnection, PostgresRow, SqlParameters } from '../drivers/driver-connection.js'
@@ -148,10 +149,10 @@ export class ReconnectingConnection {
     return new Promise((resolve, reject) => {
       const check = () => {
         const remainingMs = (this.finishTimesMs.get(connection) ?? Number.NEGATIVE_INFINITY) + limitMs - systemClock.now()
-        if (remainingMs > 0) timer = systemClock.after(remainingMs, check)
+        if (remainingMs > 0) timer = setReplyTimer(systemClock, remainingMs, check)
         else reject(new ReplyTimeoutError(`no response for ${limitMs / 1_000} s`))
       }
-      let timer = systemClock.after(limitMs, check)
+      let timer = setReplyTimer(systemClock, limitMs, check)
       const finish = () => {
         timer.cancel()
         this.finishTimesMs.set(connection, systemClock.now())

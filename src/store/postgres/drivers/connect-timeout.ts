@@ -2,6 +2,7 @@
 
 import { type Clock, systemClock, type Timer } from '../../../util/time/clock.js'
 import { AbortController } from '../../../util/time/native-timers.js'
+import { setReplyTimer } from '../../../util/time/reply-timer.js'
 import type { ConnectFunction, DriverConnection, DriverConnectionEvents } from './driver-connection.js'
 
 /** The default for a URL, and the minimum. */
@@ -34,7 +35,7 @@ export function withConnectTimeout(attempt: ConnectAttempt, getTimeoutMs: () => 
           resolve({ ...connection, close: () => controller.abort() })
         }
         const schedule = (remainingMs: number) => {
-          timer = clock.after(Math.min(remainingMs, CONNECT_TIMEOUT_MS), () => {
+          timer = setReplyTimer(clock, Math.min(remainingMs, CONNECT_TIMEOUT_MS), () => {
             if (remainingMs <= CONNECT_TIMEOUT_MS) return reject(timeoutError)
             schedule(remainingMs - CONNECT_TIMEOUT_MS)
             second?.abort()

@@ -7,9 +7,10 @@ import { bindOutsideContext, runOutsideContext } from '../../../util/async/conte
 import { LinkedList } from '../../../util/collections/linked-list.js'
 import { atExit } from '../../../util/process/at-exit.js'
 import { KeepAlive } from '../../../util/process/keep-alive.js'
-import { type Clock, STALL_THRESHOLD_MS, type Timer } from '../../../util/time/clock.js'
+import type { Clock, Timer } from '../../../util/time/clock.js'
 import { DRIFT } from '../../../util/time/lease-timing.js'
 import { nextTick } from '../../../util/time/native-timers.js'
+import { setReplyTimer } from '../../../util/time/reply-timer.js'
 import { withNativeTimers } from '../../../util/time/with-native-timers.js'
 import { closedFailure, StoreFailure } from '../../store.js'
 import { ClientError, type RedisClient } from '../clients/client.js'
@@ -391,15 +392,14 @@ export class ScriptPipeline {
   }
 
   /** One timer serves all requests: they share one timeout, so the oldest expires first. */
-  private armTimer(stalled = false): void {
+  private armTimer(): void {
     if (this.timer !== undefined) return
     const oldest = this.inFlight.first?.operations[0] ?? this.pending[0] ?? this.ackQueue.first
     if (oldest === undefined) return
     const dueMs = Math.max(oldest.startedAtMs, this.queuedUntilMs) + this.timeoutMs
-    this.timer = this.clock.after(stalled ? 0 : Math.max(0, dueMs - this.clock.now()), () => {
+    this.timer = setReplyTimer(this.clock, dueMs - this.clock.now(), () => {
       this.timer = undefined
-      if (!stalled && this.clock.now() > dueMs + STALL_THRESHOLD_MS) this.armTimer(true)
-      else this.expire()
+      this.expire()
     })
   }
 

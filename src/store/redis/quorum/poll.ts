@@ -2,6 +2,7 @@
 
 import { majoritySize } from '../../../util/majority.js'
 import type { Clock, Timer } from '../../../util/time/clock.js'
+import { setReplyTimer } from '../../../util/time/reply-timer.js'
 import { StoreFailure } from '../../store.js'
 
 /** The replies and failures so far, indexed by node. */
@@ -68,7 +69,7 @@ export function pollQuorum<V extends { readonly label: string }, T, R>(
           timer?.cancel()
           return resolve(result)
         }
-        timer ??= grace.clock.after(grace.graceMs, () => resolve(decide(replies) ?? result))
+        timer ??= setReplyTimer(grace.clock, grace.graceMs, () => resolve(decide(replies) ?? result))
         return
       }
       if (replies.pendingCount === 0 || nodes.length - replies.failureCount < majoritySize(nodes.length))

@@ -1,6 +1,7 @@
 /** Sends a request to several nodes concurrently, without waiting for slow nodes once the replies are sufficient. */
 
 import type { Clock, Timer } from '../../../util/time/clock.js'
+import { setReplyTimer } from '../../../util/time/reply-timer.js'
 
 export interface FanOutOptions<Node, Reply> {
   /** Must not reject, and must have its own timeout. */
@@ -31,7 +32,7 @@ export function fanOut<Node, Reply>(
         replies[i] = reply
         pendingCount -= 1
         if (pendingCount === 0 || (graceMs === 0 && isSufficient(replies))) finish()
-        else if (graceTimer === undefined && isSufficient(replies)) graceTimer = clock.after(graceMs, finish)
+        else if (graceTimer === undefined && isSufficient(replies)) graceTimer = setReplyTimer(clock, graceMs, finish)
       })
     })
   })

@@ -8,6 +8,7 @@ import { runOutsideContext } from '../../../../../util/async/context.js'
 import { createKeepAliveToggle } from '../../../../../util/process/keep-alive.js'
 import type { Clock, Timer } from '../../../../../util/time/clock.js'
 import { queueMicrotask } from '../../../../../util/time/native-timers.js'
+import { setReplyTimer } from '../../../../../util/time/reply-timer.js'
 import { type ChannelListener, ClientError, type ConnectionListener } from '../../client.js'
 import { isAuthError, toClientError } from '../library-errors.js'
 import { ConnectionSubscriptions } from './connection-subscriptions.js'
@@ -238,7 +239,7 @@ export class RedisConnection<T extends Transport> {
     transport.keepProcessAlive(this.keepsAlive)
     const { connectTimeoutMs, clock } = this.options
     // The libraries' timeouts cover only opening the socket, not the handshake.
-    this.timer = clock.after(connectTimeoutMs, () => {
+    this.timer = setReplyTimer(clock, connectTimeoutMs, () => {
       transport.destroy()
       this.onConnectFailed(this.translateError(`connection timed out after ${connectTimeoutMs} ms`))
     })
