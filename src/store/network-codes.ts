@@ -13,8 +13,20 @@ export const TRANSIENT_TLS_CODES = [
   'ERR_SSL_TLSV1_ALERT_INTERNAL_ERROR',
 ]
 
+/** Node.js cannot use the client's own certificates, keys or options, so no server is involved. */
+export const UNUSABLE_TLS_CODES = [
+  ...[
+    'ERR_OSSL_*',
+    'ERR_SSL_NO_CIPHER_MATCH',
+    'ERR_SSL_EE_KEY_TOO_SMALL',
+    'ERR_TLS_INVALID_PROTOCOL_*',
+    'ERR_TLS_PROTOCOL_VERSION_CONFLICT',
+  ],
+  ...['ERR_CRYPTO_*', 'ERR_INVALID_ARG_*'],
+]
+
 export const TLS_CODES = [
-  ...['ERR_TLS_*', 'ERR_SSL_*', 'ERR_OSSL_*', 'EPROTO', 'CERT_*', 'CRL_*', 'ERROR_IN_CERT_*', 'ERROR_IN_CRL_*', 'UNABLE_TO_*'],
+  ...['ERR_TLS_*', 'ERR_SSL_*', 'EPROTO', 'CERT_*', 'CRL_*', 'ERROR_IN_CERT_*', 'ERROR_IN_CRL_*', 'UNABLE_TO_*'],
   ...['DEPTH_ZERO_SELF_SIGNED_CERT', 'SELF_SIGNED_CERT_IN_CHAIN', 'INVALID_CA', 'INVALID_PURPOSE', 'PATH_LENGTH_EXCEEDED'],
   'HOSTNAME_MISMATCH',
 ]

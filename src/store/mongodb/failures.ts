@@ -1,7 +1,6 @@
 /** Translates the errors of MongoDB and its driver by their codes and classes: decides whether to retry, and says how to fix the cause. */
 
-import { createFailure, type ErrorClass, findErrorClass } from '../failure-policy.js'
-import { TLS_CODES, TRANSIENT_TLS_CODES } from '../network-codes.js'
+import { createFailure, createTlsErrorClasses, type ErrorClass, findErrorClass } from '../failure-policy.js'
 import { StoreFailure } from '../store.js'
 import { OLDEST_SERVER } from './versions.js'
 
@@ -12,7 +11,7 @@ export const WRITE_CONFLICT = 112
 
 /** By the codes of the server or of Node.js, or the names of the driver's error classes. The first match applies. */
 const ERROR_CLASSES: readonly ErrorClass[] = [
-  { codes: TRANSIENT_TLS_CODES },
+  ...createTlsErrorClasses('tlsCAFile and the certificates'),
   { codes: [189, 10_107, 11_602, 13_435], text: 'the server is not the primary. Connect to the replica set' },
   { codes: [94, 13_436], text: 'the server is not the primary. Connect to the replica set, or run rs.initiate() if it is new' },
   { codes: [64, 'MongoWriteConcernError'], text: 'no majority confirmed the write. Check the members of the replica set' },
@@ -26,8 +25,9 @@ const ERROR_CLASSES: readonly ErrorClass[] = [
     isPermanent: true,
     text: 'the user lacks the required privileges. Log in as a user with the readWrite role on the database',
   },
-  // Atlas has one code for credentials and privileges.
-  { codes: [8_000], isPermanent: true },
+  // Atlas has one code for all of these.
+  { codes: [8_000], isPermanent: true, text: "Atlas rejected the request. Check the credentials, the privileges and the cluster's quota" },
+  { codes: [TIME_LIMIT_EXCEEDED], text: 'the server is blocked. Check for a backup that has called fsyncLock()' },
   // A shard key, an invalid name, a validator, a view, a capped collection, or a database whose name differs only in case.
   {
     codes: [61, 66, 73, 121, 166, 10_003, 13_297],
@@ -41,7 +41,6 @@ const ERROR_CLASSES: readonly ErrorClass[] = [
   { codes: ['MongoCompatibilityError'], isPermanent: true, text: 'the driver does not support this server. Upgrade the older of the two' },
   // A document that is too large.
   { codes: [10_334, 17_419, 17_420], isPermanent: true },
-  { codes: TLS_CODES, isPermanent: true, text: 'the TLS handshake failed. Check tlsCAFile and the certificates' },
   // Their cause may be a missing socket file, which is not a wrong setting.
   { codes: ['MongoServerSelectionError', 'MongoNetworkError'] },
   {

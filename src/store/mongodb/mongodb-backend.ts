@@ -13,6 +13,8 @@ import { OLDEST_SERVER } from './versions.js'
 
 /** The timeout is shorter than the store's, so that its error has the cause. */
 const WRITE_CONCERN = { w: 'majority', j: true, wtimeout: 3_000 }
+/** A write that waits for a lock keeps its connection and thread on the server, even after the client has given up. */
+const WRITE_TIMEOUT_MS = 4_000
 const EXPIRY_INDEX = { key: { expiresAt: 1 }, name: 'expiry' }
 /** Building an index waits for guarded transactions, and blocks the collection meanwhile. */
 const INDEX_TIMEOUT_MS = 1_000
@@ -113,7 +115,8 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     })
     const keys = (cursor.firstBatch as LockDocument[]).map(({ _id }) => _id)
     if (keys.length === 0) return 0
-    return (await this.command({ delete: collection, deletes: [{ q: { ...filter, _id: { $in: keys } }, limit: 0 }] })).n
+    const deletes = [{ q: { ...filter, _id: { $in: keys } }, limit: 0 }]
+    return (await this.command({ delete: collection, deletes, maxTimeMS: WRITE_TIMEOUT_MS })).n
   }
 
   /** The transaction creates the record itself. */
@@ -168,7 +171,8 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
 
   /** A command that matches nothing also waits for a majority. After a repeated write, the next read therefore shows the first attempt. */
   private async update(updates: readonly object[]): Promise<number> {
-    return (await this.command({ update: this.collection, updates, ordered: false, writeConcern: WRITE_CONCERN })).n
+    const options = { ordered: false, writeConcern: WRITE_CONCERN, maxTimeMS: WRITE_TIMEOUT_MS }
+    return (await this.command({ update: this.collection, updates, ...options })).n
   }
 
   private async find(filter: { _id: object; heldUntil?: object }, limit: number): Promise<StoredRecord[]> {

@@ -5,7 +5,7 @@ export interface Topology {
   readonly type: string
   readonly setName?: string | null
   /** By address. */
-  readonly servers: ReadonlyMap<string, { readonly type: string; readonly error?: { readonly message: string } | null }>
+  readonly servers: ReadonlyMap<string, { readonly type: string; readonly error?: Error | null }>
 }
 
 const PRIMARY_TYPES = new Set(['Standalone', 'RSPrimary', 'Mongos', 'LoadBalancer'])
@@ -32,5 +32,8 @@ export function explainMissingPrimary(topology: Topology | undefined): Error | u
   }
   if (servers.every(({ type }) => type === 'RSGhost'))
     return create('the replica set has no configuration. If it is new, run rs.initiate()')
+  // The driver has no cause for a connection that the server has closed, as it does after unencrypted data if it requires TLS.
+  const wasClosed = cause?.name === 'MongoNetworkError' && (cause.cause === undefined || Object(cause.cause).code === 'ECONNRESET')
+  if (wasClosed) return create(`${cause.message}. If the server requires TLS, add tls=true to the URL`)
   return create(cause?.message ?? 'the replica set has no primary')
 }

@@ -2,6 +2,7 @@
 
 import { systemClock } from '../../util/time/clock.js'
 import { setReplyTimer } from '../../util/time/reply-timer.js'
+import { waitForAbandonedStatement } from '../abandoned-statement.js'
 import { closedFailure, StoreFailure } from '../store.js'
 import { setTlsIdentity } from '../tls-identity.js'
 import { isConflict, READ_ONLY, translateMysqlError } from './failures.js'
@@ -98,7 +99,7 @@ export class MysqlConnection {
     if (this.isClosed) throw closedFailure()
     let session: Session | undefined
     try {
-      if (this.session === undefined || this.session.isEnded) this.session = new Session(this.settings.getPool())
+      if (this.session === undefined || this.session.isEnded) this.session = new Session(this.settings, this.session?.abandonedId)
       session = this.session
       if (!session.isReady) await session.ready
       this.hasLoggedIn = true
@@ -122,8 +123,15 @@ class Session {
   /** The driver does not fail the statements of a connection that it has been told to destroy. */
   private readonly pending = new Set<(error: unknown) => void>()
 
-  constructor(private readonly source: Pool) {
-    this.ready = this.open(source)
+  private readonly source: Pool
+
+  /** @param abandonedId the server's ID of an earlier connection that was closed during a statement */
+  constructor(
+    private readonly settings: MysqlSettings,
+    public abandonedId: number | undefined,
+  ) {
+    this.source = settings.getPool()
+    this.ready = this.open(this.source)
   }
 
   /** Requests do not wait longer for a server that has sent nothing, unless the application has chosen a `connectTimeout`. */
@@ -145,6 +153,7 @@ class Session {
   }
 
   end(error: unknown): void {
+    if (this.isReady && !this.isEnded && this.pending.size > 0) this.abandonedId = this.connection?.threadId
     this.isEnded = true
     this.connection?.destroy()
     this.connection?.stream.destroy?.()
@@ -169,7 +178,19 @@ class Session {
     await this.limit(this.query(SETUP_SQL), SETUP_STATEMENT_TIMEOUT_MS)
     Object.assign(connection.config, QUERY_OPTIONS)
     this.features = parseFeatures(await this.limit(this.query(FEATURES_SQL), SETUP_STATEMENT_TIMEOUT_MS))
+    if (this.abandonedId !== undefined) await waitForAbandonedStatement(() => this.findAbandoned())
+    this.abandonedId = undefined
     this.isReady = true
+  }
+
+  /** After a restart or a failover, the ID may be that of another client. A server that waits for its client only has a dead socket. */
+  private async findAbandoned(): Promise<string | undefined> {
+    if (this.isEnded) throw new Error('the connection was closed')
+    const isOwn = `id = ${this.abandonedId} AND INSTR(info, x'${Buffer.from(this.settings.table).toString('hex')}') > 0`
+    const sql = `SELECT state FROM information_schema.processlist WHERE ${isOwn} AND state NOT IN ('Writing to net', 'Sending to client')`
+    // A proxy may not support the statement.
+    const rows = await this.limit(this.query(sql), SETUP_STATEMENT_TIMEOUT_MS).catch((error) => (this.isEnded ? Promise.reject(error) : []))
+    return rows[0] && `${rows[0][0]}`
   }
 
   private limit<Result>(step: Promise<Result>, timeoutMs: number): Promise<Result> {

@@ -1,12 +1,13 @@
 /** Translates the errors of MySQL, MariaDB and mysql2 by their codes: decides whether to retry, and says how to fix the cause. */
 
-import { createFailure, type ErrorClass, findErrorClass } from '../failure-policy.js'
+import { createFailure, createTlsErrorClasses, type ErrorClass, findErrorClass } from '../failure-policy.js'
 import { StoreFailure } from '../store.js'
 
 export const NO_SUCH_TABLE = '1146'
 export const READ_ONLY = '1290'
-/** A deadlock or failed certification, a lock wait timeout, `NOWAIT`, and MariaDB's snapshot conflict. The statement had no effect. */
-const CONFLICTS = ['1213', '1205', '3572', '1020']
+export const LOCK_WAIT_TIMEOUT = '1205'
+/** Also a deadlock, a failed certification (Galera or Group Replication), `NOWAIT` and a snapshot conflict. The statement had no effect. */
+const CONFLICTS = [LOCK_WAIT_TIMEOUT, '1213', '3101', '3572', '1020']
 
 interface MysqlErrorClass extends ErrorClass {
   readonly needsSetup?: true
@@ -49,9 +50,11 @@ const PERMANENT_ERRORS: readonly MysqlErrorClass[] = [
 
 const ERROR_CLASSES: readonly MysqlErrorClass[] = [
   ...PERMANENT_ERRORS.map((errorClass) => ({ ...errorClass, isPermanent: true })),
+  ...createTlsErrorClasses('ssl-mode and the certificates').map((errorClass) => ({ ...errorClass, isOutageAfterLogin: true as const })),
   { codes: [1205], text: 'another session, such as a backup, has locked the table. See docs/mysql.md#backups' },
   { codes: [READ_ONLY, 1792, 1836], text: 'the server is read-only. If it is a replica, connect to the primary' },
-  { codes: [1040, 1203, 1226], text: 'a connection limit was reached. Check max_connections and the limits of the user' },
+  { codes: [1040, 1203], text: 'a connection limit was reached. Check max_connections and the limits of the user' },
+  { codes: [1226], text: 'the user has reached a limit on connections, or on statements per hour. Raise it with ALTER USER' },
   { codes: [1021, 1037, 1041, 1114, 1135, 1180], text: 'the server failed. Check its disk, its memory and its log' },
 ]
 

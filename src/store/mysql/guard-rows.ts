@@ -50,7 +50,7 @@ export class GuardRows implements GuardBackend {
 
   /** A transaction that locked a missing row would block the inserts of other names. */
   private async prepareAll(requests: readonly GuardRequest[]): Promise<boolean[]> {
-    const { hasNowait, isGalera, version } = await this.connection.getFeatures()
+    const { hasNowait, isMultiPrimary, version } = await this.connection.getFeatures()
     if (!hasNowait) throw new StoreFailure('refused', `${this.connection.label}: ${GUARD_REQUIREMENT}, and the server is ${version}`)
     const expiresAtMs = Math.max(...requests.map((request) => request.expiresAtMs))
     // The same order in all processes prevents deadlocks.
@@ -60,8 +60,7 @@ export class GuardRows implements GuardBackend {
     if (missing.length > 0) await this.create(missing, expiresAtMs)
     const probes = await this.probe(keys.filter((key) => (expiries.get(key) ?? expiresAtMs) < expiresAtMs - RETENTION_MS / 2))
     await this.raise([...probes].flatMap(([key, probe]) => (probe === 'locked' ? [] : { key, mark: 0, expiresAtMs })))
-    // Galera certifies only writes.
-    return requests.map(() => isGalera)
+    return requests.map(() => isMultiPrimary)
   }
 
   /** The statement fails as a whole if another process has just created and locked one of the rows. Each repetition has fewer rows. */

@@ -32,13 +32,13 @@ export class LockTable {
     this.byName = `${name} FORCE INDEX (PRIMARY)`
   }
 
-  /** `IGNORE` would also truncate, but the store has checked the lengths. */
-  insert(records: readonly Omit<RecordWrite, 'expectedVersion'>[]): Promise<number> {
+  /** `IGNORE` would also truncate, but the store has checked the lengths. @param isLostRace errors that count as 0 rows */
+  insert(records: readonly Omit<RecordWrite, 'expectedVersion'>[], isLostRace = isConflict): Promise<number> {
     const rows = records.map((row) => [toLiteral(row.key), row.version, toLiteral(row.value), row.heldUntilMs, row.expiresAtMs])
     const start = `INSERT IGNORE INTO ${this.name} (name, version, value, held_until, expires_at)`
-    return this.countChanges((isWritable) =>
-      isWritable === undefined ? `${start} VALUES (${rows.join('), (')})` : `${start} ${buildSelectSql(rows)} WHERE ${isWritable}`,
-    )
+    const toSql = (isWritable?: string) =>
+      isWritable === undefined ? `${start} VALUES (${rows.join('), (')})` : `${start} ${buildSelectSql(rows)} WHERE ${isWritable}`
+    return this.countChanges(toSql, isLostRace)
   }
 
   /** Resolves to the number of affected rows. @param sql ends with its `WHERE` clause */
@@ -46,8 +46,8 @@ export class LockTable {
     return this.countChanges((isWritable) => (isWritable === undefined ? sql : `${sql} AND ${isWritable}`))
   }
 
-  private countChanges(toSql: (isWritable?: string) => string): Promise<number> {
-    return this.withTable(() => this.connection.change(toSql)).catch((error) => (isConflict(error) ? 0 : Promise.reject(error)))
+  private countChanges(toSql: (isWritable?: string) => string, isLostRace = isConflict): Promise<number> {
+    return this.withTable(() => this.connection.change(toSql)).catch((error) => (isLostRace(error) ? 0 : Promise.reject(error)))
   }
 
   query(sql: string): Promise<MysqlRow[]> {

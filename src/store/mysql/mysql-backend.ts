@@ -3,9 +3,10 @@
 import type { DocumentStoreTimings } from '../engine/documents/document-store.js'
 import type { BuiltInBackend, GuardBackend, RecordReservation, RecordWrite, StoredRecord } from '../engine/records/backend.js'
 import { openRecordStore } from '../engine/records/record-engine.js'
-import type { LockStore } from '../store.js'
+import type { LockStore, StoreFailure } from '../store.js'
 import { coalesce } from './coalesce.js'
 import { MysqlConnection, type MysqlRow } from './connection.js'
+import { isConflict, LOCK_WAIT_TIMEOUT } from './failures.js'
 import { GuardRows } from './guard-rows.js'
 import { LockTable, selectByName, toLiteral, toNameCondition } from './lock-table.js'
 import type { MysqlSettings } from './options.js'
@@ -51,7 +52,8 @@ export class MysqlBackend implements BuiltInBackend {
     if (inserted.length === 0) return this.update(updated)
     const count = updated.length === 0 ? 0 : await this.update(updated)
     // After a partial success, the store finds out what was written, and repeats the rest.
-    return count + (await this.table.insert(inserted).catch((error) => (count > 0 && error.kind === 'refused' ? 0 : Promise.reject(error))))
+    const inserting = this.table.insert(inserted, isLostRace)
+    return count + (await inserting.catch((error) => (count > 0 && error.kind === 'refused' ? 0 : Promise.reject(error))))
   }
 
   reserve(key: string, reservation: RecordReservation): Promise<boolean> {
@@ -118,6 +120,11 @@ export class MysqlBackend implements BuiltInBackend {
       `UPDATE ${this.table.byName} SET version = ${select('version')}, value = ${select('value')}, ${times} WHERE ${condition}`,
     )
   }
+}
+
+/** A read does not show a lock on the gap where a row belongs, so the timeout of the insert has to report that outage. */
+function isLostRace(error: unknown): boolean {
+  return isConflict(error) && (error as StoreFailure).replyCode !== LOCK_WAIT_TIMEOUT
 }
 
 function toRecord([name, version, value, reservedUntil]: MysqlRow): StoredRecord {

@@ -11,6 +11,7 @@ export interface ConnectionConfig {
 
 export interface PoolConnection {
   readonly config: object
+  readonly threadId?: number
   readonly stream: { readonly bytesRead?: number; unref?(): void; destroy?(): void }
   query(sql: string, callback: (error: unknown, result: unknown) => void): unknown
   on(event: 'error', listener: (error: unknown) => void): unknown

@@ -6,13 +6,15 @@ export interface ServerFeatures {
   readonly isSupported: boolean
   readonly hasNowait: boolean
   readonly hasSkipLocked: boolean
-  readonly isGalera: boolean
+  /** Galera, or Group Replication in multi-primary mode. Row locks are local to a server, and the others only check writes. */
+  readonly isMultiPrimary: boolean
   /** With the other formats, including MIXED, a statement that reads a system variable is logged as rows. */
   readonly logsStatements: boolean
 }
 
 /** The version in the greeting may be that of a proxy. */
-export const FEATURES_SQL = "SHOW VARIABLES WHERE Variable_name IN ('version', 'binlog_format', 'wsrep_on')"
+export const FEATURES_SQL =
+  "SHOW VARIABLES WHERE Variable_name IN ('version', 'binlog_format', 'wsrep_on', 'group_replication_single_primary_mode')"
 
 export function parseFeatures(rows: readonly (readonly unknown[])[]): ServerFeatures {
   const variables = new Map(rows.map(([name, value]) => [`${name}`, `${value}`]))
@@ -25,7 +27,7 @@ export function parseFeatures(rows: readonly (readonly unknown[])[]): ServerFeat
     isSupported: isAtLeast(11),
     hasNowait: isAtLeast(3),
     hasSkipLocked: isAtLeast(6),
-    isGalera: variables.get('wsrep_on') === 'ON',
+    isMultiPrimary: variables.get('wsrep_on') === 'ON' || variables.get('group_replication_single_primary_mode') === 'OFF',
     logsStatements: variables.get('binlog_format') === 'STATEMENT',
   }
 }

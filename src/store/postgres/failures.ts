@@ -3,8 +3,8 @@
  * are used, because messages are localized and contain the names of databases, roles and hosts.
  */
 
-import { createFailure, type ErrorClass, findErrorClass } from '../failure-policy.js'
-import { NETWORK_CODES, TLS_CODES, TRANSIENT_TLS_CODES } from '../network-codes.js'
+import { createFailure, createTlsErrorClasses, type ErrorClass, findErrorClass } from '../failure-policy.js'
+import { NETWORK_CODES } from '../network-codes.js'
 import { StoreFailure } from '../store.js'
 import type { LockTable } from './table/lock-table.js'
 
@@ -22,16 +22,12 @@ interface PostgresErrorClass extends ErrorClass {
 }
 
 const READ_ONLY = '25006'
+const LIMIT_EXCEEDED = '54000'
 
 /** The first match applies. */
 export const ERROR_CLASSES: readonly PostgresErrorClass[] = [
   { codes: NETWORK_CODES },
-  { codes: TRANSIENT_TLS_CODES },
-  {
-    codes: TLS_CODES,
-    isPermanent: true,
-    text: 'the TLS handshake failed. Check sslmode and the certificates in the connection settings',
-  },
+  ...createTlsErrorClasses('sslmode and the certificates in the connection settings'),
   { codes: ['EACCES'], isPermanent: true, text: 'access was denied. Check the permissions of the socket and the certificate files' },
   // PgBouncer reports all of its own errors as protocol violations. Other proxies report theirs as internal errors.
   { codes: ['08P01', 'XX000'], scope: 'pooler' },
@@ -50,7 +46,11 @@ export const ERROR_CLASSES: readonly PostgresErrorClass[] = [
     text: 'the server has no free connections. Increase max_connections, or use a connection pooler',
   },
   { codes: ['53*', '58*'], text: 'the server lacks a resource. Check its disk, its memory and its log' },
-  { codes: ['57014', '55P03'], text: 'the server canceled a statement. Check statement_timeout and lock_timeout' },
+  { codes: ['57014'], text: 'the server canceled a statement. Check statement_timeout' },
+  {
+    codes: ['55P03'],
+    text: 'a statement waited for a lock until lock_timeout. Check the synchronous standbys, and sessions that lock the table or its rows',
+  },
   // The database does not accept connections during maintenance, or is in use by another command.
   { codes: ['55000', '55006'] },
   { codes: ['28*'], isPermanent: true, text: 'authentication failed. Check the user name, the password, sslmode and pg_hba.conf' },
@@ -60,7 +60,12 @@ export const ERROR_CLASSES: readonly PostgresErrorClass[] = [
     scope: 'value',
     text: "the database's encoding cannot represent the lock's name, metadata or result. Use other characters, or a UTF8 database",
   },
-  { codes: ['54000'], isPermanent: true, scope: 'value', text: "the lock's name or data is too long. Use a shorter one" },
+  {
+    codes: [LIMIT_EXCEEDED],
+    isPermanent: true,
+    scope: 'value',
+    text: "a limit of the server was exceeded. If the lock's name or data is too long, use a shorter one",
+  },
   {
     codes: ['22023', '42704'],
     isPermanent: true,
@@ -124,6 +129,11 @@ export function isStatementError(error: unknown): boolean {
 /** Whether the session's role or settings forbid the statement, which then had no effect. */
 export function isRestrictionError(error: unknown): error is StoreFailure {
   return error instanceof StoreFailure && (error.replyCode === READ_ONLY || error.replyCode === '42501')
+}
+
+/** A full NOTIFY queue has no code of its own. The statement had no effect. */
+export function mayBeQueueFull(error: unknown): boolean {
+  return error instanceof StoreFailure && error.replyCode === LIMIT_EXCEEDED
 }
 
 export function isReadOnlyError(error: Error): boolean {

@@ -14,7 +14,7 @@ import { RowUpdater } from '../engine/optimistic/row-updater.js'
 import { ServerClock } from '../engine/optimistic/server-clock.js'
 import type { GuardRow, StoreFailure, StoreFilter } from '../store.js'
 import { type PostgresSettings, StoreConnections } from './connection/store-connections.js'
-import { isTransactionConflict, isValueError } from './failures.js'
+import { isTransactionConflict, isValueError, mayBeQueueFull } from './failures.js'
 import { getColumn, LIST_PAGE_SIZE } from './table/lock-table.js'
 import { splitReservation } from './table/row-reservations.js'
 import { decodeWriteResult, encodeWrites } from './table/row-writes.js'
@@ -22,6 +22,8 @@ import { decodeWriteResult, encodeWrites } from './table/row-writes.js'
 /** Each write checks the time and returns a new sample. */
 const MAX_SAMPLE_AGE_MS = 10_000
 const PRUNED_PAGES = 200
+const QUEUE_FULL_WARNING =
+  "The PostgreSQL server's NOTIFY queue is full, so waiters acquire locks late. End the session that listens without reading: the server's log names it"
 
 export class PostgresBackend implements DocumentBackend, RowStorage {
   readonly hasMonotonicClock = false
@@ -148,14 +150,22 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
     const onRetry = (failure: StoreFailure) => {
       lostAttempt = failure
     }
-    const [statement, parameters] = encodeWrites(writes, versionStep)
     let sentMs = 0
-    const sql = () => {
-      sentMs = systemClock.now()
-      return this.settings.table.current.writeSql[statement]
+    const send = (sent: readonly RowWrite[]) => {
+      const [statement, parameters] = encodeWrites(sent, versionStep)
+      const sql = () => {
+        sentMs = systemClock.now()
+        return this.settings.table.current.writeSql[statement]
+      }
+      return this.connections.query(sql, parameters, onRetry)
     }
-    const [row] = await this.connections
-      .query(sql, parameters, onRetry)
+    const [row] = await send(writes)
+      .catch(async (error) => {
+        if (!mayBeQueueFull(error) || writes.every(({ messages }) => messages.length === 0)) throw error
+        const rows = await send(writes.map((write) => ({ ...write, messages: [] })))
+        this.connections.notifications.warnAll(QUEUE_FULL_WARNING)
+        return rows
+      })
       .catch((error) => (lostAttempt === undefined ? this.ignoreConflict(error) : Promise.reject(error)))
     const { nowMs, versions, guarded } = decodeWriteResult(writes, row)
     if (nowMs !== undefined) this.serverClock.recordSample(nowMs, sentMs)

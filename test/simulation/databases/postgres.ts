@@ -84,11 +84,13 @@ export class PostgresDatabase extends Database {
           timer.clear()
           signal?.removeEventListener('abort', close)
         })
-      const query = (sql: string, parameters: SqlParameters) =>
-        connection.request(
+      const query = (text: string, parameters: SqlParameters) => {
+        const sql = text.replace(/^\/\*.*?\*\/ /, '')
+        return connection.request(
           sql.split(' ', 1)[0] as string,
           atomically(() => this.execute(session, sql, parameters)),
         )
+      }
       return { isDirect: true, query, close }
     }
     return openPostgresStore({ driver: { connect, address: 'db:5432' }, listenDriver: undefined, table: TABLE, create: false, prefix: '' })

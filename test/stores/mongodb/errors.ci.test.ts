@@ -46,3 +46,11 @@ test('a write that had an effect is in doubt, whatever its error is', async () =
   await failCommand('update', { writeConcernError: { code: 2, errmsg: 'rejected' } })
   await expect(write('partial', 'c')).rejects.toMatchObject({ kind: 'unreachable', replyCode: '2' })
 })
+
+test('a unique index of another application is a permanent error', async () => {
+  await client.db().collection('unique').createIndex({ name: 1 }, { unique: true })
+  const locksmith = create({ client, mongodb: { collection: 'unique' } })
+  await locksmith.using('first', () => {})
+  for (const method of ['acquire', 'tryAcquire'] as const) await expectPermanentError(() => locksmith[method](method), /unique index/)
+  await locksmith.using('first', () => {})
+})

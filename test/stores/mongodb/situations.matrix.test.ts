@@ -1,6 +1,7 @@
 import { MongoClient } from 'mongodb'
 import { describe } from 'vitest'
 import { waitForPrimary } from '../../../scripts/mongodb-server.mjs'
+import { toBlockableMongodb } from '../../support/servers/blocks.js'
 import { type MongodbServer, useRecordServer } from '../../support/servers/record-servers.js'
 import { testSituations, UNKNOWN_CODE } from '../../support/store/situation-suite.js'
 
@@ -36,6 +37,7 @@ describe.each(['mongodb-standalone', 'mongodb-replica-set'] as const)('%s', (nam
       await run({ replSetStepDown: 600, force: true })
       return () => run({ replSetFreeze: 0 }).then(() => waitForPrimary([mongodb.server]))
     },
+    getServer: () => toBlockableMongodb(mongodb.server),
     readOnlyCause: /primary|failCommand/i,
     failWrites: () => failWrites(UNKNOWN_CODE),
   })

@@ -32,6 +32,35 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
     await create({ url: url + login }).using('k', () => {})
   })
 
+  test.each([
+    ['a unique column', 'ADD COLUMN job INT NOT NULL UNIQUE'],
+    ['a name that is too short', 'MODIFY name VARBINARY(14) NOT NULL'],
+  ])('rejects requests if the table drops their rows: %s', async (title, change) => {
+    const table = title.replaceAll(' ', '_')
+    const locksmith = create({ mysql: { table } })
+    await locksmith.query()
+    await query(`ALTER TABLE ${table} ${change}`)
+    await locksmith.tryAcquire('first')
+    await expectPermanentError(() => locksmith.acquire('second'), /does not store the lock's record/)
+  })
+
+  test('waits while another session has locked the place of a new row', async () => {
+    const locksmith = create()
+    await locksmith.using('k', () => {})
+    const other = await target.server.connect()
+    onTestFinished(() => other.destroy())
+    await other.query("BEGIN; SELECT 1 FROM halocksmith WHERE name = '__halocksmith:new' FOR UPDATE")
+    const waiting = locksmith.using('new', () => 'granted')
+    expect(await getRejection(create().acquire('new', { waitMs: 12_000 }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+    await other.query('COMMIT')
+    expect(await waiting).toBe('granted')
+  })
+
+  test('names an hourly quota', async () => {
+    const locksmith = create({ url: (await createUser('WITH MAX_QUERIES_PER_HOUR 1')) + login })
+    expect((await getRejection(locksmith.tryAcquire('k'))).message).toContain('statements per hour')
+  })
+
   test('prints all statements that a table in a new database needs', async () => {
     const locksmith = create({ url: (await createUser()) + login, mysql: { table: 'locks.halocksmith' } })
     const { message } = await getRejection(locksmith.acquire('k'))

@@ -1,10 +1,11 @@
 import { createPool } from 'mysql2/promise'
 import { describe } from 'vitest'
+import { BINARY_LOG_ARGS, toBlockableMysql } from '../../support/servers/blocks.js'
 import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
 import { testSituations, UNKNOWN_CODE } from '../../support/store/situation-suite.js'
 
 describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
-  const mysql = useRecordServer<MysqlServer>(name)
+  const mysql = useRecordServer<MysqlServer>(name, BINARY_LOG_ARGS)
   const query = (sql: string) => mysql.server.query(sql)
 
   testSituations({
@@ -22,6 +23,7 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
       await query('SET GLOBAL read_only = 1')
       return () => query('SET GLOBAL read_only = 0')
     },
+    getServer: () => toBlockableMysql(mysql.server),
     readOnlyCause: /read-only/,
     async failWrites() {
       const signal = `SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = ${UNKNOWN_CODE}, MESSAGE_TEXT = 'error ${UNKNOWN_CODE}'`

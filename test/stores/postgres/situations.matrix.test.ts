@@ -1,4 +1,5 @@
 import pg from 'pg'
+import { toBlockablePostgres } from '../../support/servers/blocks.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { testSituations, UNKNOWN_CODE } from '../../support/store/situation-suite.js'
 import { until } from '../../support/util/until.js'
@@ -33,5 +34,6 @@ testSituations({
     await query('CREATE TRIGGER fail BEFORE INSERT OR UPDATE ON halocksmith.halocksmith EXECUTE FUNCTION fail()')
     return () => query('DROP FUNCTION fail CASCADE')
   },
+  getServer: () => toBlockablePostgres(postgres.server),
   refusesUnknownErrors: true,
 })

@@ -1,4 +1,5 @@
 import { Redis } from 'ioredis-6'
+import { toBlockableRedis } from '../../support/servers/blocks.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { errorReplyCommand, startRewritingProxy } from '../../support/servers/rewriting-proxy.js'
 import { reservePort } from '../../support/servers/server-setup.js'
@@ -30,5 +31,6 @@ testSituations({
     proxy.resetConnections()
     return () => void (isFailing = false)
   },
+  getServer: () => toBlockableRedis(redis.server),
   refusesUnknownErrors: true,
 })

@@ -1,5 +1,6 @@
 /** MariaDB, MySQL and MongoDB behind one interface. MariaDB must be installed; the others come from conda-forge. */
 
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach } from 'vitest'
 import { initiateReplicaSet, Mongodb, waitForPrimary } from '../../../scripts/mongodb-server.mjs'
@@ -22,6 +23,13 @@ export class MysqlServer extends Mysql {
     const server = new MysqlServer(args, program)
     server.port = await reservePort()
     return server.create(() => initializeOnce(server, name, () => server.initialize()))
+  }
+
+  /** Restarts MySQL with a new server UUID. All servers of a test run are copies of one data directory. */
+  async renewIdentity(): Promise<void> {
+    await this.stop()
+    await rm(join(this.dataDir, 'auto.cnf'))
+    await this.start()
   }
 
   async deleteRecords(key?: string): Promise<void> {

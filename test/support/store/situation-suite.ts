@@ -1,13 +1,13 @@
 /** The operating situations that every store on a server must withstand, by `url` and by `client`. */
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { setTimeout as delay, setImmediate } from 'node:timers/promises'
 import { describe, expect, type TestContext, test } from 'vitest'
 import { createLocksmith, type LockEvents, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
 import { getRejection, waitForWaiters } from '../locksmiths.js'
+import type { BlockableServer, Undo } from '../servers/blocks.js'
 import { PostgresProxy } from '../servers/postgres-proxy.js'
 import { eventually, until } from '../util/until.js'
-
-type Undo = () => unknown
 
 /** What a store's test file tells the suite about its server and driver. */
 export interface SituationTarget {
@@ -22,6 +22,7 @@ export interface SituationTarget {
   readonly readOnlyCause: RegExp
   /** Fails all writes with an error that no store lists, and that has {@link UNKNOWN_CODE} in its code or message. */
   failWrites(proxy: PostgresProxy): Promise<Undo>
+  getServer(): BlockableServer
   /** The store documents unlisted errors as permanent. */
   readonly refusesUnknownErrors?: boolean
 }
@@ -51,6 +52,9 @@ interface Situation {
 
 const LONG_LEASE = { ttlMs: 300_000 }
 const PATIENT = { timeoutMs: 20_000, intervalMs: 50 }
+
+/** Long enough for a store to replace its connection three times. */
+const BLOCK_MS = 17_000
 
 const SITUATIONS: readonly Situation[] = [
   {
@@ -116,6 +120,54 @@ const SITUATIONS: readonly Situation[] = [
       expect(results, losses.join('\n')).toEqual(names.map(() => ({ released: true })))
       expect(await waiting).toEqual(names.map(() => 'granted'))
       expect(await bystander.release()).toEqual({ released: true })
+    },
+  },
+  {
+    title: 'the event loop is blocked during a request',
+    affectsServer: true,
+    async run({ target, proxy, name, create }) {
+      proxy.delay(5)
+      const locksmith = create(LONG_LEASE)
+      const lock = await locksmith.acquire(name)
+      // Subscribes to notifications, which can take another connection.
+      await locksmith.once(`${name} first`, () => {})
+      const { acceptedCount } = proxy
+      const requests = Promise.all([locksmith.query({ prefix: `${name} none` }), locksmith.tryAcquire(`${name} once`), lock.extend()])
+      await setImmediate()
+      // Longer than the timeout of any store.
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 6_500)
+      expect(await requests).toMatchObject([{ held: [] }, { state: 'held' }, undefined])
+      expect(lock.state).toBe('held')
+      // The pool of MongoDB grows with concurrent requests.
+      if (!/^mongodb/.test(target.getUrl(0))) expect(proxy.acceptedCount).toBe(acceptedCount)
+    },
+  },
+  {
+    title: 'the server is blocked',
+    affectsServer: true,
+    async run({ target, name, create, during, waitForWarning }) {
+      const { blocks, limits, getUsage } = target.getServer()
+      for (const [description, block] of Object.entries(blocks)) {
+        const locksmith = create(LONG_LEASE)
+        const lock = await locksmith.acquire(name)
+        await locksmith.once(`${name} first`, () => {})
+        const before = await getUsage()
+        const waiting: Promise<unknown>[] = []
+        await during(block(), async () => {
+          waiting.push(eventually(() => lock.extend(), { timeoutMs: 60_000 }).then(() => 'granted'))
+          // Each new name is another row, whose write does not wait for the previous one.
+          for (const endMs = performance.now() + BLOCK_MS; performance.now() < endMs; await delay(500)) {
+            waiting.push(getOutcome(locksmith, `${name} ${description} ${waiting.length}`))
+            const { connections, statements } = await getUsage()
+            expect(connections - before.connections + 1, description).toBeLessThanOrEqual(limits.connections)
+            expect(statements, description).toBeLessThanOrEqual(limits.statements)
+          }
+          await waitForWarning(/unreachable/)
+        })
+        expect(new Set(await Promise.all(waiting)), description).toEqual(new Set(['granted']))
+        expect(await lock.release()).toEqual({ released: true })
+        await locksmith.close()
+      }
     },
   },
   {
@@ -222,7 +274,9 @@ export function testSituations(target: SituationTarget): void {
   describe('operating situations', () => {
     for (const { title, affectsServer, run } of SITUATIONS) {
       for (const option of ['url', 'client']) {
-        test(`${title}, by ${option}`, { concurrent: !affectsServer }, async (context) => run(await createFixture(target, option, context)))
+        test(`${title}, by ${option}`, { concurrent: !affectsServer, timeout: 120_000 }, async (context) =>
+          run(await createFixture(target, option, context)),
+        )
       }
     }
   })

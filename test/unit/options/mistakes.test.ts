@@ -89,6 +89,11 @@ describe('errors', () => {
     ['data/locks', 'write file:'],
     ['locks.sqlite', 'write file:'],
     [':memory:', 'new MemoryStore()'],
+    ['127.0.0.1:27017/app?directConnection=true', 'mongodb://user'],
+    ['cluster0.example.mongodb.net/app', 'mongodb://user'],
+    ['mongosh "mongodb+srv://app:secret@example.invalid/app" --apiVersion 1', 'mongodb://user'],
+    ['Connecting to:\tmongodb://127.0.0.1:27017/?appName=mongosh', 'mongodb://user'],
+    ['psql postgres://app:secret@example.invalid/app', 'postgres://'],
     ['https://default:secret@example.invalid', 'requires a TCP connection'],
     ['jdbc:postgresql://example.invalid/app?password=secret', 'postgres://user'],
     ['host=example.invalid dbname=app password=secret', 'postgres://user'],
@@ -96,6 +101,12 @@ describe('errors', () => {
     const { option, message } = expectOptionError(() => resolve({ url }))
     expect({ option, message }).toEqual({ option: 'url', message: expect.stringContaining(hint) })
     expect(message).not.toContain('secret')
+  })
+
+  test('warns about the port of a database without a scheme', () => {
+    const messages: string[] = []
+    void createLocksmith({ url: 'localhost:27017', onWarning: ({ message }) => void messages.push(message) }).close()
+    expect(messages).toEqual([expect.stringContaining('write mongodb://localhost:27017')])
   })
 
   test.each([['@upstash/redis', { evalsha: work, autoPipeline: work }, 'rediss:// URL as url']])(

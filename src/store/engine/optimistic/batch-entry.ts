@@ -1,8 +1,12 @@
 /** The update of one lock name in a batch, from its first round until it is settled. */
 
 import { systemClock } from '../../../util/time/clock.js'
+import { StoreFailure } from '../../store.js'
 import type { Apply, LockDocument, OperationBatch } from '../documents/backend.js'
 import { Contender } from './contention.js'
+
+/** An insert that loses a race leaves a row. Several processes' inserts can also fail each other, but not this often. */
+const MAX_LOST_INSERTS = 8
 
 /** One call of `DocumentBackend.update()`. */
 export interface UpdateJob {
@@ -21,6 +25,8 @@ export interface BatchEntry {
   isGuarded: boolean
   /** A write that was based on a known row has lost to another process. */
   hasLostWrite?: true
+  /** How many consecutive inserts had no effect, although the row was missing before each of them. */
+  lostInsertCount: number
   /** The next read must sample the server's clock. One that follows a lost round need not. */
   needsTime: boolean
   readonly contender: Contender
@@ -49,6 +55,7 @@ export function createEntry(job: UpdateJob): BatchEntry {
     job,
     holdersOnly: false,
     isGuarded: false,
+    lostInsertCount: 0,
     needsTime: true,
     contender: new Contender(systemClock.now()),
     leaseEndMs: Number.POSITIVE_INFINITY,
@@ -73,6 +80,11 @@ export function recordRound(entry: BatchEntry, startedMs: number): void {
   entry.obstacle = undefined
   // Detecting a guard takes two rounds, which a reservation would not shorten.
   if (obstacle !== 'guard') contender.recordLoss(nowMs, nowMs - startedMs, obstacle === 'reservation refused')
-  const { failure } = contender
+  const failure = entry.lostInsertCount < MAX_LOST_INSERTS ? contender.failure : createLostInsertFailure()
   if (failure !== undefined) rejectEntry(entry, failure)
+}
+
+function createLostInsertFailure(): StoreFailure {
+  const cause = 'The table or collection probably has a unique index, a trigger or a column of another application'
+  return new StoreFailure('refused', `the database does not store the lock's record. ${cause}. Use a table or collection with a new name`)
 }

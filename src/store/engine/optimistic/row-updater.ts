@@ -153,7 +153,8 @@ export class RowUpdater {
     for (const entry of entries) {
       const write = isFirst ? this.planWithoutRead(entry) : undefined
       if (write !== undefined) planned.push(write)
-      else if (!entry.isSettled) (entry.contender.shouldReserve ? reserving : unread).push(entry)
+      // A missing row cannot be reserved.
+      else if (!entry.isSettled) (entry.contender.shouldReserve && entry.lostInsertCount < 2 ? reserving : unread).push(entry)
     }
     if (unread.length > 0) planned.push(...(await this.planWithRead(unread, false)))
     if (reserving.length > 0) planned.push(...(await this.planWithRead(reserving, true)))
@@ -327,7 +328,9 @@ export class RowUpdater {
       if (guarded.has(key) && !entry.isGuarded && (entry.guardedAtVersion ?? base.version) === base.version) entry.obstacle = 'guard'
       entry.isGuarded = guarded.has(key) && entry.guardedAtVersion === base.version
       entry.guardedAtVersion = guarded.has(key) ? base.version : undefined
-      if (write.freeAtMs === undefined && !guarded.has(key)) entry.hasLostWrite = true
+      const isLost = write.freeAtMs === undefined && !guarded.has(key)
+      if (isLost) entry.hasLostWrite = true
+      entry.lostInsertCount = isLost && write.isNew ? entry.lostInsertCount + 1 : 0
       if (this.storage.reservesEarly && base === entry.lastRead && !guarded.has(key)) entry.contender.recordLostRace()
       this.recordPurpose(write)
     }

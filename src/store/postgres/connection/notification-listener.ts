@@ -82,6 +82,10 @@ export class NotificationListener {
     if (!this.isComplete && !this.isRetrying && this.pendingListenCount === 0 && !this.closed) void this.retry()
   }
 
+  warnAll(message: string): void {
+    for (const listener of [...this.listeners.values()]) this.warn(listener, message)
+  }
+
   close(): void {
     this.closed = true
     this.retryTimer?.cancel()
@@ -174,7 +178,7 @@ export class NotificationListener {
       ? 'Correct or remove postgres.listenUrl'
       : 'Check that any pooler allows LISTEN and has a spare connection'
     const message = `Failed to subscribe to notifications, so waiting lock requests poll every 200 ms: ${error.message}. ${remedy}`
-    for (const listener of [...this.listeners.values()]) this.warn(listener, message)
+    this.warnAll(message)
   }
 
   /** Makes holders and waiters check their state, because they may have missed notifications. Waiters also adopt the new poll interval. */

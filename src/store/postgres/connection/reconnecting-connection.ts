@@ -5,10 +5,12 @@ import { createKeepAliveToggle, KeepAlive } from '../../../util/process/keep-ali
 import { systemClock } from '../../../util/time/clock.js'
 import { AbortController } from '../../../util/time/native-timers.js'
 import { setReplyTimer } from '../../../util/time/reply-timer.js'
+import { waitForAbandonedStatement } from '../../abandoned-statement.js'
 import { ReplyTimes } from '../../reply-times.js'
 import { closedFailure, type StoreFailure } from '../../store.js'
 import type { ConnectFunction, DriverConnection, PostgresRow, SqlParameters } from '../drivers/driver-connection.js'
 import { isPoolerError, needsNewConnection, toRejectedLogin } from '../failures.js'
+import { StatementTracker } from './statement-tracker.js'
 
 /** Statements take a few milliseconds. After this long without a reply, the connection is considered dead. */
 const STATEMENT_TIMEOUT_MS = 5_000
@@ -40,6 +42,7 @@ export class ReconnectingConnection {
   /** When each connection last finished a task. Its statements run in order, so a later task was only queued until then. */
   private readonly finishTimesMs = new WeakMap<DriverConnection, number>()
   private readonly replyTimes = new ReplyTimes()
+  private readonly statements = new StatementTracker()
   private hasLoggedIn = false
   private firstPoolerErrorMs: number | undefined
   private inFlight = 0
@@ -201,29 +204,24 @@ export class ReconnectingConnection {
       this.onReply()
     }
     const events = { onNotification, onClosed, onPasswordRequest, onAuthenticated }
-    connection = await this.connect(events, this.closeController.signal).catch((error) => {
+    const opened = await this.connect(events, this.closeController.signal).catch((error) => {
       throw this.translateLoginError(error, wasPasswordRequested)
     })
     onAuthenticated()
-    this.current = connection
+    const tracked = { ...opened }
+    this.current = connection = tracked
     try {
-      await this.withReplyTimeout(SETUP_TIMEOUT_MS, connection, this.events.onConnected(this.trackReplies(connection)))
+      const findAbandoned = () => this.withReplyTimeout(STATEMENT_TIMEOUT_MS, tracked, this.statements.findAbandoned(opened))
+      await waitForAbandonedStatement(findAbandoned)
+      tracked.query = this.statements.track(opened, () => this.onReply())
+      await this.withReplyTimeout(SETUP_TIMEOUT_MS, tracked, this.events.onConnected(tracked))
     } catch (error) {
-      if (this.current === connection) this.current = undefined
-      connection.close()
+      if (this.current === tracked) this.current = undefined
+      tracked.close()
       throw error
     }
-    if (this.closed) connection.close()
-    return connection
-  }
-
-  private trackReplies(connection: DriverConnection): DriverConnection {
-    const query: DriverConnection['query'] = async (sql, parameters) => {
-      const rows = await connection.query(sql, parameters)
-      this.onReply()
-      return rows
-    }
-    return { ...connection, query }
+    if (this.closed) tracked.close()
+    return tracked
   }
 
   private onReply(): void {

@@ -3,6 +3,7 @@
 import type { DriverConnection, PostgresRow } from '../drivers/driver-connection.js'
 import { isStatementError } from '../failures.js'
 import { buildLockKeySql } from '../table/connection-keys.js'
+import { LOCK_TIMEOUT } from '../table/lock-table.js'
 
 /** PGlite, which is built with Emscripten, has one session for all clients. */
 const HAS_OWN_SESSION_SQL = "version() NOT ILIKE '%emscripten%'"
@@ -11,10 +12,12 @@ const HAS_OWN_SESSION_SQL = "version() NOT ILIKE '%emscripten%'"
  * - A prepared statement keeps its plan until the table is analyzed again. The plan must use the index even if the table was small.
  * - A scan that the planner cannot avoid then has a huge cost, which would start the JIT compiler.
  * - Every change to a long queue compresses it. LZ4 is several times faster than the default, but not every server is built with it.
+ * - A statement that waits for a lock ends by itself, unless the application has its own limit.
  */
 const SETTINGS_SQL = `SELECT count(set_config(name, value, false))::text FROM pg_settings
-  JOIN (VALUES ('enable_seqscan', 'off'), ('enable_bitmapscan', 'off'), ('jit', 'off'), ('default_toast_compression', 'lz4')) AS wanted (name, value) USING (name)
-  WHERE (enumvals IS NULL OR value = ANY (enumvals)) AND ${HAS_OWN_SESSION_SQL}`
+  JOIN (VALUES ('enable_seqscan', 'off'), ('enable_bitmapscan', 'off'), ('jit', 'off'), ('default_toast_compression', 'lz4'),
+    ('lock_timeout', '${LOCK_TIMEOUT}')) AS wanted (name, value) USING (name)
+  WHERE (enumvals IS NULL OR value = ANY (enumvals)) AND (name <> 'lock_timeout' OR setting = '0') AND ${HAS_OWN_SESSION_SQL}`
 
 interface SessionSetup {
   /** The connection's key (see `connection-keys.ts`), if it has one. */
@@ -23,7 +26,7 @@ interface SessionSetup {
   readonly rows: readonly PostgresRow[]
 }
 
-/** Sets up the session and runs `query` in the same round trip. The server may refuse the settings and the key, which only affect speed. */
+/** Sets up the session and runs `query` in the same round trip. The server may refuse the settings and the key, which locking does not need. */
 export async function setUpSession(connection: DriverConnection, query: string): Promise<SessionSetup> {
   if (!connection.isDirect) return { rows: await connection.query(query, '') }
   try {

@@ -26,7 +26,7 @@ export class StoreConnections {
   readonly canAcquireBeforeSubscribe = true
   readonly keys = new ConnectionKeys()
   readonly connection: ReconnectingConnection
-  private readonly notifications: NotificationListener
+  readonly notifications: NotificationListener
   private failure: StoreFailure | undefined
   private closed = false
 

@@ -11,6 +11,11 @@ import { buildCreateAndGrantSql, qualify, type TableLocation } from './table-def
 /** How long the rows of a lock name are retained after its last use. While they exist, `guard()` rejects writes from former holders. */
 const RETENTION_MS = 3_600_000
 
+/** Shorter than the store's timeout for a reply, so that a statement that waits for a lock does not cost its connection. */
+export const LOCK_TIMEOUT = '4s'
+/** Always true. The setting ends with the statement, and covers only row locks: the server locks the table before it evaluates this. */
+const SET_LOCK_TIMEOUT_SQL = `(SELECT current_setting('lock_timeout') <> '0' OR set_config('lock_timeout', '${LOCK_TIMEOUT}', true) <> '')`
+
 /** How many names are listed per query. A driver parses all received rows at once, and blocks the event loop meanwhile. */
 export const LIST_PAGE_SIZE = 1_000
 
@@ -42,17 +47,19 @@ export class LockTable {
   /**
    * @param hasChangedSql a condition that is true once the table has to be selected and checked again. Reads and writes then fail as if the
    *   table had been dropped (SQLSTATE 42P01), and are repeated after a new set-up. The default is for a table that is not checked yet
+   * @param isPooled the session has no settings of this store
    */
-  constructor(location: TableLocation, hasChangedSql = 'true') {
+  constructor(location: TableLocation, hasChangedSql = 'true', isPooled = false) {
     const qualifiedName = qualify(location)
     const isUnchanged = `(CASE WHEN ${hasChangedSql} THEN '"halocksmith: the lock table must be checked again"' END)::regclass IS NULL`
+    const mayWrite = isPooled ? `${isUnchanged} AND ${SET_LOCK_TIMEOUT_SQL}` : isUnchanged
     this.qualifiedName = qualifiedName
     this.createAndGrantSql = buildCreateAndGrantSql(location)
     this.readSql = buildReadSql(qualifiedName, isUnchanged, 'NULL')
     this.readAndCheckSql = buildReadSql(qualifiedName, isUnchanged, CHECK_KEYS_SQL)
-    this.reserveSql = buildReserveSql(qualifiedName, isUnchanged, 'NULL')
-    this.reserveAndCheckSql = buildReserveSql(qualifiedName, isUnchanged, CHECK_KEYS_SQL)
-    this.writeSql = buildWriteStatements(qualifiedName, isUnchanged)
+    this.reserveSql = buildReserveSql(qualifiedName, mayWrite, 'NULL')
+    this.reserveAndCheckSql = buildReserveSql(qualifiedName, mayWrite, CHECK_KEYS_SQL)
+    this.writeSql = buildWriteStatements(qualifiedName, mayWrite)
     const guardRow = `SELECT name FROM ${qualifiedName} WHERE part = 1 AND name = $1::text`
     this.isGuardedSql = `${guardRow} AND ${isUnchanged} AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED)`
     this.listOneSql = buildListSql(qualifiedName, isUnchanged, 'name = $2::text')

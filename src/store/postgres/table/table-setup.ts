@@ -101,7 +101,7 @@ export class TableSetup {
     ]
     const mayUsePublic = getColumn(table, 'may_use_public') === 'true'
     if (this.location === IN_OWN_SCHEMA) changes.push(mayUsePublic ? FINDS_PUBLIC_TABLE_SQL : `EXISTS (${buildOidSql(IN_PUBLIC)})`)
-    this.current = new LockTable(this.location, changes.join(' OR '))
+    this.current = new LockTable(this.location, changes.join(' OR '), !connection.isDirect)
   }
 
   private async create(connection: DriverConnection): Promise<void> {

@@ -9,11 +9,18 @@ import { hasUnknownScheme } from './addresses/connection-string.js'
 
 const USE_FILE_URL = 'For the SQLite store, write file: followed by a directory, as in file:.locks or file:/var/lock/app'
 
+const DATABASE_PORTS: Readonly<Record<string, string>> = { 3306: 'mysql', 5432: 'postgres', 27017: 'mongodb' }
+
 /** Strings that cannot be the address of a Redis server, each with the rest of its error message. `sqlite:6379` is a host and a port. */
 const MISTAKES: readonly (readonly [pattern: RegExp, reason: string])[] = [
   [
     /^(:memory:|sqlite3?:\/*:memory:|memory:\/*)$/i,
     'cannot select an in-memory store. Pass store: new MemoryStore(), which halocksmith/memory exports',
+  ],
+  // What the shell of a database prints or accepts: its command line, a URL after other text, or an address without a scheme.
+  [
+    /^(mongo(sh)?|psql|mysql(sh)?|mariadb)\s|\s["']?(mongodb(\+srv)?|postgres(ql)?|mysql):\/\/|^[^/]+(:\d+|\.mongodb\.net)\/(?!(undefined|null|nan)$)[a-z_]/i,
+    'must be only a URL. For a database, it has the form mongodb://user:password@host:port/database, or starts with postgres:// or mysql://',
   ],
   [/^sqlite3?:(?!\d+($|[/,?]))/i, `must not start with sqlite:. ${USE_FILE_URL}`],
   [
@@ -38,7 +45,11 @@ export function checkIntendedForRedis(url: unknown, schemes: string, warnings: W
   const [, reason] = MISTAKES.find(([pattern]) => pattern.test(text)) ?? []
   if (reason !== undefined) throw new LockOptionError('url', REDACTED, reason)
   checkScheme(text, schemes)
-  if (/^\/[^?,@]*$/.test(text)) checkSocketPath(text, warnings)
+  const scheme = DATABASE_PORTS[/^[\w.-]+:(\d+)\/?$/.exec(text)?.[1] ?? '']
+  if (scheme !== undefined) {
+    const remedy = `For the database that usually has this port, write ${scheme}://${text}. For Redis, write redis://${text}`
+    warnings.warnOnce('MISSING_SCHEME', `The url ${JSON.stringify(text)} has no scheme, so it names a Redis server. ${remedy}`)
+  } else if (/^\/[^?,@]*$/.test(text)) checkSocketPath(text, warnings)
   // A host may have the same name as a directory, so the name must also suggest locks or a database.
   else if (/^[\w.-]+$/.test(text) && /lock|\.db$/i.test(text) && stat(text) !== undefined) warnMissingScheme(text, 'a Redis host', warnings)
 }

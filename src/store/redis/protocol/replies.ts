@@ -13,6 +13,7 @@ import type {
 } from '../../store.js'
 import { StoreFailure } from '../../store.js'
 import { ClientError } from '../clients/client.js'
+import { hasUnusableSettings } from '../clients/shared/library-errors.js'
 import { batch } from '../scripts.generated.js'
 import { removeOnceMarker } from './once-marker.js'
 
@@ -73,9 +74,10 @@ export function classifyServerError(code: string, text: string, key?: string): S
 /** Converts any client error to a StoreFailure. */
 export function toStoreFailure(error: unknown, key?: string): StoreFailure {
   if (error instanceof StoreFailure) return error
-  const { code, replyCode, message } = error instanceof ClientError ? error : new ClientError('CONNECTION', String(error))
+  const clientError = error instanceof ClientError ? error : new ClientError('CONNECTION', String(error))
+  const { code, replyCode, message } = clientError
   if (code === 'REPLY') return classifyServerError(replyCode, message, key)
-  return new StoreFailure(code === 'CLOSED' ? 'refused' : 'unreachable', message, error)
+  return new StoreFailure(code === 'CLOSED' || hasUnusableSettings(clientError) ? 'refused' : 'unreachable', message, error)
 }
 
 /** The feature that needs each command, for servers that lack the command. Other missing commands are harmless. */

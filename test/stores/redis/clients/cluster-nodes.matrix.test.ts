@@ -1,8 +1,11 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { startRedis } from '../../../../scripts/redis-server.mjs'
+import { createLocksmith } from '../../../../src/index.js'
 import type { ClientError } from '../../../../src/store/redis/clients/client.js'
 import { slotOf } from '../../../../src/store/redis/clients/shared/cluster/cluster-map.js'
 import { REPRESENTATIVE_CLUSTER_LIBRARIES } from '../../../support/clients/libraries.js'
 import { useCluster } from '../../../support/servers/cluster.js'
+import { reservePort } from '../../../support/servers/server-setup.js'
 import { until } from '../../../support/util/until.js'
 
 /** Cluster-specific parts of the client adapter contract: routing by key, listing primaries, and channels that follow their slots. */
@@ -73,4 +76,11 @@ test('computes the same hash slots as the server', async () => {
   const keys = ['', 'key', '{tag}rest', 'a{}b{c}', 'a{b', 'a}b{c}d{e}', '{}', 'ünï{cödé}🔒', '123456789']
   const [redis] = await cluster.primaries()
   for (const key of keys) expect([key, slotOf(key)]).toEqual([key, await redis?.command('CLUSTER', 'KEYSLOT', key)])
+})
+
+test('a node without slots is named as the cause', async () => {
+  const server = await startRedis({ args: ['--cluster-enabled', 'yes', '--cluster-port', `${await reservePort()}`] })
+  onTestFinished(() => server.stop())
+  await using locksmith = createLocksmith({ nodes: [server.port] })
+  await expect(locksmith.tryAcquire('k')).rejects.toThrow('the Cluster has no slots')
 })

@@ -256,6 +256,8 @@ class BuiltinClusterClient implements RedisClient, SubscriptionNodes {
     await Promise.all(primaries.map((node) => node.whenUp(timeoutMs).catch(() => {})))
     if (this.closed) return
     this.primaryNodes = primaries
+    const noSlots = `${this.config.label}: the Cluster has no slots. If it is new, run redis-cli --cluster create`
+    if (primaries.length === 0) this.lastNodeError = new ClientError('CONNECTION', noSlots)
     for (const [address, node] of this.nodes) {
       if (addresses.has(address)) continue
       this.nodes.delete(address)

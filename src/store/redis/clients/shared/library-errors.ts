@@ -1,13 +1,24 @@
 /** Converts the errors of client libraries to {@link ClientError}, and classifies them. Libraries throw many classes, or plain strings. */
 
 import { isError } from '../../../../util/time/native-timers.js'
+import { UNUSABLE_TLS_SETTINGS } from '../../../failure-policy.js'
+import { matchesCode, UNUSABLE_TLS_CODES } from '../../../network-codes.js'
 import { ClientError, replyError } from '../client.js'
 
 /** Copies only the message: ioredis and the old node_redis attach the command's arguments. `fallbackCode` applies to non-reply errors. */
 export function toClientError(error: unknown, fallbackCode: 'CONNECTION' | 'CLOSED' = 'CONNECTION'): ClientError {
   if (error instanceof ClientError) return error
   const message = getMessage(error).replace(HANDSHAKE_PREFIX, '')
-  return isReply(error, message) ? replyError(message) : new ClientError(fallbackCode, message)
+  if (isReply(error, message)) return replyError(message)
+  if (!matchesCode(UNUSABLE_TLS_CODES, `${Object(error).code}`)) return new ClientError(fallbackCode, message)
+  return new ClientError(fallbackCode, `${UNUSABLE_TLS_SETTINGS.text} (${message})`, UNUSABLE_SETTINGS)
+}
+
+/** The `replyCode` of a connection error that no retry can cure. */
+const UNUSABLE_SETTINGS = 'SETTINGS'
+
+export function hasUnusableSettings({ code, replyCode }: ClientError): boolean {
+  return code === 'CONNECTION' && replyCode === UNUSABLE_SETTINGS
 }
 
 /** The old node_redis adds this prefix to error replies that it receives while connecting. */
