@@ -1,4 +1,4 @@
-import { createLocksmith, isLockError } from 'halocksmith'
+import { createLocksmith } from 'halocksmith'
 
 const instance = process.argv[2]
 const locksmith = createLocksmith({ url: 'file:.locks' })
@@ -12,17 +12,19 @@ async function report() {
   if (writer !== instance) console.log(`${instance}: skipped, ${writer} wrote the report`)
 }
 
-function logError(error) {
-  // LOCK_CLOSED means that this instance was stopped while it waited for another instance.
-  if (!isLockError(error, 'LOCK_CLOSED')) console.error(error)
-}
-
 // Replace this timer with your scheduler.
-const timer = setInterval(() => report().catch(logError), 3_000)
+const running = new Set()
+const timer = setInterval(() => {
+  const run = report()
+    .catch(console.error)
+    .finally(() => running.delete(run))
+  running.add(run)
+}, 3_000)
 
 for (const signal of ['SIGTERM', 'SIGINT']) {
-  process.on(signal, () => {
+  process.on(signal, async () => {
     clearInterval(timer)
-    locksmith.close({ drainMs: 10_000 }) // Lets a running job finish.
+    await Promise.all(running) // close() would reject the lock requests of a running job.
+    await locksmith.close()
   })
 }

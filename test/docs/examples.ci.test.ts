@@ -72,7 +72,7 @@ describe('with the SQLite store', () => {
   test("each one-liner in the README's table runs the job", async () => {
     const rows = readFileSync(`${root}/README.md`, 'utf8').matchAll(/^\| .* \| `(locksmith\.[^`]+)`/gm)
     // Replace the placeholder callback with a real job.
-    const calls = Array.from(rows, ([, call = '']) => call.replace(/\((?:lock)?\) => .*$/, 'job)'))
+    const calls = Array.from(rows, ([, call = '']) => call.replace(/(?:async )?\((?:lock)?\) => .*$/, 'job)'))
     expect(calls.length).toBeGreaterThan(5)
     const program = `import { createLocksmith } from 'halocksmith'
       const locksmith = createLocksmith({ url: ${JSON.stringify(`file:${createTempDir()}`)} })

@@ -5,8 +5,8 @@ import { read } from '../tidy/project-files.js'
  *
  * @throws Error unless the page has exactly one such heading
  */
-export function getGuideSection(page: string, heading: string): string {
-  const sections = read(`docs/${page}.md`).split(/^##+ /m)
+export function getGuideSection(page: string, heading: string, readFile = read): string {
+  const sections = readFile(`docs/${page}.md`).split(/^##+ /m)
   const [section, duplicate] = sections.filter((text) => text.startsWith(`${heading}\n`))
   if (section === undefined || duplicate !== undefined) throw new Error(`docs/${page}.md must have exactly one heading "${heading}"`)
   return section
@@ -18,11 +18,22 @@ export function getGuideSection(page: string, heading: string): string {
  * @throws Error if the example or a string to replace is missing
  */
 export function getGuideExample(page: string, heading: string, replacements: Readonly<Record<string, string>> = {}): string {
-  const example = /^```js.*\n([\s\S]*?)^```/m.exec(getGuideSection(page, heading))?.[1]
-  if (example === undefined) throw new Error(`docs/${page}.md has no example under "${heading}"`)
+  return replaceInExample(getGuideBlock(page, heading, 'js'), replacements, `the example under "${heading}" in docs/${page}.md`)
+}
+
+/** Returns the code block of a language with this index under a heading. @throws Error if it is missing */
+export function getGuideBlock(page: string, heading: string, language: string, index = 0, readFile = read): string {
+  const blocks = getGuideSection(page, heading, readFile).matchAll(/^```(\w+).*\n([\s\S]*?)^```/gm)
+  const code = [...blocks].filter((block) => block[1] === language)[index]?.[2]
+  if (code === undefined) throw new Error(`docs/${page}.md has no such ${language} block under "${heading}"`)
+  return code
+}
+
+/** @throws Error if a string to replace is missing */
+export function replaceInExample(example: string, replacements: Readonly<Record<string, string>>, where: string): string {
   return Object.entries(replacements).reduce((code, [from, to]) => {
-    if (!code.includes(from)) throw new Error(`the example under "${heading}" in docs/${page}.md does not contain ${from}`)
-    return code.replace(from, to)
+    if (!code.includes(from)) throw new Error(`${where} does not contain ${from}`)
+    return code.replace(from, () => to)
   }, example)
 }
 

@@ -22,6 +22,7 @@ import { decodeWriteResult, encodeWrites } from './table/row-writes.js'
 /** Each write checks the time and returns a new sample. */
 const MAX_SAMPLE_AGE_MS = 10_000
 const PRUNED_PAGES = 200
+const CONFLICT_REPLY: readonly never[] = []
 const QUEUE_FULL_WARNING =
   "The PostgreSQL server's NOTIFY queue is full, so waiters acquire locks late. End the session that listens without reading: the server's log names it"
 
@@ -159,19 +160,19 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
       }
       return this.connections.query(sql, parameters, onRetry)
     }
-    const [row] = await send(writes)
+    const rows = await send(writes)
       .catch(async (error) => {
         if (!mayBeQueueFull(error) || writes.every(({ messages }) => messages.length === 0)) throw error
-        const rows = await send(writes.map((write) => ({ ...write, messages: [] })))
+        const repeated = await send(writes.map((write) => ({ ...write, messages: [] })))
         this.connections.notifications.warnAll(QUEUE_FULL_WARNING)
-        return rows
+        return repeated
       })
       .catch((error) => (lostAttempt === undefined ? this.ignoreConflict(error) : Promise.reject(error)))
-    const { nowMs, versions, guarded } = decodeWriteResult(writes, row)
+    const { nowMs, versions, guarded } = decodeWriteResult(writes, rows[0])
     if (nowMs !== undefined) this.serverClock.recordSample(nowMs, sentMs)
     this.pruner.onWrite(writes.filter(({ key, expectedVersion }) => versions.get(key) === expectedVersion).length)
     const failure = lostAttempt
-    if (failure === undefined) return { versions, guarded }
+    if (failure === undefined) return { versions, guarded, hadConflict: rows === CONFLICT_REPLY }
     // Either the lost attempt was executed or another process wrote first. Only a row that is as the write left it tells which.
     const toDoubt = ({ expectedVersion, document: { state } }: RowWrite): Doubt => ({
       wasWritten: (current) => (current.version === expectedVersion + versionStep && current.document?.state === state) || undefined,
@@ -182,10 +183,10 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
   }
 
   /** Treats a serialization failure or a deadlock as a reply without rows. */
-  private ignoreConflict(error: unknown): never[] {
+  private ignoreConflict(error: unknown): readonly never[] {
     if (!isTransactionConflict(error)) throw error
     this.lastConflictAtMs = systemClock.now()
-    return []
+    return CONFLICT_REPLY
   }
 
   /** Deletes unused names from a random range of table pages, and resolves to their number. */

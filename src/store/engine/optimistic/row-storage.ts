@@ -55,6 +55,8 @@ export interface WriteOutcomes {
   readonly histories?: ReadonlyMap<string, readonly number[]>
   /** Skipped because a transaction guards the lock. */
   readonly guarded: ReadonlySet<string>
+  /** The server rolled all writes back because of a concurrent transaction. */
+  readonly hadConflict?: boolean
   readonly failures?: ReadonlyMap<string, unknown>
   readonly doubts?: ReadonlyMap<string, Doubt> | undefined
 }

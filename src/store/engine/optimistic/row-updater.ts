@@ -309,7 +309,7 @@ export class RowUpdater {
   /** Settles the entries that were written or have failed. */
   private async write(planned: readonly PlannedWrite[]): Promise<void> {
     const sentMs = systemClock.now()
-    const { versions, histories, guarded, failures, doubts } = await this.storage.write(planned).catch((error) => {
+    const { versions, histories, guarded, hadConflict, failures, doubts } = await this.storage.write(planned).catch((error) => {
       for (const { key } of planned) this.invalidate(key)
       throw error
     })
@@ -330,7 +330,7 @@ export class RowUpdater {
       entry.guardedAtVersion = guarded.has(key) ? base.version : undefined
       const isLost = write.freeAtMs === undefined && !guarded.has(key)
       if (isLost) entry.hasLostWrite = true
-      entry.lostInsertCount = isLost && write.isNew ? entry.lostInsertCount + 1 : 0
+      entry.lostInsertCount = isLost && write.isNew && !hadConflict ? entry.lostInsertCount + 1 : 0
       if (this.storage.reservesEarly && base === entry.lastRead && !guarded.has(key)) entry.contender.recordLostRace()
       this.recordPurpose(write)
     }

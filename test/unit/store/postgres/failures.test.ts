@@ -27,6 +27,7 @@ const ROWS: Row[] = [
   ['ERR_SSL_UNEXPECTED_EOF_WHILE_READING', 'unreachable', '', 'connection'],
   ['ERR_TLS_CERT_ALTNAME_INVALID', 'refused', 'Check sslmode', 'connection'],
   ['ERR_SSL_WRONG_VERSION_NUMBER', 'refused', 'Check sslmode', 'connection'],
+  ['ERR_OSSL_X509_KEY_VALUES_MISMATCH', 'refused', 'matches its certificate', 'connection'],
   ['CERT_HAS_EXPIRED', 'refused', 'Check sslmode', 'connection'],
   ['UNABLE_TO_VERIFY_LEAF_SIGNATURE', 'refused', 'Check sslmode', 'connection'],
   ['SELF_SIGNED_CERT_IN_CHAIN', 'refused', 'Check sslmode', 'connection'],

@@ -1,0 +1,200 @@
+/** The processes that run one recipe, and the process manager that starts them again. */
+
+import { type ChildProcess, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
+import { freePort } from '../../scripts/redis-server.mjs'
+import type { LocksmithOptions } from '../../src/index.js'
+import { userEnv } from '../package/run.js'
+import type { Random } from '../support/util/random.mjs'
+import { until } from '../support/util/until.js'
+import { Journal } from './journal.js'
+import type { Recipe } from './recipes.js'
+
+export const TTL_MS = 6_000
+export const FLEET_SIZE = 3
+/** What docs/frameworks.md tells users to configure in their process manager. */
+const KILL_TIMEOUT_MS = 15_000
+const PRELOAD = new URL('instance.mjs', import.meta.url).href
+
+export interface Instance {
+  readonly id: string
+  readonly port: number
+  readonly child: ChildProcess
+  readonly exited: Promise<unknown>
+  isStopping: boolean
+}
+
+export interface FleetSettings {
+  readonly dir: string
+  readonly random: Random
+  readonly store: Pick<LocksmithOptions, 'url' | 'nodes'>
+  readonly env: NodeJS.ProcessEnv
+}
+
+export class Fleet {
+  readonly instances = new Set<Instance>()
+  readonly journal: Journal
+  /** When each process exited. Its connections may outlive it. */
+  readonly exitTimesMs: number[] = []
+  /** The limit of the semaphore, for the processes that start from now on. */
+  limit = 2
+  private readonly closing = new AbortController()
+  private background: Promise<unknown> | undefined
+  private instanceCount = 0
+
+  /** @param project where new processes start */
+  constructor(
+    readonly recipe: Recipe,
+    public project: string,
+    public settings: FleetSettings,
+  ) {
+    mkdirSync(settings.dir, { recursive: true })
+    this.journal = new Journal(settings.dir)
+  }
+
+  get prefix(): string {
+    return `${this.recipe.name}:`
+  }
+
+  /** A script runs at each tick, as from cron. A service runs until it is stopped. */
+  get isService(): boolean {
+    return this.recipe.tickMs === undefined
+  }
+
+  async start(): Promise<void> {
+    if (this.isService) await Promise.all(Array.from({ length: FLEET_SIZE }, () => this.startService()))
+    this.background = this.isService ? this.recipe.sendTraffic?.(this, this.closing.signal) : this.runScripts()
+  }
+
+  /** Resolves when the process handles signals. It is started again if it exits by itself. */
+  async startService(): Promise<void> {
+    const instance = await this.spawn(this.recipe.command)
+    void instance.exited.then(async () => {
+      await delay(500)
+      if (!instance.isStopping && !this.closing.signal.aborted) await this.startService()
+    })
+    await this.waitUntilReady(instance)
+  }
+
+  /** @param command a line for `sh` */
+  async spawn(command = 'exec node main.mjs'): Promise<Instance> {
+    const { dir, random, store, env } = this.settings
+    const [id, port] = [`${this.recipe.name}-${++this.instanceCount}`, await freePort()]
+    const options = { ...store, prefix: this.prefix, ttlMs: TTL_MS }
+    const child = spawn('sh', ['-c', command], {
+      cwd: join(this.project, this.recipe.name),
+      detached: true,
+      env: {
+        ...userEnv(),
+        ...env,
+        PATH: `${join(this.project, 'node_modules/.bin')}:${process.env.PATH}`,
+        NODE_ENV: 'production',
+        NODE_OPTIONS: `--import=${PRELOAD}`,
+        HALOCKSMITH_URL: store.url,
+        FLEET: JSON.stringify({ id, dir, port, options, limit: this.limit, seed: random.intInRange([0, 2 ** 31]) }),
+      },
+    })
+    let output = ''
+    for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk) => (output += chunk))
+    const exited = once(child, 'close').then(([code, signal]) => {
+      this.instances.delete(instance)
+      this.exitTimesMs.push(Date.now())
+      appendFileSync(join(dir, 'output'), output && `--- ${id}\n${output}`)
+      // The second SIGTERM can arrive when Node.js has already removed its handlers.
+      const hasFinished = signal === 'SIGTERM' && this.journal.read().some((entry) => entry.type === 'finished' && entry.id === id)
+      this.journal.write('exit', { id, code: hasFinished ? 0 : (code ?? signal), text: output.slice(-3_000) })
+    })
+    const instance = { id, port, child, exited, isStopping: false }
+    this.instances.add(instance)
+    return instance
+  }
+
+  /** Waits a little for a process that is running a job, and otherwise picks any. */
+  async pickBusy(): Promise<Instance | undefined> {
+    const getCandidates = () => [...this.instances].filter(({ isStopping }) => !isStopping)
+    const findBusy = () => {
+      const jobs = this.journal.getRunningJobs()
+      return getCandidates().find(({ id }) => jobs.some((job) => job.id === id))
+    }
+    const timeoutMs = this.recipe.tickMs ?? 4_000
+    return until(findBusy, { timeoutMs, intervalMs: 50 }).catch(() => this.settings.random.pick(getCandidates()))
+  }
+
+  /** Signals the process with all its children. */
+  signal({ child }: Instance, signal: NodeJS.Signals): void {
+    try {
+      process.kill(-(child.pid as number), signal)
+    } catch {
+      // It has exited.
+    }
+  }
+
+  async kill(instance: Instance): Promise<void> {
+    this.journal.write('kill', { id: instance.id })
+    this.signal(instance, 'SIGKILL')
+    await instance.exited
+  }
+
+  /** Stops a service as a process manager does. @param isStoreDown its job may then wait for a lock until the process is killed */
+  async stop(instance: Instance, isStoreDown = false): Promise<void> {
+    instance.isStopping = true
+    await this.waitUntilReady(instance)
+    // The load balancer stops first.
+    if (this.recipe.sendTraffic !== undefined) await delay(50)
+    writeFileSync(join(this.settings.dir, `stopping-${instance.id}`), '')
+    this.journal.write('stop', { id: instance.id })
+    this.signal(instance, 'SIGTERM')
+    // A process that was started by npm receives the signal twice.
+    await delay(100)
+    this.signal(instance, 'SIGTERM')
+    const hasExited = await Promise.race([instance.exited.then(() => true), delay(KILL_TIMEOUT_MS, false, { ref: false })])
+    if (hasExited) return
+    if (!isStoreDown || this.recipe.limitsShutdown) this.journal.write('violation', { id: instance.id, text: 'no exit after SIGTERM' })
+    await this.kill(instance)
+  }
+
+  /** Replaces each service, and starts the new process first. */
+  async deploy(): Promise<void> {
+    if (!this.isService) return
+    const busy = await this.pickBusy()
+    for (const instance of [...this.instances].sort((a, b) => Number(b === busy) - Number(a === busy))) {
+      if (!this.instances.has(instance)) continue
+      if (instance === busy) await Promise.all([this.stop(instance), this.startService()])
+      else await this.replace(instance)
+    }
+  }
+
+  /** Stops all processes at once. */
+  async close(): Promise<void> {
+    this.closing.abort()
+    await this.background
+    const stop = (instance: Instance) => (this.isService ? this.stop(instance) : this.kill(instance))
+    while (this.instances.size > 0) await Promise.all([...this.instances].map(stop))
+  }
+
+  private async replace(instance: Instance): Promise<void> {
+    instance.isStopping = true
+    await this.startService()
+    await this.stop(instance)
+  }
+
+  private async waitUntilReady(instance: Instance): Promise<void> {
+    const isReady = () =>
+      !this.instances.has(instance) || this.journal.read().some(({ type, id }) => type === 'ready' && id === instance.id)
+    await until(isReady, { description: `${instance.id} handles signals`, timeoutMs: 60_000, intervalMs: 200 })
+  }
+
+  private async runScripts(): Promise<void> {
+    const tickMs = this.recipe.tickMs as number
+    const { signal } = this.closing
+    for (;;) {
+      await delay(tickMs - (Date.now() % tickMs) + 5, undefined, { signal }).catch(() => {})
+      if (signal.aborted) return
+      // In an outage, the scripts of two ticks wait.
+      for (let i = 0; i < FLEET_SIZE && this.instances.size < 2 * FLEET_SIZE; i++) await this.spawn(this.recipe.command)
+    }
+  }
+}

@@ -1,0 +1,54 @@
+/** The file to which the processes of one fleet and the test append what happens. The checks read nothing else. */
+
+import { appendFileSync, readFileSync } from 'node:fs'
+
+export interface Entry {
+  /**
+   * - From a process: `ready`, `start` and `end` of a job, `blocked`, `lost`, `warning`, `error`, and the recipe's own types.
+   * - From the test: `stop`, `exit`, and the disturbances `kill`, `pause`, `outage` and `release`, which last for `durationMs`.
+   */
+  readonly type: string
+  readonly atMs: number
+  /** The process. A disturbance without one affects all. */
+  readonly id?: string
+  readonly job?: string
+  /** The lock's name. */
+  readonly name?: string
+  readonly note?: string
+  readonly outcome?: 'done' | 'failed' | 'cut off'
+  readonly code?: string | number | null
+  readonly text?: string
+  readonly durationMs?: number
+}
+
+export class Journal {
+  private readonly file: string
+
+  constructor(dir: string) {
+    this.file = `${dir}/journal`
+    appendFileSync(this.file, '')
+  }
+
+  write(type: string, fields: Partial<Entry> = {}): void {
+    appendFileSync(this.file, `${JSON.stringify({ type, atMs: Date.now(), ...fields })}\n`)
+  }
+
+  /** Records a disturbance that lasts as long as `work`. */
+  async during<T>(type: string, fields: Partial<Entry>, work: () => Promise<T>): Promise<T> {
+    const atMs = Date.now()
+    return work().finally(() => this.write(type, { ...fields, atMs, durationMs: Date.now() - atMs }))
+  }
+
+  read(): Entry[] {
+    // The last line may be incomplete.
+    const lines = readFileSync(this.file, 'utf8').split('\n').slice(0, -1)
+    return lines.map((line) => JSON.parse(line) as Entry).sort((a, b) => a.atMs - b.atMs)
+  }
+
+  /** Returns the start of each job that has not ended, in a process that has not exited. */
+  getRunningJobs(): Entry[] {
+    const entries = this.read()
+    const ended = new Set(entries.flatMap(({ type, job, id }) => (type === 'end' ? job : type === 'exit' ? id : [])))
+    return entries.filter(({ type, job, id }) => type === 'start' && !ended.has(job) && !ended.has(id))
+  }
+}

@@ -1,0 +1,271 @@
+/** The recipes of the manual: how each example becomes a program of a fleet, and what its page promises. */
+
+import type { Checks } from './checks.js'
+import type { Fleet } from './fleet.js'
+import type { Entry } from './journal.js'
+import { sendRequests } from './load-balancer.js'
+
+/** Returns a code block of the manual, with its placeholders replaced. A JavaScript example also gets the fleet's store. */
+export type GetExample = (page: string, heading: string, replacements?: Record<string, string>, language?: string, index?: number) => string
+
+export interface Recipe {
+  readonly name: string
+  /** By file name. `main.mts` is compiled to `main.mjs`. */
+  getFiles(getExample: GetExample): Record<string, string>
+  /** Default: `node main.mjs`. */
+  readonly command?: string
+  /** Makes the recipe a script that each host starts at this interval. */
+  readonly tickMs?: number
+  /** Pinned in test/package. Recipes with different versions of a package have their own `node_modules`. */
+  readonly packages?: readonly string[]
+  /** The `Locksmith` instances in one process, including that of `renewInThread`. Default: 1. */
+  readonly locksmithCount?: number
+  /** Uses `once()` or a semaphore, which a quorum lacks. */
+  readonly needsOneServer?: true
+  /** The page limits the time of a shutdown, also in an outage. */
+  readonly limitsShutdown?: true
+  sendTraffic?(fleet: Fleet, signal: AbortSignal): Promise<void>
+  check(checks: Checks): void
+  /** Errors, warnings and exits that the page describes. */
+  isExpected?(entry: Entry, checks: Checks): boolean
+}
+
+/** Stands for the day of a nightly job. */
+const INTERVAL_MS = 4_000
+export const CRON_INTERVAL_MS = 10_000
+const TOKEN_KEEP_MS = 4_000
+const WORK_WITH_SIGNAL = '{ locksmith, signal: lock.signal }'
+
+function checkExclusive(checks: Checks): void {
+  checks.neverMoreThan(() => 1)
+  checks.noJobCutOff()
+}
+
+const isOversizedResult = ({ code, text }: Entry) => code === 'ONCE_RESULT' || (code === 'LOCK_ONCE_FAILED' && /its result/.test(`${text}`))
+
+function createHttpRecipe(name: string, heading: string, pinned: string): Recipe {
+  const work = 'async (lock) => (await fleet.work(lock.name, { locksmith }), `report ${params.id}`)'
+  return {
+    name,
+    getFiles: (getExample) => ({
+      'main.mjs': getExample('frameworks', heading, { '() => `report ${params.id}`': work, 3000: 'fleet.port' }),
+    }),
+    packages: [pinned],
+    sendTraffic: sendRequests,
+    check: checkExclusive,
+  }
+}
+
+export const RECIPES: readonly Recipe[] = [
+  {
+    name: 'scheduled',
+    needsOneServer: true,
+    getFiles: (getExample) => ({
+      'main.mjs': getExample('jobs', 'Scheduled jobs', {
+        '86_400_000': `${INTERVAL_MS}`,
+        // The promise also holds for a user who does return the result.
+        "console.log('running the nightly job')": "return fleet.work('cron:nightly', { locksmith })",
+        'await nightly()': `await fleet.repeat(${INTERVAL_MS}, nightly)`,
+      }),
+    }),
+    check(checks) {
+      checkExclusive(checks)
+      checks.oncePerInterval('cron:nightly', INTERVAL_MS)
+    },
+    isExpected: isOversizedResult,
+  },
+  {
+    name: 'crontab',
+    needsOneServer: true,
+    tickMs: CRON_INTERVAL_MS,
+    command: '. ./crontab.sh',
+    getFiles(getExample) {
+      const interval = `--prefix crontab: --ttl 4s --grace 1s --every ${CRON_INTERVAL_MS / 1_000}s`
+      const crontab = getExample('cli', 'Cron job on several hosts', { '--every 24h': interval }, 'crontab')
+      return {
+        'crontab.sh': `exec ${/^0 3 \* \* \* (.*)$/m.exec(crontab)?.[1]}`,
+        'report.sh': '#!/bin/sh\nexec node report.mjs',
+        'report.mjs': `process.on('SIGTERM', () => {
+            fleet.record('lost', { name: 'nightly', text: 'the command was terminated' })
+            process.exit(1)
+          })
+          await fleet.work('nightly')`,
+      }
+    },
+    check(checks) {
+      checkExclusive(checks)
+      checks.oncePerInterval('nightly', CRON_INTERVAL_MS)
+      // A process that waits through an outage reports it.
+      for (const exit of checks.select('exit')) {
+        if (exit.code === 0 && exit.text !== '' && !checks.wasDisturbedSince(exit, 70_000)) checks.fail('cron would send mail', exit)
+      }
+    },
+    isExpected: (entry, checks) => entry.code === 75 && checks.isDisturbed(entry),
+  },
+  {
+    name: 'token',
+    needsOneServer: true,
+    getFiles: (getExample) => ({
+      'main.mjs': getExample('jobs', 'Token refresh', {
+        "console.log('requesting a token')": `const note = randomUUID()\n await fleet.work('api-token', { locksmith, note })`,
+        'randomUUID(), expires_in: 3_600': `note, expires_in: ${60 + TOKEN_KEEP_MS / 1_000}`,
+        "const token = await getToken()\nconsole.log('token', token.access_token)": `await fleet.repeat(500, async () => {
+          const token = await getToken()
+          fleet.record('used', { note: token.access_token })
+          if (token.access_token > '5') return // The provider has revoked the other tokens.
+          ${getExample('jobs', 'Cache invalidation')}
+          fleet.record('used', { note: newToken.access_token })
+        })`,
+      }),
+    }),
+    check(checks) {
+      checkExclusive(checks)
+      checks.notRepeated('a valid token was replaced', ({ start, end }) =>
+        `${start.note}` > '5' ? (end as Entry).atMs + TOKEN_KEEP_MS : 0,
+      )
+      for (const use of checks.select('used')) {
+        const issuedAtMs = checks.jobs.find(({ start }) => start.note === use.note)?.end?.atMs ?? 0
+        if (use.atMs > issuedAtMs + 60_000 + TOKEN_KEEP_MS && !checks.isDisturbed(use)) checks.fail('an expired token was used', use)
+      }
+    },
+  },
+  {
+    name: 'webhooks',
+    needsOneServer: true,
+    getFiles: (getExample) => ({
+      'main.mjs': getExample('jobs', 'Webhook deduplication', {
+        "console.log('handling', event.id)": 'return fleet.work(`webhook:${event.id}`, { locksmith })',
+        // Every instance receives each event twice.
+        "await Promise.all([onWebhook({ id: 'evt_1' }), onWebhook({ id: 'evt_1' })])":
+          'await fleet.repeat(700, (tick) => onWebhook({ id: tick >> 1 }))',
+      }),
+    }),
+    check(checks) {
+      checkExclusive(checks)
+      checks.notRepeated('an event was handled twice', () => Number.POSITIVE_INFINITY)
+    },
+  },
+  {
+    name: 'leader',
+    limitsShutdown: true,
+    getFiles: (getExample) => ({
+      'main.mjs': getExample('jobs', 'Leader election', {
+        "console.log('leading')": `await fleet.work('leader', ${WORK_WITH_SIGNAL})`,
+        '1_000': '10',
+      }),
+    }),
+    // This leader is interrupted at once.
+    check: (checks) => checks.neverMoreThan(() => 1),
+  },
+  {
+    name: 'slow-leader',
+    getFiles: (getExample) => ({
+      'main.mjs': getExample('jobs', 'Slow shutdown', {
+        "console.log('batch started')": '',
+        'delay(5_000)': "fleet.work('leader', { locksmith })",
+        "console.log('batch finished')": '',
+      }),
+    }),
+    check: checkExclusive,
+  },
+  {
+    name: 'semaphore',
+    needsOneServer: true,
+    getFiles: (getExample) => ({
+      'main.mjs': getExample('locks', 'Semaphores', {
+        "'encoders', 2": "'encoders', fleet.limit",
+        "console.log('begin', file)\n  await delay(100)\n  console.log('end', file)": "return fleet.work('encoders', { locksmith })",
+        "await Promise.all(['a.mov', 'b.mov', 'c.mov'].map((file) => ": 'await (fleet.repeat(1_000, (file) => ',
+      }),
+    }),
+    check(checks) {
+      const [change] = checks.select('limit')
+      checks.neverMoreThan(({ atMs }) => (change !== undefined && atMs > change.atMs ? 3 : 2))
+      checks.noJobCutOff()
+    },
+  },
+  {
+    name: 'migration',
+    locksmithCount: 2,
+    tickMs: CRON_INTERVAL_MS,
+    getFiles: (getExample) => ({
+      // Migration tools are often run with execSync(), which here can outlast the lease.
+      'main.mjs': getExample('locks', 'Database migrations', {
+        "console.log('applying pending migrations')": "await fleet.work('migration', { maxBlockMs: 1.5 * fleet.options.ttlMs })",
+      }),
+    }),
+    check: checkExclusive,
+  },
+  {
+    name: 'shutdown',
+    limitsShutdown: true,
+    getFiles: (getExample) => ({
+      'main.mjs': getExample('frameworks', 'Graceful shutdown', {
+        "['first', 'second', 'third']": 'fleet.countForever()',
+        "console.log(job, 'started')": '',
+        'delay(500, undefined, { signal: lock.signal })': `fleet.work('jobs', ${WORK_WITH_SIGNAL})`,
+        "console.log(job, 'finished')": '',
+      }),
+    }),
+    check: checkExclusive,
+  },
+  createHttpRecipe('express-4', 'Express', 'express-4 as express'),
+  createHttpRecipe('express-5', 'Express', 'express-5 as express'),
+  createHttpRecipe('fastify', 'Fastify', 'fastify'),
+  {
+    name: 'nestjs',
+    packages: ['@nestjs/common', '@nestjs/core', '@types/node'],
+    getFiles(getExample) {
+      const replacements = {
+        'import { currentLock,':
+          "import type { Locksmith } from 'halocksmith'\ndeclare const fleet: any\nimport { InjectLocksmith, currentLock,",
+        'class Invoices {': 'class Invoices {\n  constructor(@InjectLocksmith() private readonly locksmith: Locksmith) {}',
+        'of [1, 2, 3]': 'of [1]',
+        'console.log(`invoice ${id}, page ${page}`)': '',
+        'sleep(200)': 'fleet.work(`invoice:${id}`, { locksmith: this.locksmith, signal: currentLock().signal })',
+        // Jobs keep arriving during the shutdown.
+        'await app.get(Invoices).send(42)\n  await app.close()': `for (let id = 0; ; id = 1 - id) {
+          await app.get(Invoices).send(id).catch(fleet.recordError)
+          await sleep(100)
+        }`,
+      }
+      return { 'main.mts': getExample('frameworks', 'NestJS', replacements, 'ts') }
+    },
+    check: checkExclusive,
+    // Nest ends the process with the signal that it received.
+    isExpected: (entry, checks) => checks.wasStopped(entry) && (entry.code === 'SIGTERM' || entry.code === 'LOCK_CLOSED'),
+  },
+  {
+    name: 'queue',
+    locksmithCount: 2,
+    needsOneServer: true,
+    packages: ['bullmq', 'node-cron'],
+    getFiles: (getExample) => ({
+      'main.mjs': "await Promise.all([import('./worker.mjs'), import('./scheduler.mjs')])",
+      'worker.mjs': getExample('jobs', 'Queue workers', {
+        'delay(500, undefined, { signal: lock.signal })': 'fleet.work(lock.name, { locksmith, signal: lock.signal, note: job.id })',
+        "worker.on('error', console.error)": `worker.on('error', fleet.recordError).on('failed', (job, error) => {
+          fleet.recordError(error)
+          fleet.record('failed', { note: job.id, text: error.message })
+        })`,
+      }),
+      'scheduler.mjs': getExample('jobs', 'Scheduling with node-cron', {
+        'await queue.addBulk': "await fleet.work('cron:exports', { locksmith })\n  await queue.addBulk",
+        "['ann', 'bob']": "['ann', 'ann', 'ann', 'ann', 'ann', 'bob']",
+        '86_400_000': `${INTERVAL_MS}`,
+        '0 3 * * *': `*/${INTERVAL_MS / 1_000} * * * * *`,
+        'console.error(error)': 'fleet.recordError(error)',
+      }),
+    }),
+    check(checks) {
+      checks.neverMoreThan(({ name }) => (name === 'cron:exports' ? 1 : 2))
+      checks.noJobCutOff()
+      checks.oncePerInterval('cron:exports', INTERVAL_MS)
+      const started = new Set(checks.jobs.map(({ start }) => start.note))
+      if (!started.has('1')) checks.fail('the first job of the queue did not run')
+      for (const entry of checks.select('failed')) if (!started.has(entry.note)) checks.fail('a job failed without having run', entry)
+    },
+    // BullMQ has its own lock on a job, which a pause can outlast.
+    isExpected: (entry, checks) => entry.type === 'error' && checks.isDisturbed(entry),
+  },
+]

@@ -1,0 +1,130 @@
+/** Runs all fleets on one store, disturbs them, and checks their journals. */
+
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { startRedis } from '../../scripts/redis-server.mjs'
+import { Random } from '../support/util/random.mjs'
+import { until } from '../support/util/until.js'
+import { Checks } from './checks.js'
+import { CostMonitor } from './cost-monitor.js'
+import { DEPLOYMENTS, type Deployment } from './deployments.js'
+import { DISTURBANCES, type Disturbance, type Scene } from './disturbances.js'
+import { Fleet, TTL_MS } from './fleet.js'
+import type { Projects } from './project.js'
+
+/** A lease, the queue of a waiter that has crashed, a tick of the crontab and a slow job. */
+const RECOVERY_MS = 45_000
+
+export interface RunOptions {
+  readonly dir: string
+  readonly seed: number
+  /** The disturbances are repeated until this time has passed. Each runs at least once. */
+  readonly minDurationMs: number
+  readonly blockMs: number
+  /** Selects disturbances and procedures by name. */
+  readonly isSelected: (name: string) => boolean
+}
+
+export interface RunResult {
+  readonly summary: string
+  readonly violations: readonly string[]
+}
+
+export async function runFleets(store: string, projects: Projects, options: RunOptions): Promise<RunResult> {
+  const dir = join(options.dir, store)
+  mkdirSync(dir)
+  const startedMs = Date.now()
+  const [deployment, queueServer] = await Promise.all([(DEPLOYMENTS[store] as (dir: string) => Promise<Deployment>)(dir), startRedis()])
+  const random = new Random(options.seed + Object.keys(DEPLOYMENTS).indexOf(store))
+  const upgrades = deployment.only === undefined && options.isSelected('upgrade')
+  const fleets = projects.recipes
+    .filter(({ needsOneServer }) => !(needsOneServer && deployment.isQuorum))
+    .map((recipe) => {
+      const env = { REDIS_URL: `redis://${queueServer.host}:${queueServer.port}` }
+      const settings = { dir: join(dir, recipe.name), random: new Random(random.intInRange([0, 2 ** 31])), store: deployment.store, env }
+      return new Fleet(recipe, upgrades ? projects.previous : projects.current, settings)
+    })
+  const cost = new CostMonitor(deployment, fleets)
+  const scene: Scene = {
+    ...projects,
+    fleets,
+    deployment,
+    random,
+    blockMs: options.blockMs,
+    outage: (work) =>
+      cost.duringOutage(
+        fleets.reduce(
+          (inner, { journal }) =>
+            () =>
+              journal.during('outage', {}, inner),
+          work,
+        ),
+      ),
+    log: (message) => console.log(`${store}, ${Math.round((Date.now() - startedMs) / 1_000)} s: ${message}`),
+  }
+  const violations: string[] = []
+  try {
+    for (const { settings } of upgrades ? fleets : []) writeFileSync(join(settings.dir, 'upgrading'), '')
+    for (const fleet of fleets) await fleet.start()
+    await waitForProgress(fleets, 'the start')
+    cost.start()
+    if (upgrades) await disturb(scene, 'upgrade', upgrade)
+    const general = Object.entries(DISTURBANCES).filter(([name]) => deployment.only?.includes(name) ?? true)
+    const all = [...general, ...Object.entries(deployment.procedures)].filter(([name]) => options.isSelected(name))
+    do for (const [name, disturbance] of random.shuffle(all)) await disturb(scene, name, disturbance)
+    while (all.length > 0 && Date.now() < startedMs + options.minDurationMs)
+  } catch (error) {
+    violations.push((error as Error).message)
+  } finally {
+    await cost.stop()
+    await Promise.all(fleets.map((fleet) => fleet.close()))
+    await Promise.all([deployment.close(), queueServer.stop()])
+  }
+  const checked = fleets.map(check)
+  const jobCount = checked.reduce((sum, { jobs }) => sum + jobs.length, 0)
+  const processCount = fleets.reduce((sum, { exitTimesMs }) => sum + exitTimesMs.length, 0)
+  return {
+    summary: `${store}: ${fleets.length} recipes, ${processCount} processes, ${jobCount} jobs${cost.summary}`,
+    violations: [
+      ...violations,
+      ...cost.violations,
+      ...checked.flatMap((checks, i) => checks.violations.map((text) => `${fleets[i]?.recipe.name}: ${text}`)),
+    ],
+  }
+}
+
+/** docs/upgrading.md: a rolling deploy from the latest release. */
+async function upgrade({ fleets, current }: Scene): Promise<void> {
+  for (const fleet of fleets) fleet.project = current
+  await Promise.all(fleets.map((fleet) => fleet.deploy()))
+  for (const { settings } of fleets) rmSync(join(settings.dir, 'upgrading'))
+}
+
+async function disturb(scene: Scene, name: string, disturbance: Disturbance): Promise<void> {
+  scene.log(name)
+  await disturbance(scene)
+  await waitForProgress(scene.fleets, name)
+}
+
+/** Every service starts and finishes another job. The scripts have longer intervals, so they only need one since the previous disturbance. */
+async function waitForProgress(fleets: readonly Fleet[], after: string): Promise<void> {
+  const nowMs = Date.now()
+  const wait = ({ journal, recipe }: Fleet) => {
+    const hasProgressed = () => {
+      const entries = journal.read()
+      const started = new Set(
+        entries.flatMap(({ type, job, atMs }) => (type === 'start' && atMs > nowMs - (recipe.tickMs ?? 0) ? job : [])),
+      )
+      return entries.some(({ type, job }) => type === 'end' && started.has(job))
+    }
+    return until(hasProgressed, { description: `${recipe.name} finishes a job after ${after}`, timeoutMs: RECOVERY_MS, intervalMs: 500 })
+  }
+  await Promise.all(fleets.map(wait))
+}
+
+function check({ recipe, journal }: Fleet): Checks {
+  const checks = new Checks(journal.read(), TTL_MS)
+  recipe.check(checks)
+  checks.noSurprises((entry) => recipe.isExpected?.(entry, checks) ?? false)
+  return checks
+}
