@@ -10,7 +10,7 @@ import { UsageError } from './args/usage.js'
 import { getCommand, getCommandOptions } from './commands.js'
 import { type CliResult, EXIT } from './output/cli-result.js'
 import { isTerminal, print, printMessage } from './output/terminal.js'
-import { muteWarning, printWarnings } from './output/warnings.js'
+import { muteRoutineWarnings, printWarnings } from './output/warnings.js'
 import { exitWithSignal, getShutdownSignal, installShutdownHandlers } from './signals/shutdown.js'
 
 async function main(args: readonly string[]): Promise<CliResult> {
@@ -29,8 +29,7 @@ async function main(args: readonly string[]): Promise<CliResult> {
   const { validate, execute } = await command.load()
   // The default listener would print the library's warnings a second time, with the process id.
   process.removeAllListeners('warning')
-  // Cron would send mail for every warning about a long wait.
-  if (!process.stderr.isTTY) muteWarning('WAITING')
+  if (!process.stderr.isTTY) muteRoutineWarnings()
   // `doctor` reports warnings as findings instead, and completion must not write into the line that the user is typing.
   const stopPrintingWarnings = name === 'doctor' || name === '__names' ? undefined : printWarnings()
   // Only the first validation of an option emits its warning.

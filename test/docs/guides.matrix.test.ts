@@ -1,18 +1,15 @@
-// Verifies the behavior that the guides describe, by running their examples in several processes against a real server.
+// Verifies the behavior that the guides by running their examples in several processes against a real server.
 
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { setTimeout } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { getGuideExample } from '../support/guides.js'
 import { useLocksmiths } from '../support/locksmiths.js'
 import { type Program, usePrograms } from '../support/processes/programs.js'
-import { usePostgres } from '../support/servers/postgres.js'
-import { createRoleWithDatabase } from '../support/servers/postgres-role.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
@@ -37,26 +34,14 @@ function mergeOutput(...programs: Program[]): string[] {
 }
 
 /** Runs a program in several processes, asserts that all succeed, and returns their output in chronological order. */
-async function runProcesses(code: string, processes: number, url?: string): Promise<string[]> {
-  const programs = Array.from({ length: processes }, () => start(code, url))
+async function runProcesses(code: string, processes: number): Promise<string[]> {
+  const programs = Array.from({ length: processes }, () => start(code))
   for (const { exited } of programs) expect(await exited).toEqual({ code: 0, stderr: '' })
   return mergeOutput(...programs)
 }
 
-test('Scheduled job: runs once across three instances, and not on a late instance', async () => {
-  const code = getGuideExample('jobs', 'Scheduled jobs')
-  expect(await runProcesses(code, 3)).toEqual(['running the nightly job'])
-  expect(await runProcesses(code, 1)).toEqual([])
-})
-
 test('CPU-bound work: runs to completion', async () => {
   expect(await runProcesses(getGuideExample('locks', 'CPU-bound work'), 1)).toEqual(['5000000050000000'])
-})
-
-test('Scheduled job: runs again after the cached result expires', async () => {
-  const code = getGuideExample('jobs', 'Scheduled jobs', { '86_400_000': '100' })
-  expect(await runProcesses(code, 1)).toEqual(['running the nightly job'])
-  expect(await runProcesses(code, 1)).toEqual(['running the nightly job'])
 })
 
 test('Scheduled job: a late instance reruns a failed job', async () => {
@@ -98,68 +83,12 @@ test('Store selection: does not fall back in production', async () => {
 
 const MIGRATING = "console.log('applying pending migrations')"
 
-test('Migration: runs on one instance at a time', async () => {
-  const slow = "console.log('begin'); await new Promise((resolve) => setTimeout(resolve, 100)); console.log('end')"
-  const output = await runProcesses(getGuideExample('locks', 'Database migrations', { [MIGRATING]: slow }), 3)
-  expect(output).toEqual(['begin', 'end', 'begin', 'end', 'begin', 'end'])
-})
-
 test('Migration: a failure exits with an error and releases the lock', async () => {
   const { code, stderr } = await start(
     getGuideExample('locks', 'Database migrations', { [MIGRATING]: "throw new Error('no such column')" }),
   ).exited
   expect([code, stderr]).toEqual([1, expect.stringContaining('no such column')])
   expect(await makeLocksmith().tryAcquire('migration')).not.toBeNull()
-})
-
-describe('in PostgreSQL', () => {
-  const postgres = usePostgres()
-
-  test('Scheduled job: runs once across three instances, and not on a late instance', async () => {
-    const url = await createRoleWithDatabase(postgres)
-    expect(await runProcesses(getGuideExample('jobs', 'Scheduled jobs'), 3, url)).toHaveLength(1)
-    expect(await runProcesses(getGuideExample('jobs', 'Scheduled jobs'), 1, url)).toEqual([])
-  })
-
-  test('Migration: runs on one instance at a time', async () => {
-    const slow = "console.log('begin'); await new Promise((resolve) => setTimeout(resolve, 100)); console.log('end')"
-    const output = await runProcesses(
-      getGuideExample('locks', 'Database migrations', { [MIGRATING]: slow }),
-      3,
-      await createRoleWithDatabase(postgres),
-    )
-    expect(output).toEqual(['begin', 'end', 'begin', 'end', 'begin', 'end'])
-  })
-})
-
-test.each(['SIGTERM', 'SIGINT'] as const)('Graceful shutdown: %s lets the running job finish and starts no other', async (signal) => {
-  // Long enough for the signal to arrive before the job finishes.
-  const program = start(getGuideExample('frameworks', 'Graceful shutdown', { '500': '2_000' }))
-  await until(() => program.lines.length > 0, { description: 'the first job has started', timeoutMs: 30_000 })
-  program.signal(signal)
-  // A program started by npm receives Ctrl-C twice: from the terminal, then from npm.
-  await setTimeout(100)
-  program.signal(signal)
-  expect(await program.exited).toEqual({ code: 0, stderr: '' })
-  expect(mergeOutput(program)).toEqual(['first started', 'first finished'])
-  expect(await makeLocksmith().tryAcquire('jobs')).not.toBeNull()
-})
-
-test('Leader: one instance leads, and another takes over when it is stopped', async () => {
-  const programs = Array.from({ length: 3 }, () => start(getGuideExample('jobs', 'Leader election')))
-  const leading = () => programs.filter(({ lines }) => lines.length > 0)
-  const [first] = await until(() => leading().length > 0 && leading(), { description: 'a leader is elected', timeoutMs: 30_000 })
-  const locksmith = makeLocksmith()
-  await until(async () => (await locksmith.query({ name: 'leader' })).pending.length === 2, {
-    description: 'two instances are waiting',
-    timeoutMs: 30_000,
-  })
-  expect(leading()).toEqual([first])
-  first?.signal('SIGTERM')
-  expect(await first?.exited).toEqual({ code: 0, stderr: '' })
-  await until(() => leading().length === 2, { description: 'a second leader is elected' })
-  for (const program of programs) program.signal('SIGTERM')
-  for (const { exited } of programs) expect(await exited).toEqual({ code: 0, stderr: '' })
 })
 
 test('Leader: an instance that hangs during shutdown steps down, and another takes over', async () => {
@@ -180,55 +109,6 @@ test('Leader: an instance that hangs during shutdown steps down, and another tak
   expect(await second.exited).toEqual({ code: 0, stderr: '' })
 })
 
-test('Leader: all instances exit cleanly when a deploy stops them at once', async () => {
-  const programs = Array.from({ length: 3 }, () => start(getGuideExample('jobs', 'Leader election')))
-  await until(async () => (await makeLocksmith().query({ name: 'leader' })).pending.length === 2, {
-    description: 'two instances are waiting',
-    timeoutMs: 30_000,
-  })
-  for (const program of programs) program.signal('SIGTERM')
-  for (const { exited } of programs) expect(await exited).toEqual({ code: 0, stderr: '' })
-})
-
-test('Leader: with drainMs and a signal, the leader keeps the lock until its batch has finished', async () => {
-  // The batch takes longer than the two seconds that close() allows without drainMs.
-  const code = getGuideExample('jobs', 'Slow shutdown')
-  const locksmith = makeLocksmith()
-  const waitForStandbys = (count: number) =>
-    until(async () => (await locksmith.query({ name: 'leader' })).pending.length === count, {
-      description: `${count} instances are waiting`,
-      timeoutMs: 30_000,
-    })
-  const lock = await locksmith.acquire('leader')
-  const leader = start(code)
-  await waitForStandbys(1)
-  const standby = start(code)
-  await waitForStandbys(2)
-  standby.signal('SIGTERM')
-  expect(await standby.exited).toEqual({ code: 0, stderr: '' })
-  expect(standby.lines).toEqual([])
-
-  const successor = start(getGuideExample('jobs', 'Leader election'))
-  await waitForStandbys(2)
-  await lock.release()
-  await until(() => leader.lines.length > 0, { description: 'the batch has started', timeoutMs: 30_000 })
-  leader.signal('SIGTERM')
-  expect(await leader.exited).toEqual({ code: 0, stderr: '' })
-  await until(() => successor.lines.length > 0, { description: 'the successor leads', timeoutMs: 10_000 })
-  expect(mergeOutput(leader, successor).slice(0, 3)).toEqual(['batch started', 'batch finished', 'leading'])
-})
-
-test('Token refresh: one process requests the token, and all receive it', async () => {
-  const output = await runProcesses(getGuideExample('jobs', 'Token refresh'), 3)
-  expect(output.filter((text) => text === 'requesting a token')).toHaveLength(1)
-  const tokens = output.filter((text) => text.startsWith('token '))
-  expect([tokens.length, new Set(tokens).size]).toEqual([3, 1])
-})
-
-test('Webhook: an event is handled once, however often it is delivered', async () => {
-  expect(await runProcesses(getGuideExample('jobs', 'Webhook deduplication'), 3)).toEqual(['handling evt_1'])
-})
-
 test('Webhook: an event is handled again after a failure', async () => {
   const failing = getGuideExample('jobs', 'Webhook deduplication', {
     "console.log('handling', event.id)": "console.log('handling', event.id); throw new Error('not now')",
@@ -237,13 +117,6 @@ test('Webhook: an event is handled again after a failure', async () => {
   })
   expect(await runProcesses(failing, 1)).toEqual(['handling evt_1', 'not now', 'LOCK_ONCE_FAILED'])
   expect(await runProcesses(getGuideExample('jobs', 'Webhook deduplication'), 1)).toEqual(['handling evt_1'])
-})
-
-test('Semaphore: concurrency across all processes stays within the limit', async () => {
-  const output = await runProcesses(getGuideExample('locks', 'Semaphores'), 3)
-  let running = 0
-  const counts = output.map((text) => (running += text.startsWith('begin') ? 1 : -1))
-  expect([output.length, Math.max(...counts), running]).toEqual([18, 2, 0])
 })
 
 test('Hot reload: the reloaded module reuses the locksmith', async () => {

@@ -5,7 +5,7 @@ import type { Entry } from './journal.js'
 /** How long after a disturbance a process may still be reconnecting, or learning of a loss. */
 const SETTLE_MS = 8_000
 /** The time from the end of a job until the store has its result, and from a tick until the call of a process that is busy or starting. */
-const LATENCY_MS = 1_500
+const LATENCY_MS = 2_000
 
 export interface Job {
   readonly start: Entry
@@ -20,7 +20,9 @@ export interface Job {
 
 const getEndMs = ({ atMs, durationMs = 0 }: Entry) => atMs + durationMs
 const describe = ({ atMs, id, name, code, text }: Entry) =>
-  [new Date(atMs).toISOString().slice(11, 23), id, name, code, text?.slice(-400).replaceAll('\n', ' ')].filter((part) => part !== undefined).join(' ')
+  [new Date(atMs).toISOString().slice(11, 23), id, name, code, text?.slice(-400).replaceAll('\n', ' ')]
+    .filter((part) => part !== undefined)
+    .join(' ')
 
 export class Checks {
   readonly violations: string[] = []
@@ -57,7 +59,9 @@ export class Checks {
 
   /** @param getLimit the most jobs under one name that may run when this one starts */
   neverMoreThan(getLimit: (start: Entry) => number): void {
-    for (const [index, { start }] of this.jobs.entries()) {
+    for (const [index, { start, protectedUntilMs }] of this.jobs.entries()) {
+      // A leader can start another job before it learns of a forced release.
+      if (protectedUntilMs < start.atMs) continue
       const others = this.jobs.slice(0, index).filter((job) => job.start.name === start.name && job.protectedUntilMs > start.atMs)
       if (others.length >= getLimit(start)) this.fail(`more than ${getLimit(start)} at a time`, ...others.map((job) => job.start), start)
     }

@@ -26,7 +26,7 @@ export class CostMonitor {
 
   start(): void {
     this.running = (async () => {
-      while (!this.stopping.signal.aborted) await Promise.all([this.sample(), delay(1_000)])
+      while (!this.stopping.signal.aborted) await Promise.all([this.sample(), delay(2_000)])
     })()
   }
 

@@ -15,24 +15,28 @@ import { startPgBouncer } from '../support/servers/pgbouncer.js'
 import { withReservedPort } from '../support/servers/ports.js'
 import { PostgresProxy } from '../support/servers/postgres-proxy.js'
 import { PostgresServer } from '../support/servers/postgres-server.js'
-import { MongodbServer, MysqlServer } from '../support/servers/record-servers.js'
+import { MongodbServer, MysqlServer, type RecordServerName } from '../support/servers/record-servers.js'
 import { until } from '../support/util/until.js'
 import type { Disturbance } from './disturbances.js'
 import { type FleetSettings, TTL_MS } from './fleet.js'
 
 export interface Deployment extends Partial<blocks.BlockableServer> {
   readonly store: FleetSettings['store']
-  readonly isQuorum?: true
   /** A process that is paused during a write blocks all others, and a paused holder keeps its lock. */
   readonly pauseIsOutage?: true
   /** Crashes the server, and starts it with its data. */
   restart?(): Promise<unknown>
   readonly procedures: Readonly<Record<string, Disturbance>>
-  /** For a variant of a store: the only general disturbances that it gets. */
-  readonly only?: readonly string[]
+  /** Default: all but the second version of Express. */
+  readonly recipes?: readonly string[]
+  /** The general disturbances that a variant of a store gets. Default: all. */
+  readonly disturbances?: readonly string[]
+  /** A warning that the store's page describes for this setup. */
+  readonly expectedWarning?: string
   close(): Promise<unknown>
 }
 
+const FAILOVER_RECIPES = ['scheduled', 'webhooks', 'leader', 'semaphore']
 const QUARANTINE_MS = 31_000
 
 const startRedisServer = (args: readonly string[] = []) => withReservedPort((port) => startRedis({ port, args }))
@@ -44,19 +48,123 @@ async function restart(server: { stop(): Promise<void>; start(): Promise<void> }
   await server.start()
 }
 
-/** Longest first, so that the runs end at about the same time. */
+/** The driver needs so much CPU time that two cores can run only half of the recipes at once. */
+async function deployMongodb(dir: string, name: RecordServerName, recipes: readonly string[]): Promise<Deployment> {
+  const [server, tools] = await Promise.all([MongodbServer.startNew(name), installConda('mongo-tools=100.11.0')])
+  const elect = () => server.command({ replSetStepDown: 2, force: true }).then(() => waitForPrimary([server]))
+  return {
+    ...blocks.toBlockableMongodb(server),
+    store: { url: server.url() },
+    recipes,
+    restart: () => restart(server).then(() => waitForPrimary([server])),
+    procedures: {
+      dump: () => run(dir, join(tools, 'mongodump'), `--uri=${server.url()}`, '--excludeCollection=halocksmith'),
+      ...(name === 'mongodb-replica-set' && { election: ({ outage }) => outage(elect) }),
+    },
+    close: () => server.dispose(),
+  }
+}
+
+/** Two run at a time, in this order, which pairs MongoDB with the variants that need little CPU time. */
 export const DEPLOYMENTS: Readonly<Record<string, (dir: string) => Promise<Deployment>>> = {
-  async mongodb(dir) {
-    const [server, tools] = await Promise.all([MongodbServer.startNew('mongodb-replica-set'), installConda('mongo-tools=100.11.0')])
+  mongodb: (dir) =>
+    deployMongodb(dir, 'mongodb-replica-set', ['scheduled', 'token', 'leader', 'semaphore', 'migration', 'fastify', 'nestjs']),
+
+  async 'redis-quorum'() {
+    const servers = await Promise.all([1, 2, 3].map(() => startRedisServer()))
     return {
-      ...blocks.toBlockableMongodb(server),
-      store: { url: server.url() },
-      restart: () => restart(server).then(() => waitForPrimary([server])),
+      store: { nodes: toNodes(servers) },
+      recipes: ['leader', 'slow-leader', 'shutdown', 'express-4'],
+      disturbances: ['kill', 'deploy'],
       procedures: {
-        dump: () => run(dir, join(tools, 'mongodump'), `--uri=${server.url()}`, '--excludeCollection=halocksmith'),
-        election: ({ outage }) => outage(() => server.command({ replSetStepDown: 2, force: true }).then(() => waitForPrimary([server]))),
+        // This is also how a server is replaced.
+        async 'rolling-restart'() {
+          for (const server of servers.slice(0, 2)) {
+            await server.restart()
+            await delay(QUARANTINE_MS + TTL_MS)
+          }
+        },
+        async 'add-server'({ fleets }) {
+          servers.push(await startRedisServer())
+          for (const fleet of fleets) fleet.settings = { ...fleet.settings, store: { nodes: toNodes(servers) } }
+          await Promise.all(fleets.map((fleet) => fleet.deploy()))
+          await delay(QUARANTINE_MS + TTL_MS)
+        },
       },
-      close: () => server.dispose(),
+      close: () => stopAll(servers),
+    }
+  },
+
+  'mongodb-standalone': (dir) =>
+    deployMongodb(dir, 'mongodb-standalone', ['crontab', 'webhooks', 'slow-leader', 'shutdown', 'express-5', 'queue']),
+
+  async 'postgres-pgbouncer'() {
+    const server = await PostgresServer.startNew({ settings: { max_connections: 200 } })
+    const bouncer = await startPgBouncer(server)
+    return {
+      ...blocks.toBlockablePostgres(server),
+      store: { url: server.url({ port: bouncer.port }) },
+      recipes: ['crontab', 'webhooks', 'leader', 'semaphore'],
+      disturbances: ['block'],
+      expectedWarning: 'NO_WAKE_UP',
+      procedures: {},
+      close: () => bouncer.close().then(() => server.dispose()),
+    }
+  },
+
+  async 'postgres-standby'() {
+    const servers = [await PostgresServer.startNew()]
+    const getPrimary = () => servers.at(-1) as PostgresServer
+    const proxy = await PostgresProxy.listen(getPrimary().port)
+    return {
+      store: { url: getPrimary().url({ port: proxy.port }) },
+      recipes: FAILOVER_RECIPES,
+      disturbances: [],
+      procedures: {
+        failover: ({ outage }) =>
+          outage(async () => {
+            const standby = await getPrimary().startReplica({ synchronous: true })
+            await getPrimary().stop()
+            servers.push(standby)
+            await standby.promote()
+            await standby.query("ALTER SYSTEM SET synchronous_standby_names = ''")
+            await standby.query('SELECT pg_reload_conf()')
+            proxy.routeTo(standby.port)
+          }),
+      },
+      close: () => Promise.all([proxy.close(), ...servers.map((server) => server.dispose())]),
+    }
+  },
+
+  async 'redis-replicas'() {
+    const servers = await Promise.all([1, 2, 3].map(() => startRedisServer()))
+    const follow = (replica: RedisServer, { host, port }: RedisServer) => replica.command('REPLICAOF', host, port)
+    const getOffset = async (server: RedisServer) => /master_repl_offset:(\d+)/.exec(`${await server.command('INFO', 'replication')}`)?.[1]
+    const isLinked = async (replica: RedisServer) => `${await replica.command('INFO', 'replication')}`.includes('master_link_status:up')
+    const attachReplicas = async () => {
+      for (const replica of servers.slice(1)) await follow(replica, servers[0] as RedisServer)
+      for (const replica of servers.slice(1)) await until(() => isLinked(replica), { timeoutMs: 30_000 })
+    }
+    await attachReplicas()
+    return {
+      store: { nodes: toNodes(servers) },
+      recipes: FAILOVER_RECIPES,
+      disturbances: [],
+      procedures: {
+        promotion: ({ outage }) =>
+          outage(async () => {
+            const [primary, successor] = servers as [RedisServer, RedisServer]
+            // A planned promotion loses no lock.
+            await primary.command('CLIENT', 'PAUSE', 60_000, 'WRITE')
+            await until(async () => (await getOffset(primary)) === (await getOffset(successor)))
+            await primary.kill()
+            await successor.command('REPLICAOF', 'NO', 'ONE')
+            await primary.restart({ args: ['--replicaof', successor.host, `${successor.port}`] })
+            servers.push(servers.shift() as RedisServer)
+            await attachReplicas()
+          }),
+      },
+      close: () => stopAll(servers),
     }
   },
 
@@ -122,97 +230,6 @@ export const DEPLOYMENTS: Readonly<Record<string, (dir: string) => Promise<Deplo
       // Files of processes that exit meanwhile disappear.
       procedures: { copy: () => run(dir, 'sh', '-c', `cp -RP locks copy-${++copyCount}; test -f copy-${copyCount}/locks.db`) },
       close: async () => {},
-    }
-  },
-
-  async 'redis-quorum'() {
-    const servers = await Promise.all([1, 2, 3].map(() => startRedisServer()))
-    return {
-      store: { nodes: toNodes(servers) },
-      isQuorum: true,
-      only: ['kill'],
-      procedures: {
-        // This is also how a server is replaced.
-        async 'rolling-restart'() {
-          for (const server of servers.slice(0, 3)) {
-            await server.restart()
-            await delay(QUARANTINE_MS + TTL_MS)
-          }
-        },
-        async 'add-server'({ fleets }) {
-          servers.push(await startRedisServer())
-          for (const fleet of fleets) fleet.settings = { ...fleet.settings, store: { nodes: toNodes(servers) } }
-          await Promise.all(fleets.map((fleet) => fleet.deploy()))
-          await delay(QUARANTINE_MS + TTL_MS)
-        },
-      },
-      close: () => stopAll(servers),
-    }
-  },
-
-  async 'postgres-pgbouncer'() {
-    const server = await PostgresServer.startNew({ settings: { max_connections: 200 } })
-    const bouncer = await startPgBouncer(server)
-    return {
-      ...blocks.toBlockablePostgres(server),
-      store: { url: server.url({ port: bouncer.port }) },
-      only: ['block'],
-      procedures: {},
-      close: () => bouncer.close().then(() => server.dispose()),
-    }
-  },
-
-  async 'postgres-standby'() {
-    const servers = [await PostgresServer.startNew()]
-    const getPrimary = () => servers.at(-1) as PostgresServer
-    const proxy = await PostgresProxy.listen(getPrimary().port)
-    return {
-      store: { url: getPrimary().url({ port: proxy.port }) },
-      only: [],
-      procedures: {
-        failover: ({ outage }) =>
-          outage(async () => {
-            const standby = await getPrimary().startReplica({ synchronous: true })
-            await getPrimary().stop()
-            servers.push(standby)
-            await standby.promote()
-            await standby.query("ALTER SYSTEM SET synchronous_standby_names = ''")
-            await standby.query('SELECT pg_reload_conf()')
-            proxy.routeTo(standby.port)
-          }),
-      },
-      close: () => Promise.all([proxy.close(), ...servers.map((server) => server.dispose())]),
-    }
-  },
-
-  async 'redis-replicas'() {
-    const servers = await Promise.all([1, 2, 3].map(() => startRedisServer()))
-    const follow = (replica: RedisServer, { host, port }: RedisServer) => replica.command('REPLICAOF', host, port)
-    const getOffset = async (server: RedisServer) => /master_repl_offset:(\d+)/.exec(`${await server.command('INFO', 'replication')}`)?.[1]
-    const isLinked = async (replica: RedisServer) => `${await replica.command('INFO', 'replication')}`.includes('master_link_status:up')
-    const attachReplicas = async () => {
-      for (const replica of servers.slice(1)) await follow(replica, servers[0] as RedisServer)
-      for (const replica of servers.slice(1)) await until(() => isLinked(replica), { timeoutMs: 30_000 })
-    }
-    await attachReplicas()
-    return {
-      store: { nodes: toNodes(servers) },
-      only: [],
-      procedures: {
-        promotion: ({ outage }) =>
-          outage(async () => {
-            const [primary, successor] = servers as [RedisServer, RedisServer]
-            // A planned promotion loses no lock.
-            await primary.command('CLIENT', 'PAUSE', 60_000, 'WRITE')
-            await until(async () => (await getOffset(primary)) === (await getOffset(successor)))
-            await primary.kill()
-            await successor.command('REPLICAOF', 'NO', 'ONE')
-            await primary.restart({ args: ['--replicaof', successor.host, `${successor.port}`] })
-            servers.push(servers.shift() as RedisServer)
-            await attachReplicas()
-          }),
-      },
-      close: () => stopAll(servers),
     }
   },
 }

@@ -2,26 +2,31 @@
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { appendFileSync, mkdirSync, writeFileSync } from 'node:fs'
+import { appendFileSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { freePort } from '../../scripts/redis-server.mjs'
-import type { LocksmithOptions } from '../../src/index.js'
+import { createLocksmith, type LocksmithOptions } from '../../src/index.js'
+import { MemoryStore } from '../../src/memory.js'
 import { userEnv } from '../package/run.js'
 import type { Random } from '../support/util/random.mjs'
 import { until } from '../support/util/until.js'
 import { Journal } from './journal.js'
 import type { Recipe } from './recipes.js'
 
-export const TTL_MS = 6_000
-export const FLEET_SIZE = 3
+export const TTL_MS = 8_000
+const FLEET_SIZE = 3
 /** What docs/frameworks.md tells users to configure in their process manager. */
 const KILL_TIMEOUT_MS = 15_000
 const PRELOAD = new URL('instance.mjs', import.meta.url).href
 
+/** Dozens of processes that start together would starve those that hold locks. */
+const startSlots = createLocksmith({ store: new MemoryStore(), onWarning() {} }).semaphore('start', 2)
+
 export interface Instance {
   readonly id: string
   readonly port: number
+  readonly project: string
   readonly child: ChildProcess
   readonly exited: Promise<unknown>
   isStopping: boolean
@@ -45,10 +50,9 @@ export class Fleet {
   private background: Promise<unknown> | undefined
   private instanceCount = 0
 
-  /** @param project where new processes start */
   constructor(
     readonly recipe: Recipe,
-    public project: string,
+    private readonly project: string,
     public settings: FleetSettings,
   ) {
     mkdirSync(settings.dir, { recursive: true })
@@ -64,33 +68,47 @@ export class Fleet {
     return this.recipe.tickMs === undefined
   }
 
-  async start(): Promise<void> {
-    if (this.isService) await Promise.all(Array.from({ length: FLEET_SIZE }, () => this.startService()))
+  /** @param previous a project with the latest release. The fleet then starts in the middle of a rolling upgrade from it */
+  async start(previous?: string): Promise<void> {
+    if (this.isService) {
+      if (previous !== undefined) writeFileSync(join(this.settings.dir, 'upgrading'), '')
+      await Promise.all(Array.from({ length: FLEET_SIZE }, (_, i) => this.startService(i === 0 ? previous : undefined)))
+    }
     this.background = this.isService ? this.recipe.sendTraffic?.(this, this.closing.signal) : this.runScripts()
   }
 
+  async finishUpgrade(): Promise<void> {
+    for (const instance of [...this.instances]) if (instance.project !== this.project) await this.replace(instance)
+    rmSync(join(this.settings.dir, 'upgrading'), { force: true })
+  }
+
   /** Resolves when the process handles signals. It is started again if it exits by itself. */
-  async startService(): Promise<void> {
-    const instance = await this.spawn(this.recipe.command)
+  async startService(project?: string): Promise<void> {
+    await startSlots.using(() => this.spawnService(project))
+  }
+
+  private async spawnService(project: string | undefined): Promise<void> {
+    if (this.closing.signal.aborted) return
+    const instance = await this.spawn(this.recipe.command, project)
     void instance.exited.then(async () => {
       await delay(500)
-      if (!instance.isStopping && !this.closing.signal.aborted) await this.startService()
+      if (!instance.isStopping) await this.startService()
     })
     await this.waitUntilReady(instance)
   }
 
   /** @param command a line for `sh` */
-  async spawn(command = 'exec node main.mjs'): Promise<Instance> {
+  async spawn(command = 'exec node main.mjs', project = this.project): Promise<Instance> {
     const { dir, random, store, env } = this.settings
     const [id, port] = [`${this.recipe.name}-${++this.instanceCount}`, await freePort()]
     const options = { ...store, prefix: this.prefix, ttlMs: TTL_MS }
     const child = spawn('sh', ['-c', command], {
-      cwd: join(this.project, this.recipe.name),
+      cwd: join(project, this.recipe.name),
       detached: true,
       env: {
         ...userEnv(),
         ...env,
-        PATH: `${join(this.project, 'node_modules/.bin')}:${process.env.PATH}`,
+        PATH: `${join(project, 'node_modules/.bin')}:${process.env.PATH}`,
         NODE_ENV: 'production',
         NODE_OPTIONS: `--import=${PRELOAD}`,
         HALOCKSMITH_URL: store.url,
@@ -107,7 +125,7 @@ export class Fleet {
       const hasFinished = signal === 'SIGTERM' && this.journal.read().some((entry) => entry.type === 'finished' && entry.id === id)
       this.journal.write('exit', { id, code: hasFinished ? 0 : (code ?? signal), text: output.slice(-3_000) })
     })
-    const instance = { id, port, child, exited, isStopping: false }
+    const instance = { id, port, project, child, exited, isStopping: false }
     this.instances.add(instance)
     return instance
   }
@@ -184,7 +202,7 @@ export class Fleet {
   private async waitUntilReady(instance: Instance): Promise<void> {
     const isReady = () =>
       !this.instances.has(instance) || this.journal.read().some(({ type, id }) => type === 'ready' && id === instance.id)
-    await until(isReady, { description: `${instance.id} handles signals`, timeoutMs: 60_000, intervalMs: 200 })
+    await until(isReady, { description: `${instance.id} handles signals`, timeoutMs: 60_000, intervalMs: 50 })
   }
 
   private async runScripts(): Promise<void> {

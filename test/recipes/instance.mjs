@@ -9,7 +9,7 @@ import { appendFileSync, existsSync } from 'node:fs'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Random } from '../support/util/random.mjs'
 
-/** @type {{ id: string, dir: string, seed: number, options: { ttlMs: number }, port: number, limit: number }} */
+/** @type {{ id: string, dir: string, seed: number, options: { ttlMs: number, nodes?: string[] }, port: number, limit: number }} */
 const settings = JSON.parse(`${process.env.FLEET}`)
 const random = new Random(settings.seed)
 let jobCount = 0
@@ -37,23 +37,24 @@ const RESULTS = [() => undefined, () => 'done', () => Buffer.alloc(600_000), () 
  * One job under the lock `name`.
  *
  * @param {string} name
- * @param {{ locksmith?: import('../../src/index.js').Locksmith, signal?: AbortSignal, maxBlockMs?: number, note?: string }} [options]
+ * @param {{ locksmith?: import('../../src/index.js').Locksmith, signal?: AbortSignal, maxBlockMs?: number, failureRate?: number, note?: string }} [options]
  */
-async function work(name, { locksmith, signal, maxBlockMs = 500, note } = {}) {
+async function work(name, { locksmith, signal, maxBlockMs = 500, failureRate = 0.08, note } = {}) {
   const job = `${settings.id}.${++jobCount}`
   const sleep = (/** @type {number} */ durationMs) => delay(durationMs, undefined, { signal })
   const kind = random.next()
   record('start', { job, name, note })
   try {
-    await sleep(random.intInRange(kind < 0.15 ? [1_000, 2_500] : [100, 500]))
+    await sleep(random.intInRange(kind < 0.15 ? [1_000, 2_500] : [300, 900]))
     if (kind > 0.9) blockEventLoop(random.intInRange([100, maxBlockMs]))
     // A job that a deploy hits is the worst case: it outlasts the two seconds of close(), and needs another lock.
     const isStopping = existsSync(`${settings.dir}/stopping-${settings.id}`)
     if (isStopping) await sleep(2_200)
     const second = isStopping ? random.next() / 3 : random.next()
-    if (second < 1 / 6) await locksmith?.using('second', () => delay(20))
+    // A quorum has no once().
+    if (second < (settings.options.nodes ? 1 / 3 : 1 / 6)) await locksmith?.using('second', () => delay(20))
     else if (second < 1 / 3) await locksmith?.once('second', () => delay(20))
-    if (random.next() < 0.08) throw new Error('planned failure')
+    if (random.next() < failureRate) throw new Error('planned failure')
   } catch (error) {
     const { message } = /** @type {Error} */ (error)
     record('end', { job, outcome: message === 'planned failure' ? 'failed' : 'cut off', text: message })

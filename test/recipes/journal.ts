@@ -23,6 +23,8 @@ export interface Entry {
 
 export class Journal {
   private readonly file: string
+  private readonly entries: Entry[] = []
+  private readLength = 0
 
   constructor(dir: string) {
     this.file = `${dir}/journal`
@@ -39,10 +41,14 @@ export class Journal {
     return work().finally(() => this.write(type, { ...fields, atMs, durationMs: Date.now() - atMs }))
   }
 
-  read(): Entry[] {
+  /** Returns the entries in the order in which they were written. */
+  read(): readonly Entry[] {
+    const bytes = readFileSync(this.file)
     // The last line may be incomplete.
-    const lines = readFileSync(this.file, 'utf8').split('\n').slice(0, -1)
-    return lines.map((line) => JSON.parse(line) as Entry).sort((a, b) => a.atMs - b.atMs)
+    const length = bytes.lastIndexOf('\n') + 1
+    for (const line of bytes.toString('utf8', this.readLength, length).split('\n').slice(0, -1)) this.entries.push(JSON.parse(line))
+    this.readLength = length
+    return this.entries
   }
 
   /** Returns the start of each job that has not ended, in a process that has not exited. */

@@ -12,7 +12,7 @@ export async function sendRequests(fleet: Fleet, signal: AbortSignal): Promise<v
     const instance = random.pick([...fleet.instances].filter(({ isStopping }) => !isStopping))
     const timeoutMs = random.next() < IMPATIENT_SHARE ? 80 : 20_000
     if (instance !== undefined) void send(fleet, instance, random.intInRange([1, 3]), timeoutMs)
-    await delay(200)
+    await delay(400)
   }
 }
 

@@ -20,8 +20,6 @@ export interface Recipe {
   readonly packages?: readonly string[]
   /** The `Locksmith` instances in one process, including that of `renewInThread`. Default: 1. */
   readonly locksmithCount?: number
-  /** Uses `once()` or a semaphore, which a quorum lacks. */
-  readonly needsOneServer?: true
   /** The page limits the time of a shutdown, also in an outage. */
   readonly limitsShutdown?: true
   sendTraffic?(fleet: Fleet, signal: AbortSignal): Promise<void>
@@ -32,9 +30,10 @@ export interface Recipe {
 
 /** Stands for the day of a nightly job. */
 const INTERVAL_MS = 4_000
-export const CRON_INTERVAL_MS = 10_000
+export const CRON_INTERVAL_MS = 15_000
 const TOKEN_KEEP_MS = 4_000
-const WORK_WITH_SIGNAL = '{ locksmith, signal: lock.signal }'
+/** A failure ends these processes, and starting one costs more than anything else here. */
+const RARE_FAILURES = 'locksmith, failureRate: 0.015'
 
 function checkExclusive(checks: Checks): void {
   checks.neverMoreThan(() => 1)
@@ -59,7 +58,6 @@ function createHttpRecipe(name: string, heading: string, pinned: string): Recipe
 export const RECIPES: readonly Recipe[] = [
   {
     name: 'scheduled',
-    needsOneServer: true,
     getFiles: (getExample) => ({
       'main.mjs': getExample('jobs', 'Scheduled jobs', {
         '86_400_000': `${INTERVAL_MS}`,
@@ -76,11 +74,10 @@ export const RECIPES: readonly Recipe[] = [
   },
   {
     name: 'crontab',
-    needsOneServer: true,
     tickMs: CRON_INTERVAL_MS,
     command: '. ./crontab.sh',
     getFiles(getExample) {
-      const interval = `--prefix crontab: --ttl 4s --grace 1s --every ${CRON_INTERVAL_MS / 1_000}s`
+      const interval = `--prefix crontab: --ttl 6s --grace 1s --every ${CRON_INTERVAL_MS / 1_000}s`
       const crontab = getExample('cli', 'Cron job on several hosts', { '--every 24h': interval }, 'crontab')
       return {
         'crontab.sh': `exec ${/^0 3 \* \* \* (.*)$/m.exec(crontab)?.[1]}`,
@@ -97,19 +94,19 @@ export const RECIPES: readonly Recipe[] = [
       checks.oncePerInterval('nightly', CRON_INTERVAL_MS)
       // A process that waits through an outage reports it.
       for (const exit of checks.select('exit')) {
-        if (exit.code === 0 && exit.text !== '' && !checks.wasDisturbedSince(exit, 70_000)) checks.fail('cron would send mail', exit)
+        if (exit.code === 0 && !/^(cleared|no cached|$)/.test(`${exit.text}`) && !checks.wasDisturbedSince(exit, 70_000))
+          checks.fail('cron would send mail', exit)
       }
     },
     isExpected: (entry, checks) => entry.code === 75 && checks.isDisturbed(entry),
   },
   {
     name: 'token',
-    needsOneServer: true,
     getFiles: (getExample) => ({
       'main.mjs': getExample('jobs', 'Token refresh', {
         "console.log('requesting a token')": `const note = randomUUID()\n await fleet.work('api-token', { locksmith, note })`,
         'randomUUID(), expires_in: 3_600': `note, expires_in: ${60 + TOKEN_KEEP_MS / 1_000}`,
-        "const token = await getToken()\nconsole.log('token', token.access_token)": `await fleet.repeat(500, async () => {
+        "const token = await getToken()\nconsole.log('token', token.access_token)": `await fleet.repeat(1_000, async () => {
           const token = await getToken()
           fleet.record('used', { note: token.access_token })
           if (token.access_token > '5') return // The provider has revoked the other tokens.
@@ -131,13 +128,12 @@ export const RECIPES: readonly Recipe[] = [
   },
   {
     name: 'webhooks',
-    needsOneServer: true,
     getFiles: (getExample) => ({
       'main.mjs': getExample('jobs', 'Webhook deduplication', {
         "console.log('handling', event.id)": 'return fleet.work(`webhook:${event.id}`, { locksmith })',
         // Every instance receives each event twice.
         "await Promise.all([onWebhook({ id: 'evt_1' }), onWebhook({ id: 'evt_1' })])":
-          'await fleet.repeat(700, (tick) => onWebhook({ id: tick >> 1 }))',
+          'await fleet.repeat(1_000, (tick) => onWebhook({ id: Math.floor(tick / 2) }))',
       }),
     }),
     check(checks) {
@@ -150,7 +146,7 @@ export const RECIPES: readonly Recipe[] = [
     limitsShutdown: true,
     getFiles: (getExample) => ({
       'main.mjs': getExample('jobs', 'Leader election', {
-        "console.log('leading')": `await fleet.work('leader', ${WORK_WITH_SIGNAL})`,
+        "console.log('leading')": `await fleet.work('leader', { ${RARE_FAILURES}, signal: lock.signal })`,
         '1_000': '10',
       }),
     }),
@@ -162,7 +158,7 @@ export const RECIPES: readonly Recipe[] = [
     getFiles: (getExample) => ({
       'main.mjs': getExample('jobs', 'Slow shutdown', {
         "console.log('batch started')": '',
-        'delay(5_000)': "fleet.work('leader', { locksmith })",
+        'delay(5_000)': `fleet.work('leader', { ${RARE_FAILURES} })`,
         "console.log('batch finished')": '',
       }),
     }),
@@ -170,12 +166,11 @@ export const RECIPES: readonly Recipe[] = [
   },
   {
     name: 'semaphore',
-    needsOneServer: true,
     getFiles: (getExample) => ({
       'main.mjs': getExample('locks', 'Semaphores', {
         "'encoders', 2": "'encoders', fleet.limit",
         "console.log('begin', file)\n  await delay(100)\n  console.log('end', file)": "return fleet.work('encoders', { locksmith })",
-        "await Promise.all(['a.mov', 'b.mov', 'c.mov'].map((file) => ": 'await (fleet.repeat(1_000, (file) => ',
+        "await Promise.all(['a.mov', 'b.mov', 'c.mov'].map((file) => ": 'await (fleet.repeat(2_000, (file) => ',
       }),
     }),
     check(checks) {
@@ -187,7 +182,7 @@ export const RECIPES: readonly Recipe[] = [
   {
     name: 'migration',
     locksmithCount: 2,
-    tickMs: CRON_INTERVAL_MS,
+    tickMs: 20_000,
     getFiles: (getExample) => ({
       // Migration tools are often run with execSync(), which here can outlast the lease.
       'main.mjs': getExample('locks', 'Database migrations', {
@@ -195,6 +190,7 @@ export const RECIPES: readonly Recipe[] = [
       }),
     }),
     check: checkExclusive,
+    isExpected: ({ code, text }) => code === 'NO_EFFECT' && /SQLite/.test(`${text}`),
   },
   {
     name: 'shutdown',
@@ -203,7 +199,7 @@ export const RECIPES: readonly Recipe[] = [
       'main.mjs': getExample('frameworks', 'Graceful shutdown', {
         "['first', 'second', 'third']": 'fleet.countForever()',
         "console.log(job, 'started')": '',
-        'delay(500, undefined, { signal: lock.signal })': `fleet.work('jobs', ${WORK_WITH_SIGNAL})`,
+        'delay(500, undefined, { signal: lock.signal })': `fleet.work('jobs', { ${RARE_FAILURES}, signal: lock.signal })`,
         "console.log(job, 'finished')": '',
       }),
     }),
@@ -238,7 +234,6 @@ export const RECIPES: readonly Recipe[] = [
   {
     name: 'queue',
     locksmithCount: 2,
-    needsOneServer: true,
     packages: ['bullmq', 'node-cron'],
     getFiles: (getExample) => ({
       'main.mjs': "await Promise.all([import('./worker.mjs'), import('./scheduler.mjs')])",
@@ -251,7 +246,7 @@ export const RECIPES: readonly Recipe[] = [
       }),
       'scheduler.mjs': getExample('jobs', 'Scheduling with node-cron', {
         'await queue.addBulk': "await fleet.work('cron:exports', { locksmith })\n  await queue.addBulk",
-        "['ann', 'bob']": "['ann', 'ann', 'ann', 'ann', 'ann', 'bob']",
+        "['ann', 'bob']": "['ann', 'ann', 'ann', 'ann', 'bob']",
         '86_400_000': `${INTERVAL_MS}`,
         '0 3 * * *': `*/${INTERVAL_MS / 1_000} * * * * *`,
         'console.error(error)': 'fleet.recordError(error)',

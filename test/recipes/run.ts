@@ -1,6 +1,6 @@
 /** Runs all fleets on one store, disturbs them, and checks their journals. */
 
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { startRedis } from '../../scripts/redis-server.mjs'
 import { Random } from '../support/util/random.mjs'
@@ -36,13 +36,13 @@ export async function runFleets(store: string, projects: Projects, options: RunO
   const startedMs = Date.now()
   const [deployment, queueServer] = await Promise.all([(DEPLOYMENTS[store] as (dir: string) => Promise<Deployment>)(dir), startRedis()])
   const random = new Random(options.seed + Object.keys(DEPLOYMENTS).indexOf(store))
-  const upgrades = deployment.only === undefined && options.isSelected('upgrade')
+  const isIncluded = (name: string) => deployment.disturbances?.includes(name) ?? true
   const fleets = projects.recipes
-    .filter(({ needsOneServer }) => !(needsOneServer && deployment.isQuorum))
+    .filter(({ name }) => deployment.recipes?.includes(name) ?? name !== 'express-4')
     .map((recipe) => {
       const env = { REDIS_URL: `redis://${queueServer.host}:${queueServer.port}` }
       const settings = { dir: join(dir, recipe.name), random: new Random(random.intInRange([0, 2 ** 31])), store: deployment.store, env }
-      return new Fleet(recipe, upgrades ? projects.previous : projects.current, settings)
+      return new Fleet(recipe, projects.current, settings)
     })
   const cost = new CostMonitor(deployment, fleets)
   const scene: Scene = {
@@ -64,12 +64,12 @@ export async function runFleets(store: string, projects: Projects, options: RunO
   }
   const violations: string[] = []
   try {
-    for (const { settings } of upgrades ? fleets : []) writeFileSync(join(settings.dir, 'upgrading'), '')
-    for (const fleet of fleets) await fleet.start()
+    const upgrades = isIncluded('upgrade') && options.isSelected('upgrade')
+    await Promise.all(fleets.map((fleet) => fleet.start(upgrades ? projects.previous : undefined)))
     await waitForProgress(fleets, 'the start')
     cost.start()
-    if (upgrades) await disturb(scene, 'upgrade', upgrade)
-    const general = Object.entries(DISTURBANCES).filter(([name]) => deployment.only?.includes(name) ?? true)
+    if (upgrades) await disturb(scene, 'upgrade', () => Promise.all(fleets.map((fleet) => fleet.finishUpgrade())))
+    const general = Object.entries(DISTURBANCES).filter(([name]) => isIncluded(name))
     const all = [...general, ...Object.entries(deployment.procedures)].filter(([name]) => options.isSelected(name))
     do for (const [name, disturbance] of random.shuffle(all)) await disturb(scene, name, disturbance)
     while (all.length > 0 && Date.now() < startedMs + options.minDurationMs)
@@ -80,7 +80,7 @@ export async function runFleets(store: string, projects: Projects, options: RunO
     await Promise.all(fleets.map((fleet) => fleet.close()))
     await Promise.all([deployment.close(), queueServer.stop()])
   }
-  const checked = fleets.map(check)
+  const checked = fleets.map((fleet) => check(fleet, deployment))
   const jobCount = checked.reduce((sum, { jobs }) => sum + jobs.length, 0)
   const processCount = fleets.reduce((sum, { exitTimesMs }) => sum + exitTimesMs.length, 0)
   return {
@@ -91,13 +91,6 @@ export async function runFleets(store: string, projects: Projects, options: RunO
       ...checked.flatMap((checks, i) => checks.violations.map((text) => `${fleets[i]?.recipe.name}: ${text}`)),
     ],
   }
-}
-
-/** docs/upgrading.md: a rolling deploy from the latest release. */
-async function upgrade({ fleets, current }: Scene): Promise<void> {
-  for (const fleet of fleets) fleet.project = current
-  await Promise.all(fleets.map((fleet) => fleet.deploy()))
-  for (const { settings } of fleets) rmSync(join(settings.dir, 'upgrading'))
 }
 
 async function disturb(scene: Scene, name: string, disturbance: Disturbance): Promise<void> {
@@ -122,8 +115,12 @@ async function waitForProgress(fleets: readonly Fleet[], after: string): Promise
   await Promise.all(fleets.map(wait))
 }
 
-function check({ recipe, journal }: Fleet): Checks {
-  const checks = new Checks(journal.read(), TTL_MS)
+function check({ recipe, journal }: Fleet, { expectedWarning }: Deployment): Checks {
+  const entries = journal.read().filter(({ type, code }) => type !== 'warning' || code !== expectedWarning)
+  const checks = new Checks(
+    entries.sort((a, b) => a.atMs - b.atMs),
+    TTL_MS,
+  )
   recipe.check(checks)
   checks.noSurprises((entry) => recipe.isExpected?.(entry, checks) ?? false)
   return checks

@@ -13,7 +13,7 @@ import type { HoldReply, HoldRequest } from '../commands/hold.js'
 import { EXIT } from '../output/cli-result.js'
 import { printMessage } from '../output/terminal.js'
 import { createBusyResult, printGrants, reportWaiting } from '../output/wait-messages.js'
-import { muteWarning, printWarnings } from '../output/warnings.js'
+import { muteRoutineWarnings, muteWarning, printWarnings } from '../output/warnings.js'
 import { CallingProcess } from '../process/calling-process.js'
 import { Watchdog } from '../process/watchdog.js'
 import { FORWARDED_SIGNALS } from '../signals/probe.js'
@@ -28,8 +28,7 @@ const reply = (message: HoldReply): Promise<void> =>
   new Promise((resolve) => process.send?.(message, undefined, undefined, () => resolve()))
 
 async function holdLock({ args, lease, pid, options, isVerbose, isInteractive }: HoldRequest): Promise<void> {
-  // Cron would send mail for every warning about a long wait.
-  if (!isInteractive) muteWarning('WAITING')
+  if (!isInteractive) muteRoutineWarnings()
   const script = new CallingProcess(pid)
   const locksmith = createLocksmith(options)
   // Not earlier, because `hold` has printed the warnings about the options.

@@ -12,3 +12,8 @@ export function printWarnings(): () => void {
 }
 
 export const muteWarning = (code: string): unknown => muted.add(code)
+
+/** Without a terminal, cron would send mail for every long wait, and for every run behind a connection pooler. */
+export function muteRoutineWarnings(): void {
+  muted.add('WAITING').add('NO_WAKE_UP')
+}

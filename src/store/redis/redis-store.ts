@@ -148,6 +148,11 @@ export class RedisStore implements LockStore {
     return this.claim(request, `3:${fencingToken}`)
   }
 
+  /** Like a queuing `acquire`, for a caller that polls. */
+  acquireWithoutNotification(request: ClaimRequest): Promise<ClaimReply> {
+    return this.send(request.name, operations.encodeClaim(request, '1', '-'))
+  }
+
   private claim(request: ClaimRequest, queue: operations.QueueMode): Promise<ClaimReply> {
     const session = getSessionId(request.id)
     const wake = this.subscriber.getWakeCode(session, request.name)

@@ -103,7 +103,7 @@ export function noMajorityFailure(nodes: readonly { readonly label: string }[], 
   const kinds = (['conflict', 'refused'] as const).filter(
     (kind) => nodes.length - failures.filter((failure) => failure.kind === kind).length < majority,
   )
-  const message = `fewer than ${majority} of ${nodes.length} servers responded: ${reasons.join('; ')}`
+  const message = `fewer than ${majority} of ${nodes.length} servers ${replies.replyCount < majority ? 'responded' : 'agree'}: ${reasons.join('; ')}`
   return new StoreFailure(kinds[0] ?? 'unreachable', message, failures[0])
 }
 

@@ -65,8 +65,6 @@ export class QuorumAttempt {
   expiresAtMs = 0
   /** The hints received since the last request, as `<node index> <hint>`. */
   readonly hints = new Set<string>()
-  /** The nodes that did not hold the lock at the last renewal, although a majority did. */
-  readonly missingNodes = new Set<number>()
 
   constructor(readonly tally: VoteTally) {}
 }

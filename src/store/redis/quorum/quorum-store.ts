@@ -5,7 +5,7 @@
  * increasing fencing tokens.
  *
  * - `quorum-acquirer.ts` sends a claim to all nodes, and `vote-tally.ts` counts their votes
- * - `voter-admission.ts` decides which nodes may vote
+ * - `voter-admission.ts` decides which nodes may vote, and `vote-restorer.ts` restores held locks on a node that lacks them
  * - `quorum-node.ts` talks to one node, and `poll.ts` sends one request to all nodes
  */
 
@@ -28,6 +28,7 @@ import {
   type SessionListener,
   type StoreFilter,
   type StoreSnapshot,
+  VERIFY_TTL_MS,
 } from '../../store.js'
 import type { RedisClient } from '../clients/client.js'
 import { voterKey } from '../protocol/keys.js'
@@ -36,6 +37,7 @@ import { pollQuorum } from './poll.js'
 import { mergeSnapshots } from './query.js'
 import { QuorumAcquirer } from './quorum-acquirer.js'
 import { QuorumNode, type QuorumNodeOptions } from './quorum-node.js'
+import { type RenewedLock, VoteRestorer } from './vote-restorer.js'
 import { VoterAdmission } from './voter-admission.js'
 
 export interface QuorumStoreOptions extends Omit<QuorumNodeOptions, 'client' | 'label' | 'voterKey' | 'clock'> {
@@ -50,12 +52,7 @@ const LISTEN_GRACE_MS = 100
 /** How long to wait for the remaining nodes once a majority has released a lock. */
 const RELEASE_GRACE_MS = 20
 
-interface QuorumRenewal {
-  readonly name: string
-  readonly id: string
-  readonly ttlMs: number
-  readonly holder: HolderUpdate | undefined
-}
+type RenewStatus = RenewReply['status']
 
 export class QuorumStore implements LockStore {
   readonly capabilities = ALL_CAPABILITIES
@@ -66,6 +63,7 @@ export class QuorumStore implements LockStore {
   private readonly majority: number
   private readonly admission: VoterAdmission
   private readonly acquirer: QuorumAcquirer
+  private readonly restorer: VoteRestorer
   private readonly hybridClock = new HybridClock()
   private readonly listeners = new Map<string, SessionListener>()
   private readonly unwatch: (() => void)[]
@@ -91,6 +89,9 @@ export class QuorumStore implements LockStore {
       (index, { name, id, ttlMs }, isGranted) => this.releaseOnNode(index, name, id, ttlMs, { withdraw: !isGranted }),
       (failure) => this.listeners.forEach((listener) => listener.disconnected(failure, false)),
     )
+    this.restorer = new VoteRestorer(clock, this.hybridClock, (node, { name, id, ttlMs }) => {
+      void this.releaseOnNode(this.nodes.indexOf(node), name, id, ttlMs, { withdraw: true })
+    })
     this.unwatch = nodes.map(({ client }) => client.watch({ up: () => this.onUp(), down: (error) => this.onDown(error) }))
   }
 
@@ -130,8 +131,8 @@ export class QuorumStore implements LockStore {
     rejectMinReplicas(minReplicas)
     await this.admission.announceLease(ttlMs)
     const proposedUs = this.hybridClock.next()
-    const statuses: (RenewReply['status'] | undefined)[] = []
-    let decision: RenewReply['status'] | undefined
+    const statuses: (RenewStatus | undefined)[] = []
+    let decision: RenewStatus | undefined
     const attempt = this.acquirer.get(id)
     attempt?.hints.clear()
     const reply = await pollQuorum<QuorumNode, RenewReply, RenewReply>(
@@ -146,11 +147,11 @@ export class QuorumStore implements LockStore {
         statuses[index] = reply.status
         if (reply.status === 'held') {
           attempt?.tally.recordRenewal(index, holder?.fencingToken ?? 0, reply.validUntilMs)
-          attempt?.missingNodes.delete(index)
+          this.restorer.onHeld(node, id)
         } else {
           attempt?.tally.clearVote(index)
         }
-        if (decision !== undefined) this.reconcile(index, decision, reply.status, { name, id, ttlMs, holder })
+        if (decision !== undefined) this.reconcile(index, decision, statuses, { name, id, ttlMs })
         return reply
       },
       (replies) => {
@@ -161,7 +162,7 @@ export class QuorumStore implements LockStore {
       },
     )
     decision = reply.status
-    for (const [index, status] of statuses.entries()) this.reconcile(index, decision, status, { name, id, ttlMs, holder })
+    for (const index of statuses.keys()) this.reconcile(index, decision, statuses, { name, id, ttlMs })
     if (decision === 'lost') this.acquirer.end(id)
     else if (attempt !== undefined) this.acquirer.touch(attempt)
     return reply
@@ -247,34 +248,12 @@ export class QuorumStore implements LockStore {
   }
 
   /** After a renewal: if a node disagrees with the majority, acquires or releases the lock on that node. */
-  private reconcile(index: number, decision: RenewReply['status'], status: RenewReply['status'] | undefined, renewal: QuorumRenewal): void {
-    if (status === undefined || status === decision) return
-    const { name, id, ttlMs, holder } = renewal
-    if (decision === 'lost') return void this.releaseOnNode(index, name, id, ttlMs, {})
-    const attempt = this.acquirer.get(id)
+  private reconcile(index: number, decision: RenewStatus, statuses: readonly (RenewStatus | undefined)[], lock: RenewedLock): void {
+    if (statuses[index] === undefined || statuses[index] === decision) return
+    if (decision === 'lost') return void this.releaseOnNode(index, lock.name, lock.id, lock.ttlMs, {})
     // A renewal for 1 ms only checks the lock, and must not acquire it.
-    if (attempt?.reportedGrant === undefined || ttlMs === 1) return
-    // Wait for a second consecutive miss: another process may have restored the lock and may be releasing it right now.
-    if (!attempt.missingNodes.has(index)) return void attempt.missingNodes.add(index)
-    const { request, ticket } = attempt.tally
-    this.acquireOnNode(index, { ...request, ttlMs, ticket, queue: false, info: holder?.info ?? request.info })
-  }
-
-  /** Acquires a lock that is held on a majority on one more node, if it is free there. */
-  private acquireOnNode(index: number, request: ClaimRequest): void {
-    const { id, name, ttlMs } = request
-    const cancel = (isGranted: boolean) => void this.releaseOnNode(index, name, id, ttlMs, { withdraw: !isGranted })
-    const node = this.nodes[index] as QuorumNode
-    const acquiring = node.request(this.hybridClock.next(), (store) => store.acquire(request))
-    acquiring.then(
-      (reply) => {
-        if (reply.status !== 'granted') return
-        const attempt = this.acquirer.get(id)
-        if (attempt === undefined) cancel(true)
-        else attempt.tally.recordReply(index, reply, 0)
-      },
-      () => this.acquirer.get(id) === undefined && cancel(false),
-    )
+    if (lock.ttlMs > VERIFY_TTL_MS)
+      this.restorer.onMissing(this.nodes[index] as QuorumNode, this.nodes[statuses.indexOf('held')] as QuorumNode, lock)
   }
 
   /** Releases or cancels a claim on one node in the background. Retries until the node replies or the lease has expired. */
