@@ -4,6 +4,7 @@ import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import type { PostgresDriver } from '../../../../src/store/postgres/drivers/driver-connection.js'
 import { createDriverForClient } from '../../../../src/store/postgres/drivers/drivers.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
+import { useCli } from '../../../support/processes/cli.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { skipAhead } from '../../../support/real-clocks.js'
 import { findPgBouncer, NO_PGBOUNCER, type PgBouncer, startPgBouncer } from '../../../support/servers/pgbouncer.js'
@@ -17,6 +18,7 @@ import { until } from '../../../support/util/until.js'
 const postgres = usePostgres()
 const createLocksmith = useLocksmiths()
 useWorkers()
+const cli = useCli({ url: '' })
 
 let bouncer: PgBouncer
 beforeEach(async ({ skip }) => {
@@ -47,6 +49,16 @@ test('grants locks to waiters without notifications, and suggests listenUrl in a
   await waitForWaiters(a, 'k')
   await settles(Promise.all([lock.release(), waiting]))
   expect(warnings.filter((message) => message.includes('listenUrl')).length).toBeGreaterThan(0)
+})
+
+test('a command that waits without a terminal prints nothing, so that cron sends no mail', async () => {
+  const database = await postgres.createDatabase()
+  const locksmith = createLocksmith({ url: database.url() })
+  const lock = await locksmith.acquire('k')
+  const command = cli.start(['run', 'k', '--', 'sleep', '2'], { env: { HALOCKSMITH_URL: database.url({ port: bouncer.port }) } })
+  await waitForWaiters(locksmith, 'k')
+  await lock.release()
+  expect(await command.exited).toMatchObject({ code: 0, out: '', err: '' })
 })
 
 test.each([true, false])('preserves mutual exclusion among five processes (listenUrl: %j)', async (direct) => {

@@ -243,16 +243,25 @@ test('accepts a new server that was admitted concurrently, although another serv
   expect(at(servers, 0).alive).toBe(false)
 })
 
-test('keeps a long-held lock across a rolling restart', async ({ skip }) => {
+test.for([
+  { kind: 'a lock', isRestored: false, waiterCount: 0 },
+  { kind: 'a lock with waiters', isRestored: false, waiterCount: 2 },
+  { kind: 'a restored lock with waiters', isRestored: true, waiterCount: 2 },
+])('keeps $kind across a rolling restart', async ({ isRestored, waiterCount }, { skip }) => {
   const { servers, createLocksmith } = await startQuorumServers(3, skip)
   const locksmith = createLocksmith()
-  const held = await locksmith.acquire('long')
+  const acquired = await locksmith.acquire('long')
+  const held = isRestored ? await createLocksmith().restore(acquired.serialize()) : acquired
   const { fencingToken } = held
+  const getFields = (server: RedisServer) => server.command('HKEYS', '__halocksmith:{long}') as Promise<string[]>
+  const claimId = (await Promise.all(servers.map(getFields))).flat().find((field) => field.includes('.'))
+  const waiters = Array.from({ length: waiterCount }, () => createLocksmith().using('long', () => held.state))
+  await waitForWaiters(locksmith, 'long', waiterCount)
   // Renew explicitly: a lease short enough to wait for automatic renewals would expire if the machine stalled.
   const renewUntilStoredOn = (server: RedisServer) => {
     const expectLockOnServer = async () => {
       await held.extend()
-      expect(await server.command('HEXISTS', '__halocksmith:{long}', 'used')).toBe(1)
+      expect(await getFields(server)).toContain(claimId)
     }
     return eventually(expectLockOnServer, { description: `the lock is on ${server.url}` })
   }
@@ -270,6 +279,7 @@ test('keeps a long-held lock across a rolling restart', async ({ skip }) => {
   expect([held.state, held.fencingToken]).toEqual(['held', fencingToken])
   expect(await createLocksmith().tryAcquire('long')).toBeNull()
   expect(await held.release()).toEqual({ released: true })
+  expect(await Promise.all(waiters)).not.toContain('held')
   await takeTurns([locksmith], 'long', 1)
 })
 
