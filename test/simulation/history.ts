@@ -37,6 +37,8 @@ export interface LockRequest extends Call {
   readonly share: Share
   readonly options: OnceOptions & { readonly ttlMs: number; readonly waitMs: number }
   abortedAtMs: number
+  /** When the store reported that the request is in its queue. Known only if the process had no other request for the name. */
+  queuedAtMs: number
   /** Only a leader has several. */
   readonly holds: Hold[]
 }
@@ -70,6 +72,7 @@ export interface Hold {
 
 export interface GuardedTransaction {
   readonly hold: Hold
+  readonly beganAtMs: number
   readonly calledAtMs: number
   guardedAtMs: number
   endMs: number
@@ -85,8 +88,13 @@ export class History {
   readonly holds: Hold[] = []
   readonly transactions: GuardedTransaction[] = []
   readonly outages: Period[] = []
+  /** Faults of a server that are less than an outage, and those that affect only a minority of a quorum. */
+  readonly serverFaults: Period[] = []
+  readonly minorityFaults: Period[] = []
   readonly clockChanges: { readonly atMs: number; readonly byMs: number }[] = []
   readonly deletionsMs: number[] = []
+  /** When any Redis server lost data. */
+  readonly partialLossesMs: number[] = []
   /** Unhandled rejections, uncaught exceptions and failed assertions of the workload. */
   readonly crashes: unknown[] = []
 

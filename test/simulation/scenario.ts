@@ -1,19 +1,16 @@
 /** What a seed decides in advance. Each seed enables only some faults and features, because frequent faults hide rare ones. */
 
+import { QUARANTINE_MS } from './redis/deployment.js'
 import type { Dice } from './world/dice.js'
 
-const EVENT_FAULTS = [
-  'pause',
-  'preempt',
-  'suspend',
-  'freeze',
-  'kill',
-  'close',
-  'partition',
-  'outage',
-  'setProcessClock',
-  'setServerClockBack',
-] as const
+export const STORES = ['mysql', 'mongodb', 'postgres', 'redis', 'quorum'] as const
+
+/** How many of 100 seeds run each workload of `workload/programs.ts`. Those after the first two take about ten times as long. */
+export const WORKLOADS = { mixed: 84, occasional: 3, busyLock: 7, slowProcess: 3, manyNames: 1.5, longWait: 1.5 }
+
+const PROCESS_FAULTS = ['pause', 'preempt', 'suspend', 'freeze', 'kill', 'close', 'partition', 'setProcessClock'] as const
+const SERVER_FAULTS = ['outage', 'setServerClockBack'] as const
+const REDIS_FAULTS = ['hang', 'slowServer', 'partitionServer', 'flushScripts'] as const
 /** These suspend mutual exclusion, so few seeds have them. */
 const DESTRUCTIVE_FAULTS = ['setServerClockForward', 'deleteData'] as const
 const OPERATIONS = [
@@ -28,6 +25,10 @@ const OPERATIONS = [
   'transaction',
   'query',
 ] as const
+const UNSUPPORTED: Partial<Record<StoreName, readonly Operation[]>> = {
+  redis: ['transaction'],
+  quorum: ['transaction', 'semaphore', 'once', 'steal'],
+}
 const FEATURES = [
   'try',
   'waitMs',
@@ -42,46 +43,71 @@ const FEATURES = [
   'extend',
   'throw',
   'burst',
+  'longWork',
 ] as const
 const LEASES_MS = [150, 400, 1_000, 3_000, 3_000, 8_000, 30_000]
+const MINUTE_MS = 60_000
+const NO_FAULTS = { eventFaults: [], messageFaults: { delay: 0, loss: 0, reset: 0, lostNotification: 0 } }
 
-export type EventFault = (typeof EVENT_FAULTS | typeof DESTRUCTIVE_FAULTS)[number]
+export type StoreName = (typeof STORES)[number]
+export type Workload = keyof typeof WORKLOADS
+export type ProcessFault = (typeof PROCESS_FAULTS)[number] | 'forceRelease'
+export type StoreFault = (typeof SERVER_FAULTS | typeof REDIS_FAULTS | typeof DESTRUCTIVE_FAULTS)[number]
 export type Operation = (typeof OPERATIONS)[number] | 'forceRelease' | 'steal'
 export type Feature = (typeof FEATURES)[number] | 'block'
-export type Scenario = ReturnType<typeof createScenario>
+export type Scenario = ReturnType<typeof createMixedScenario>
 
-export function createScenario(dice: Dice) {
+export function createScenario(dice: Dice): Scenario {
+  const mixed = createMixedScenario(dice, dice.pick(STORES), dice.pickWeighted(WORKLOADS))
+  const scenario = { ...mixed, ...getOverrides(dice, mixed) }
+  return { ...scenario, faultsEndMs: dice.pick([scenario.durationMs - 3_000, scenario.durationMs - 3_000, scenario.durationMs / 4]) }
+}
+
+function createMixedScenario(dice: Dice, store: StoreName, workload: Workload) {
   const faultShare = dice.pick([0, 0.1, 0.1, 0.2, 0.2, 0.4, 0.8])
   const rate = (share: number, max: number) => (dice.chance(share) ? Number(dice.logUniform(max / 30, max).toPrecision(2)) : 0)
   const leasesMs = [dice.pick(LEASES_MS), ...dice.subset(LEASES_MS, 0.15)]
-  const durationMs = dice.intInRange([15_000, 40_000])
-  const eventFaults: EventFault[] = [
-    ...dice.subset(EVENT_FAULTS, faultShare),
+  const isRedis = store === 'redis' || store === 'quorum'
+  const eventFaults: (ProcessFault | StoreFault)[] = [
+    ...dice.subset([...PROCESS_FAULTS, ...SERVER_FAULTS], faultShare),
+    ...dice.subset(isRedis ? [...REDIS_FAULTS, 'outage' as const] : [], faultShare),
     ...dice.subset(['kill', 'setServerClockBack'] as const, 0.15),
+    ...dice.subset(['forceRelease'] as const, 0.08),
     ...dice.subset(DESTRUCTIVE_FAULTS, 0.03),
   ]
+  const isSupported = (operation: Operation) => !UNSUPPORTED[store]?.includes(operation)
   const operations: Operation[] = [
-    dice.pick(OPERATIONS.filter((operation) => operation !== 'query')),
+    dice.pick(OPERATIONS.filter((operation) => operation !== 'query' && isSupported(operation))),
     ...dice.subset(OPERATIONS, dice.pick([0.1, 0.3, 0.7])),
     ...dice.subset(['forceRelease', 'steal'] as const, 0.15),
   ]
   const features: Feature[] = [...dice.subset(FEATURES, dice.pick([0.1, 0.4, 0.8])), ...dice.subset(['block'] as const, faultShare)]
+  const isNewQuorum = store === 'quorum' && dice.chance(0.15)
   return {
-    database: dice.pick(['mysql', 'mongodb', 'postgres'] as const),
-    /** No operation begins after this time. */
-    durationMs,
-    faultsEndMs: durationMs - 3_000,
+    store,
+    workload,
+    /** No operation begins after this time. With a quorum, some runs outlast a quarantine. */
+    durationMs: dice.intInRange([15_000, store === 'quorum' ? 60_000 : 40_000]),
+    faultsEndMs: 0,
     processCount: dice.intInRange([2, 4]),
     /** How many operations a process runs concurrently. */
     taskCount: dice.intInRange([1, 3]),
     names: ['a', 'b', 'c'].slice(0, dice.intInRange([1, 3])),
     leasesMs,
     maxIdleMs: dice.pick([2_000, 6_000, 10_000, 15_000]),
+    minLatencyMs: 0.1,
     /** The guarantees require a round trip to take far less than a lease. */
     maxLatencyMs: Math.min(dice.pick([0.3, 2, 2, 10, 60, 400]), Math.min(...leasesMs) / 20),
+    /** The longest round trip of the first process, if it differs from the others. */
+    slowRoundTripMs: 0,
     maxDrift: dice.pick([0, 0.0001, 0.004]),
+    /** How far the clock of a process is from the true time. A quorum orders its waiters by these clocks. */
+    maxSkewMs: store === 'quorum' ? dice.pick([1, 1, 100_000]) : 100_000,
     handOverLimit: dice.pick([0, 2, undefined, undefined]),
-    operations,
+    /** The connections of a store that has a pool, and the time that a database takes for each record of a write. */
+    poolSize: dice.pick([3, 10, 100]),
+    recordMs: 0.05,
+    operations: operations.filter(isSupported),
     features,
     eventFaults,
     meanFaultIntervalMs: dice.pick([1_500, 4_000, 10_000]),
@@ -94,5 +120,55 @@ export function createScenario(dice: Dice) {
       reset: rate(faultShare, 0.1),
       lostNotification: rate(faultShare, 1),
     },
+    redis: {
+      serverCount: store === 'quorum' ? dice.pick([3, 3, 3, 4, 5]) : 1,
+      isDurable: dice.chance(0.5),
+      hasResp3: dice.chance(0.7),
+      isNewQuorum,
+      /** Faults of servers and messages affect only a minority of a quorum, so all promises stay in force. */
+      impairsMinority: store === 'quorum' && !isNewQuorum && dice.chance(0.5),
+      /** When each server of a quorum restarts without its data. */
+      rollingRestartsMs: [] as number[],
+    },
+  }
+}
+
+function getOverrides(dice: Dice, mixed: Scenario): Partial<Scenario> {
+  const counted: Operation[] = mixed.store === 'quorum' ? ['readWrite'] : ['readWrite', 'semaphore']
+  const calm = { ...NO_FAULTS, features: [], leasesMs: [30_000], maxDrift: 0.0001, maxSkewMs: 1 }
+  switch (mixed.workload) {
+    case 'mixed':
+      return {}
+    case 'occasional':
+      // Unused names are pruned, and their keys expire, after an hour.
+      return { durationMs: 600 * MINUTE_MS, maxIdleMs: 150 * MINUTE_MS, meanFaultIntervalMs: 60 * MINUTE_MS }
+    case 'busyLock':
+      return { ...calm, durationMs: 3_000, taskCount: dice.intInRange([2, 6]), maxLatencyMs: 2, handOverLimit: dice.pick([2, undefined]) }
+    case 'slowProcess':
+      return {
+        ...calm,
+        durationMs: 45_000,
+        processCount: 3,
+        taskCount: dice.intInRange([1, 2]),
+        maxLatencyMs: 2,
+        slowRoundTripMs: dice.between(300, 2_000),
+        operations: [dice.pick(['mutex', ...counted, ...counted])],
+      }
+    case 'manyNames': {
+      const names = Array.from({ length: dice.intInRange([100, 300]) }, (_, index) => `n${index}`)
+      const maxLatencyMs = dice.pick([2, 30, 100])
+      const network = { minLatencyMs: maxLatencyMs / 2, maxLatencyMs, poolSize: dice.pick([3, 10]), recordMs: dice.pick([0.05, 0.5]) }
+      return { ...calm, ...network, durationMs: 3_000, processCount: dice.intInRange([2, 3]), names, leasesMs: [15_000] }
+    }
+    case 'longWait': {
+      const waiting = { ...calm, processCount: 3, maxLatencyMs: 10, durationMs: dice.between(2, 12) * MINUTE_MS }
+      if (mixed.store !== 'quorum') return waiting
+      // docs/redis.md: wait for the quarantine to end, and then for the longest lease. A process finds the server within a renewal.
+      const leaseMs = dice.pick([3_000, 30_000])
+      const stepMs = 3_000 + leaseMs / 3 + QUARANTINE_MS + leaseMs
+      const rollingRestartsMs = Array.from({ length: mixed.redis.serverCount }, (_, index) => leaseMs + 2_000 + index * stepMs)
+      const redis = { ...mixed.redis, isDurable: false, isNewQuorum: false, rollingRestartsMs }
+      return { ...waiting, leasesMs: [leaseMs], redis, durationMs: (rollingRestartsMs.at(-1) as number) + stepMs }
+    }
   }
 }

@@ -1,14 +1,19 @@
 /** One run: starts the processes, injects faults, lets everything finish without faults, and checks the history. */
 
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { PostgresDatabase } from './databases/postgres.js'
 import { RecordDatabase } from './databases/records.js'
 import { History } from './history.js'
 import { findViolations, type Violation } from './invariants/index.js'
-import { createScenario, type EventFault, type Scenario } from './scenario.js'
+import { RedisDeployment } from './redis/deployment.js'
+import type { LuaHost } from './redis/lua-host.js'
+import { createScenario, type ProcessFault, type Scenario, type StoreFault } from './scenario.js'
+import type { SimulatedStore } from './store.js'
 import { Application, type Deployment } from './workload/application.js'
 import { OPERATIONS } from './workload/operations.js'
+import { PROGRAMS } from './workload/programs.js'
 import { Dice } from './world/dice.js'
-import { Link } from './world/network.js'
+import { Link, SLOW_JITTER } from './world/network.js'
 import type { Package } from './world/package.js'
 import { SimulatedProcess } from './world/process.js'
 import { World } from './world/world.js'
@@ -17,30 +22,28 @@ import { World } from './world/world.js'
 const RECOVERY_LIMIT_MS = 600_000
 /** The package's clock stops its sampling timer at the first sample without other timers. */
 const TIMER_LINGER_MS = 3_000
-/** Many small runs find more than a few large ones, and their traces are shorter. */
-const MAX_CALLS = 150
 
 export class Simulation {
   readonly world: World
   readonly scenario: Scenario
   readonly history: History
-  private readonly deployment: Deployment
+  private deployment!: Deployment
   private processCount = 0
 
-  constructor(halocksmith: Package, seed: number, isTraced = false) {
+  constructor(seed: number, isTraced = false) {
     // The generator's sequences for consecutive states are related.
     const dice = new Dice(new Dice(seed).next() * 2 ** 32)
     this.world = new World(dice, isTraced)
     this.scenario = createScenario(dice)
     this.history = new History(this.scenario)
-    const kind = this.scenario.database
-    const database = kind === 'postgres' ? new PostgresDatabase(this.world) : new RecordDatabase(this.world, kind)
-    this.deployment = { halocksmith, database, history: this.history, applications: [], commitCounts: new Map() }
   }
 
-  async run(): Promise<Violation[]> {
+  async run(halocksmith: Package, luaHost: LuaHost): Promise<Violation[]> {
     const { world, scenario, history } = this
-    const { applications } = this.deployment
+    const applications: Application[] = []
+    this.deployment = { halocksmith, store: this.createStore(luaHost), history, applications, commitCounts: new Map() }
+    const onWaiting = (event: any) => applications.find(({ process }) => process === World.current)?.onWaiting(event.name)
+    subscribe('halocksmith:waiting', onWaiting)
     const onCrash = (error: unknown) => void history.crashes.push(error)
     const isIdle = () =>
       world.nowMs >= scenario.durationMs && applications.every(({ taskCount, process }) => taskCount === 0 || !process.isAlive)
@@ -58,29 +61,32 @@ export class Simulation {
       onCrash(error)
     }
     process.off('unhandledRejection', onCrash).off('uncaughtException', onCrash)
+    unsubscribe('halocksmith:waiting', onWaiting)
     return findViolations(history)
+  }
+
+  private createStore(luaHost: LuaHost): SimulatedStore {
+    const { world, history } = this
+    const { store } = this.scenario
+    if (store === 'redis' || store === 'quorum') return new RedisDeployment(world, luaHost, history)
+    return new (store === 'postgres' ? PostgresDatabase : RecordDatabase)(world, history)
   }
 
   private startProcess(): void {
     const { world, scenario } = this
     const { dice } = world
     const process = new SimulatedProcess(world, ++this.processCount, 1 + dice.between(-1, 1) * scenario.maxDrift)
-    const link = new Link(process, scenario, dice.logUniform(0.1, scenario.maxLatencyMs), this.history.outages)
+    const slowLatencyMs = process.pid === 1 ? scenario.slowRoundTripMs / 2 / (1 + SLOW_JITTER) : 0
+    const latencyMs = slowLatencyMs || dice.logUniform(scenario.minLatencyMs, scenario.maxLatencyMs)
+    const link = new Link(process, scenario, latencyMs, this.history.outages)
     link.onDelay = ({ fromMs, untilMs }) => {
       if (dice.chance(scenario.faultCorrelation)) this.scheduleFault(dice.between(fromMs, untilMs))
     }
-    process.wallOffsetMs += dice.between(-100_000, 100_000)
+    process.wallOffsetMs += dice.between(-1, 1) * scenario.maxSkewMs
     process.at(world.nowMs + dice.between(0, 1_000), () => {
       world.log?.(process, `starts, with a round trip of ${(2 * link.latencyMs).toFixed(1)} ms`)
       const application = new Application(this.deployment, link)
-      for (let i = 0; i < scenario.taskCount; i++) {
-        application.spawn(process.nowMs, async () => {
-          while (application.isRunning && process.nowMs < scenario.durationMs && this.history.calls.length < MAX_CALLS) {
-            await OPERATIONS[dice.pick(scenario.operations)](application)
-            await process.sleep(dice.chance(0.4) ? dice.logUniform(0.01, 100) : dice.between(0, scenario.maxIdleMs))
-          }
-        })
-      }
+      for (const task of PROGRAMS[scenario.workload](application)) application.spawn(process.nowMs, task)
     })
   }
 
@@ -94,8 +100,8 @@ export class Simulation {
     })
   }
 
-  private inject(fault: EventFault, application: Application): void {
-    const { world, history, deployment } = this
+  private inject(fault: ProcessFault | StoreFault, application: Application): void {
+    const { world } = this
     const { dice, nowMs } = world
     const { process, link } = application
     const durationMs = dice.logUniform(60, 15_000)
@@ -114,40 +120,27 @@ export class Simulation {
       case 'kill':
         log(`${process.name} is killed`)
         process.killedAtMs = nowMs
-        // Otherwise its machine has failed, and the connections appear to be open.
-        if (dice.chance(0.7)) for (const connection of link.connections) connection.reset()
+        process.isCrashVisible = dice.chance(0.7)
+        if (process.isCrashVisible) for (const connection of link.connections) connection.reset()
         return this.startProcess()
       case 'close':
         application.spawn(nowMs, () => application.close(dice.pick([0, 0, 1_000])))
         return this.startProcess()
       case 'partition':
-        link.partitionedUntilMs = Math.max(link.partitionedUntilMs, nowMs + durationMs)
-        return void link.disturb(`partitioned for ${durationMs.toFixed(0)} ms`, link.partitionedUntilMs)
-      case 'outage':
-        log(`the database is down for ${durationMs.toFixed(0)} ms`)
-        history.outages.push({ fromMs: nowMs, untilMs: nowMs + durationMs })
-        deployment.database.transactions.clear()
-        for (const { link } of deployment.applications) for (const connection of link.connections) connection.reset()
-        return
+        return link.partition(durationMs)
+      case 'forceRelease':
+        return application.spawn(nowMs, () => OPERATIONS.forceRelease(application))
       case 'setProcessClock': {
         const byMs = dice.pick([-1, 1]) * dice.logUniform(10, 3_600_000)
         if (byMs < 0 && process.unreadClockChange === 'ahead') return
         process.wallOffsetMs += byMs
+        process.isClockSet = true
         if (byMs > 0) process.clockJumpsMs.push(nowMs)
         else process.unreadClockChange = 'back'
         return log(`the clock of ${process.name} is set by ${byMs.toFixed(0)} ms`)
       }
-      case 'setServerClockBack':
-      case 'setServerClockForward': {
-        const byMs = (fault === 'setServerClockBack' ? -1 : 1) * dice.logUniform(200, 200_000)
-        deployment.database.clockOffsetMs += byMs
-        history.clockChanges.push({ atMs: nowMs, byMs })
-        return log(`the server's clock is set by ${byMs.toFixed(0)} ms`)
-      }
-      case 'deleteData':
-        deployment.database.deleteData()
-        history.deletionsMs.push(nowMs)
-        return log('all rows are deleted')
+      default:
+        return this.deployment.store.inject(fault, durationMs, link)
     }
   }
 }

@@ -1,6 +1,9 @@
 /** What the simulated databases share: the clock, and the application's transactions with their row locks. */
 
 import type { LockStore } from '../../../src/store/store.js'
+import type { History } from '../history.js'
+import type { StoreFault } from '../scenario.js'
+import type { SimulatedStore } from '../store.js'
 import type { Link, Steps } from '../world/network.js'
 import type { Package } from '../world/package.js'
 import { EPOCH_MS, type World } from '../world/world.js'
@@ -16,16 +19,19 @@ export interface Transaction {
 /** Runs a statement of a transaction. */
 export type Execute = <T>(steps: Steps<T>) => Promise<T>
 
-export abstract class Database {
-  clockOffsetMs = EPOCH_MS
+export abstract class Database implements SimulatedStore {
+  private clockOffsetMs = EPOCH_MS
   readonly transactions = new Set<Transaction>()
   /** The version or token in each guard row. */
   protected readonly guardRows = new Map<string, number>()
   protected abstract readonly rows: Map<string, unknown>
 
-  constructor(protected readonly world: World) {}
+  constructor(
+    protected readonly world: World,
+    protected readonly history: History,
+  ) {}
 
-  abstract openStore(halocksmith: Package, link: Link): LockStore
+  abstract open(halocksmith: Package, link: Link): { store: LockStore }
 
   /** Returns the driver's object that the application passes to `guard()`. */
   abstract toDriverTransaction(transaction: Transaction, execute: Execute): object
@@ -43,10 +49,31 @@ export abstract class Database {
     return true
   }
 
-  deleteData(): void {
-    this.transactions.clear()
-    this.rows.clear()
-    this.guardRows.clear()
+  inject(fault: StoreFault, durationMs: number): void {
+    const { world, history } = this
+    const { nowMs } = world
+    if (fault === 'outage') {
+      world.log?.('', `FAULT the database is down for ${durationMs.toFixed(0)} ms`)
+      history.outages.push({ fromMs: nowMs, untilMs: nowMs + durationMs })
+      this.transactions.clear()
+      for (const { link } of history.participants) for (const connection of link.connections) connection.reset()
+    } else if (fault === 'deleteData') {
+      world.log?.('', 'FAULT all rows are deleted')
+      for (const collection of [this.transactions, this.rows, this.guardRows]) collection.clear()
+      history.deletionsMs.push(nowMs)
+    } else {
+      const byMs = (fault === 'setServerClockBack' ? -1 : 1) * world.dice.logUniform(200, 200_000)
+      world.log?.('', `FAULT the server's clock is set by ${byMs.toFixed(0)} ms`)
+      this.clockOffsetMs += byMs
+      history.clockChanges.push({ atMs: nowMs, byMs })
+    }
+  }
+
+  /** Deletes rows, and returns their number. */
+  protected prune(keys: readonly string[]): number {
+    if (keys.length > 0) this.world.log?.('db', `  prunes ${keys}`)
+    for (const key of keys) this.rows.delete(key)
+    return keys.length
   }
 
   protected get nowMs(): number {

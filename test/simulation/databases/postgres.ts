@@ -3,7 +3,7 @@
  * name here, and a method that has the same effect.
  */
 
-import type { ReservationRequest } from '../../../src/store/engine/optimistic/contention.js'
+import { RESERVATION_HORIZON_MS, type ReservationRequest } from '../../../src/store/engine/optimistic/contention.js'
 import type { PostgresSettings } from '../../../src/store/postgres/connection/store-connections.js'
 import type {
   ConnectFunction,
@@ -17,7 +17,7 @@ import type { Package } from '../world/package.js'
 import { Database, type Execute, type Transaction } from './database.js'
 
 const CONNECT_TIMEOUT_MS = 5_000
-const RESERVATION_HORIZON_MS = 4_000
+const RETENTION_MS = 3_600_000
 
 const TABLE = {
   locateSql: '',
@@ -30,7 +30,7 @@ const TABLE = {
     isGuardedSql: 'isGuarded',
     listOneSql: 'listOne',
     listPageSql: 'listPage',
-    pageCountSql: 'prune',
+    pageCountSql: 'SELECT',
     buildPruneSql: () => 'prune',
   },
 } as unknown as PostgresSettings['table']
@@ -68,7 +68,7 @@ export class PostgresDatabase extends Database {
   /** By the key of their advisory lock. */
   private readonly sessions = new Map<string, Session>()
 
-  openStore({ openPostgresStore }: Package, link: Link): LockStore {
+  open({ openPostgresStore }: Package, link: Link): { store: LockStore } {
     const connect: ConnectFunction = async (events, signal) => {
       const connection = new Connection(link, events.onClosed)
       const session = { connection, events, channels: new Set<string>() }
@@ -93,7 +93,8 @@ export class PostgresDatabase extends Database {
       }
       return { isDirect: true, query, close }
     }
-    return openPostgresStore({ driver: { connect, address: 'db:5432' }, listenDriver: undefined, table: TABLE, create: false, prefix: '' })
+    const driver = { connect, address: 'db:5432' }
+    return { store: openPostgresStore({ driver, listenDriver: undefined, table: TABLE, create: false, prefix: '' }) }
   }
 
   toDriverTransaction(transaction: Transaction, execute: Execute): object {
@@ -134,8 +135,12 @@ export class PostgresDatabase extends Database {
         session.channels[statement === 'LISTEN' ? 'add' : 'delete'](JSON.parse(argument))
         return []
       case 'SELECT':
-      case 'prune':
         return []
+      case 'prune': {
+        const names = [...this.rows].flatMap(([name, { endsMs }]) => (endsMs < this.nowMs - RETENTION_MS && !this.isLocked(name) ? name : []))
+        for (const name of names) this.guardRows.delete(name)
+        return [{ count: `${this.prune(names)}` }]
+      }
       default:
         throw new Error(`the simulated PostgreSQL server does not know this statement: ${sql}`)
     }

@@ -4,7 +4,6 @@ import type { BuiltInBackend, GuardBackend, RecordReservation, RecordWrite } fro
 import type { LockStore } from '../../../src/store/store.js'
 import { atomically, Connection, type Link, type Steps } from '../world/network.js'
 import type { Package } from '../world/package.js'
-import type { World } from '../world/world.js'
 import { Database, type Execute, type Transaction } from './database.js'
 
 type Row = RecordWrite & { readonly reservedUntilMs: number; readonly reservation?: RecordReservation }
@@ -15,20 +14,15 @@ const ROW_LOCK_POLL_MS = 20
 export class RecordDatabase extends Database {
   protected readonly rows = new Map<string, Row>()
 
-  constructor(
-    world: World,
-    private readonly dialect: GuardBackend['dialect'],
-  ) {
-    super(world)
-  }
+  private readonly dialect = this.history.scenario.store as GuardBackend['dialect']
 
-  openStore({ createRecordStore }: Package, link: Link): LockStore {
+  open({ createRecordStore }: Package, link: Link): { store: LockStore } {
+    const poolSize = this.dialect === 'mysql' ? 1 : link.scenario.poolSize
     let pool: Connection[] = []
     const send: Send = (label, steps) => {
-      pool = pool.filter(({ isClosed }) => !isClosed)
-      const connection = pool.find(({ isIdle }) => isIdle || this.dialect === 'mysql') ?? new Connection(link)
-      if (!pool.includes(connection)) pool.push(connection)
-      return connection.request(label, steps)
+      pool = pool.filter(({ isClosed }) => !isClosed).sort((a, b) => a.requestCount - b.requestCount)
+      if (pool[0]?.requestCount !== 0 && pool.length < poolSize) pool.unshift(new Connection(link))
+      return (pool[0] as Connection).request(label, steps)
     }
     const disconnect = () => pool.forEach((connection) => connection.close())
     const backend: BuiltInBackend = {
@@ -44,11 +38,16 @@ export class RecordDatabase extends Database {
           'a scan',
           atomically(() => this.scan(fromKey, nowMs).slice(0, limit)),
         ),
+      prune: (nowMs) =>
+        send(
+          'the pruning',
+          atomically(() => this.prune([...this.rows.values()].flatMap(({ key, expiresAtMs }) => (expiresAtMs < nowMs ? key : [])))),
+        ),
       guard: this.createGuardBackend(send),
       disconnect,
       close: async () => disconnect(),
     }
-    return createRecordStore(backend)
+    return { store: createRecordStore(backend) }
   }
 
   toDriverTransaction(transaction: Transaction, execute: Execute): object {
@@ -69,7 +68,7 @@ export class RecordDatabase extends Database {
   private *write(link: Link, records: readonly RecordWrite[]): Steps<number> {
     let count = 0
     for (const record of records) {
-      if (record !== records[0]) yield
+      if (record !== records[0]) yield link.scenario.recordMs
       const { key, value, expectedVersion } = record
       const matches = (this.rows.get(key)?.version ?? 0) === expectedVersion
       this.logWrite(link, key, matches ? value.slice(value.indexOf('\n') + 1) : undefined)

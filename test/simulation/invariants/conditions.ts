@@ -8,14 +8,22 @@ export type Invariant = (history: History) => Iterable<readonly [atMs: number, m
 
 /** For timers, which have a resolution of 1 ms, and for the simulated execution time. */
 export const TOLERANCE_MS = 10
+/** Durations are measured on clocks that drift. */
+export const MIN_RATE = 0.99
 /** How long a fault can have effects: until a request has timed out and was retried, or a waiter has polled. */
 const AFTERMATH_MS = 12_000
 /** A process uses a reading of the server's clock for up to this long. */
 const SAMPLE_AGE_MS = 10_000
+/** "Far less than ttlMs": the guarantees need a lease to last for this many round trips. */
+const ROUND_TRIPS_PER_LEASE = 14
+/** "A few round trips": joining a contended queue, or a handoff, with the delays between lost updates. */
+const ROUND_TRIPS_PER_STEP = 30
+const RETRY_DELAY_MS = 1_000
 const REVOKING_METHODS = new Set(['forceRelease', 'forceReleaseHolder', 'steal'])
 
 export const sharesName = (a: Call, b: Call): boolean => a.names.some((name) => b.names.includes(name))
 export const isSameLock = (a: Hold, b: Hold): boolean => (a.origin ?? a) === (b.origin ?? b)
+export const hasWorked = ({ startMs, endMs }: Hold): boolean => endMs > startMs
 export const formatMs = (durationMs: number): string => `${durationMs.toFixed(0)} ms`
 
 /** When the request got its lock, settled without one, or was killed. */
@@ -41,13 +49,40 @@ export function getRunningMs({ process }: Participant, fromMs: number, untilMs: 
 
 /** The longest round trip without a fault. */
 export function getRoundTripMs(participants: readonly Participant[]): number {
-  return 3 * Math.max(...participants.map(({ link }) => link.latencyMs)) + 1
+  return 2 * Math.max(...participants.map(({ link }) => link.latencyMs * (1 + link.jitter))) + 1
+}
+
+/** The longest time that the store needs to queue a request, or to pass on a released lock. */
+export function getStepMs({ participants, scenario }: History): number {
+  return (scenario.store === 'redis' ? 0 : RETRY_DELAY_MS) + ROUND_TRIPS_PER_STEP * getRoundTripMs(participants) + 3 * TOLERANCE_MS
+}
+
+/** The time by which a request for one name is in the store's queue, unless something is disturbed. */
+export function getQueuedByMs(history: History, { calledAtMs, queuedAtMs }: LockRequest): number {
+  return Math.min(queuedAtMs, calledAtMs + getStepMs(history))
+}
+
+export function suitsNetwork(ttlMs: number, participants: readonly Participant[]): boolean {
+  return ttlMs > ROUND_TRIPS_PER_LEASE * getRoundTripMs(participants)
+}
+
+/** Whether processes have at most been killed or closed in this period, all leases suit the network, and the store is not overloaded. */
+export function isOrderly(history: History, fromMs: number, untilMs: number): boolean {
+  const { participants, scenario } = history
+  if (scenario.workload === 'manyNames' || !suitsNetwork(Math.min(...scenario.leasesMs), participants)) return false
+  return isUndisturbed(history, participants, fromMs, untilMs) && !hasLostData(history, fromMs - AFTERMATH_MS, untilMs)
+}
+
+/** A quorum takes tickets and tokens from the clocks of the processes. */
+export function dependsOnWrongClock({ scenario, participants }: History): boolean {
+  const isWrong = ({ process }: Participant) => process.isClockSet || scenario.maxSkewMs > 1 || scenario.maxDrift > 0.001
+  return scenario.store === 'quorum' && participants.some(isWrong)
 }
 
 /** Whether no stall, network fault or outage has affected these processes. */
-export function isUndisturbed({ outages }: History, participants: readonly Participant[], fromMs: number, untilMs: number): boolean {
+export function isUndisturbed({ outages, serverFaults }: History, participants: readonly Participant[], fromMs: number, untilMs: number): boolean {
   const isClear = (periods: readonly Period[]) => getOverlapMs(periods, fromMs - AFTERMATH_MS, untilMs) === 0
-  return isClear(outages) && participants.every(({ process }) => isClear(process.disturbances))
+  return isClear(outages) && isClear(serverFaults) && participants.every(({ process }) => isClear(process.disturbances))
 }
 
 /** Whether data was deleted, or the server's clock was set forward. */
@@ -81,4 +116,16 @@ export function getGrantRequestedMs({ requests }: History, hold: Hold): number {
       fromMs = Math.min(fromMs, other.calledAtMs)
   }
   return fromMs
+}
+
+/** Returns the other holds of any of the names that started in this period. */
+export function getOtherHolds({ holds }: History, hold: Hold, fromMs: number, untilMs: number): Hold[] {
+  return holds.filter(
+    (other) =>
+      other.startMs >= fromMs &&
+      other.startMs <= untilMs &&
+      !isSameLock(hold, other) &&
+      sharesName(hold.request, other.request) &&
+      hasWorked(other),
+  )
 }

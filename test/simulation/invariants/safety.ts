@@ -10,46 +10,61 @@ import {
   getRoundTripMs,
   hasLostData,
   type Invariant,
-  isSameLock,
+  dependsOnWrongClock,
+  getOtherHolds,
+  hasWorked,
+  MIN_RATE,
   mayBeRevoked,
-  mayTakeEffect,
   sharesName,
   TOLERANCE_MS,
 } from './conditions.js'
 
 /** A release that gets no reply for this long reports the lock as lost. */
 const RELEASE_TIMEOUT_MS = 5_000
-/** Durations are measured on clocks that drift. */
-const MIN_RATE = 0.99
 
 const isExclusive = ({ request, downgradedAtMs }: Hold, atMs: number): boolean => request.share === 'exclusive' && downgradedAtMs > atMs
-const hasWorked = ({ startMs, endMs }: Hold): boolean => endMs > startMs
 
-/** Returns the other holds of any of the names that started in this period. */
-function getOtherHolds({ holds }: History, hold: Hold, fromMs: number, untilMs: number): Hold[] {
-  return holds.filter(
-    (other) =>
-      other.startMs >= fromMs &&
-      other.startMs <= untilMs &&
-      !isSameLock(hold, other) &&
-      sharesName(hold.request, other.request) &&
-      hasWorked(other),
-  )
+function exceedsLimit(holds: readonly Hold[], atMs: number): boolean {
+  return holds.length > 1 && holds.reduce((sum, one) => sum + (isExclusive(one, atMs) ? 2 : Number(one.request.share) || 0), 0) > 1
+}
+
+/** Yields each holder that starts while too many others count as holders. */
+function* findExcess(history: History, isCounted: (hold: Hold, atMs: number) => boolean): ReturnType<Invariant> {
+  for (const hold of history.holds.filter(hasWorked)) {
+    const { startMs } = hold
+    const active = [...getOtherHolds(history, hold, 0, startMs).filter((other) => isCounted(other, startMs)), hold]
+    if (!exceedsLimit(active, startMs) || mayBeRevoked(history, hold, startMs)) continue
+    const entitled = active.filter((one) => !mayBeRevoked(history, one, startMs))
+    if (exceedsLimit(entitled, startMs)) yield [startMs, `${entitled.map(({ request }) => request.label).join(' and ')} hold the lock together`]
+  }
+}
+
+const isRelying = (hold: Hold, atMs: number): boolean => hold.endMs > atMs && getRelianceEndMs(hold) > atMs
+
+/** Whether a released lock must still be kept for its `minHoldMs`. */
+function isRetained({ request, origin, isTransferred, lostAtMs, startMs, endMs, releasedAtMs, initialMs }: Hold, atMs: number): boolean {
+  const { options, calledAtMs, names, caller } = request
+  if (options.minHoldMs === undefined || origin || isTransferred || lostAtMs < NEVER || releasedAtMs === NEVER) return false
+  // The store grants the lock before the holder starts, by at most what is missing from the initial lease.
+  const stalledMs = getOverlapMs(caller.process.stalls, calledAtMs, endMs)
+  const grantedAtMs = names.length > 1 ? calledAtMs : Math.max(calledAtMs, startMs - options.ttlMs + Number(initialMs) - stalledMs)
+  return atMs < grantedAtMs + MIN_RATE * options.minHoldMs - TOLERANCE_MS
 }
 
 export const SAFETY: Record<string, Invariant> = {
-  *'mutual exclusion'(history) {
-    for (const hold of history.holds.filter(hasWorked)) {
-      const { startMs } = hold
-      const exceedsLimit = (holds: Hold[]) =>
-        holds.length > 1 && holds.reduce((sum, one) => sum + (isExclusive(one, startMs) ? 2 : Number(one.request.share) || 0), 0) > 1
-      const active = [
-        ...getOtherHolds(history, hold, 0, startMs).filter((other) => other.endMs > startMs && getRelianceEndMs(other) > startMs),
-        hold,
-      ]
-      if (!exceedsLimit(active) || mayBeRevoked(history, hold, startMs)) continue
-      const entitled = active.filter((one) => !mayBeRevoked(history, one, startMs))
-      if (exceedsLimit(entitled)) yield [startMs, `${entitled.map(({ request }) => request.label).join(' and ')} hold the lock together`]
+  'mutual exclusion': (history) => findExcess(history, isRelying),
+
+  *'a lost lock stays lost'(history) {
+    for (const hold of history.holds) {
+      const { startMs, guaranteedUntilMs, longestLeaseMs, request } = hold
+      // A renewal that was sent after this time has succeeded.
+      const renewedAtMs = guaranteedUntilMs - longestLeaseMs / MIN_RATE - TOLERANCE_MS
+      const next = getOtherHolds(history, hold, startMs, renewedAtMs).find(
+        (other) => other.token > hold.token && [hold, other].some((one) => isExclusive(one, other.startMs)),
+      )
+      // A snapshot can bring a lock back.
+      if (next !== undefined && !history.partialLossesMs.some((atMs) => atMs > next.request.calledAtMs && atMs < guaranteedUntilMs))
+        yield [renewedAtMs, `${request.label} is renewed after ${next.request.label} has held the lock`]
     }
   },
 
@@ -87,29 +102,7 @@ export const SAFETY: Record<string, Invariant> = {
     }
   },
 
-  *minHoldMs(history) {
-    for (const hold of history.holds) {
-      const { options, calledAtMs, label } = hold.request
-      if (
-        options.minHoldMs === undefined ||
-        hold.origin ||
-        hold.isTransferred ||
-        hold.lostAtMs < NEVER ||
-        !isExclusive(hold, hold.releasedAtMs)
-      )
-        continue
-      // The store grants the lock before the holder starts, by at most what is missing from the initial lease.
-      const stalledMs = getOverlapMs(hold.request.caller.process.stalls, calledAtMs, hold.endMs)
-      const grantedAtMs =
-        hold.request.names.length > 1 ? calledAtMs : Math.max(calledAtMs, hold.startMs - options.ttlMs + Number(hold.initialMs) - stalledMs)
-      const [next] = getOtherHolds(history, hold, hold.startMs, grantedAtMs + MIN_RATE * options.minHoldMs - TOLERANCE_MS)
-      if (next !== undefined && !mayBeRevoked(history, hold, next.startMs) && !mayBeRevoked(history, next, next.startMs))
-        yield [
-          next.startMs,
-          `${next.request.label} starts ${formatMs(next.startMs - hold.startMs)} after ${label}, whose minHoldMs is ${options.minHoldMs}`,
-        ]
-    }
-  },
+  minHoldMs: (history) => findExcess(history, (hold, atMs) => isRetained(hold, atMs) || isRelying(hold, atMs)),
 
   *maxHoldMs({ holds }) {
     for (const hold of holds) {
@@ -119,26 +112,6 @@ export const SAFETY: Record<string, Invariant> = {
       const heldMs = endMs - hold.startMs - getOverlapMs(hold.request.caller.process.freezes, hold.startMs, endMs)
       if (MIN_RATE * heldMs > limitMs + TOLERANCE_MS)
         yield [hold.endMs, `${hold.request.label} holds for ${formatMs(heldMs)}, with a limit of ${limitMs} ms`]
-    }
-  },
-
-  *'one run per interval'(history) {
-    for (const hold of history.holds) {
-      const { options, calledAtMs, label, names } = hold.request
-      if (names[0] !== 'job' || !hold.isReleased) continue
-      const keepUntilMs = options.everyMs ? calledAtMs + MIN_RATE * 0.9 * options.everyMs : hold.endMs + MIN_RATE * Number(options.keepMs)
-      const [next] = getOtherHolds(history, hold, hold.startMs, keepUntilMs - TOLERANCE_MS)
-      if (next === undefined || [hold, next].some((one) => mayBeRevoked(history, one, next.startMs))) continue
-      if (!history.calls.some((call) => call.method === 'forget' && mayTakeEffect(call, hold.endMs, next.startMs)))
-        yield [next.startMs, `${next.request.label} runs ${formatMs(keepUntilMs - next.startMs)} before the result of ${label} expires`]
-    }
-  },
-
-  *results({ requests, holds }) {
-    for (const { method, result, error, settledAtMs, label, holds: own } of requests) {
-      if (!['once', 'using'].includes(method) || error !== undefined || settledAtMs === NEVER) continue
-      const run = own[0] ?? holds.find(({ request }) => request.label === result && request.names[0] === 'job')
-      if (run === undefined || run.request.label !== result || run.hasFailed) yield [settledAtMs, `${label} resolves to ${result}`]
     }
   },
 
@@ -157,6 +130,7 @@ export const SAFETY: Record<string, Invariant> = {
 
 /** After a deletion, tokens depend on the server's clock, as estimated when the lock is requested. */
 function isOrderLostWithData(history: History, earlier: Hold, later: Hold): boolean {
+  if (dependsOnWrongClock(history) && [...history.partialLossesMs, ...history.deletionsMs].some((atMs) => atMs < later.startMs)) return true
   if (usesLostRange(history, earlier) || usesLostRange(history, later)) return true
   const requestedMs = getGrantRequestedMs(history, later)
   if (!hasLostData({ ...history, clockChanges: [] }, Math.min(requestedMs, getGrantRequestedMs(history, earlier)), later.startMs))

@@ -1,9 +1,12 @@
 /** The documented time limits. Time during which a process is stalled does not count. */
 
-import { type Call, NEVER } from '../history.js'
+import { type Call, type History, type Hold, type LockRequest, NEVER } from '../history.js'
 import { getOverlapMs } from '../world/world.js'
 import {
   formatMs,
+  getRelianceEndMs,
+  MIN_RATE,
+  mayBeRevoked,
   getRoundTripMs,
   getRunningMs,
   getWaitEndMs,
@@ -22,18 +25,21 @@ const STEP_MS = 1_000
 const SILENCE_LIMIT_MS = 2_000
 const CLOSE_SILENCE_LIMIT_MS = 1_500
 const IN_USE_MS = 9_000
-const FORCE_RELEASE_NOTICE_MS = 2_000
+/** A holder polls at this interval, or else subscribes to notifications this long after its process's first lock. */
+const POLL_MS = 2_000
+const SUBSCRIBE_DELAY_MS = 100
 /** Two seconds, measured in steps, from the first request that fails. */
 const UNREACHABLE_WARNING_MS = 2_500
 
 export const TIME_LIMITS: Record<string, Invariant> = {
-  *waitMs({ requests }) {
-    for (const request of requests) {
+  *waitMs(history) {
+    for (const request of history.requests.filter(({ options }) => options.waitMs > 0 && options.waitMs < NEVER)) {
       const { caller, calledAtMs, label, error, options } = request
       const endMs = getWaitEndMs(request)
-      const isLate = options.waitMs > 0 && getRunningMs(caller, calledAtMs, endMs) > options.waitMs + getOverrunMs(request) + TOLERANCE_MS
-      const isEarly =
-        error?.code === 'LOCK_TIMEOUT' && endMs - calledAtMs < 0.99 * options.waitMs - TOLERANCE_MS * caller.process.stalls.length
+      const isLate = getRunningMs(caller, calledAtMs, endMs) > getWaitLimitMs(history, request) + TOLERANCE_MS
+      const isUnanswered = error?.code === 'LOCK_UNAVAILABLE' && caller.closedAtMs > endMs && isUndisturbed(history, [caller], 0, endMs)
+      const minMs = error?.code === 'LOCK_TIMEOUT' ? options.waitMs : isUnanswered && !Object(error.cause).code ? FIRST_RESPONSE_MS : 0
+      const isEarly = endMs - calledAtMs < MIN_RATE * minMs - TOLERANCE_MS * caller.process.stalls.length
       if (isLate || isEarly) yield [endMs, `${label} waits ${formatMs(endMs - calledAtMs)} with a waitMs of ${options.waitMs}`]
     }
   },
@@ -73,7 +79,7 @@ export const TIME_LIMITS: Record<string, Invariant> = {
 
   *'notice of a forced release'(history) {
     for (const call of history.calls.filter(({ method, error }) => method === 'forceRelease' && error === undefined)) {
-      for (const { request, startMs, endMs } of history.holds) {
+      for (const { request, startMs, endMs, origin } of history.holds) {
         const { caller, label } = request
         const lateMs = getRunningMs(caller, call.settledAtMs, endMs)
         if (startMs > call.calledAtMs || !sharesName(call, request) || !isUndisturbed(history, history.participants, startMs, endMs))
@@ -83,8 +89,9 @@ export const TIME_LIMITS: Record<string, Invariant> = {
           (other) =>
             other.caller === caller && sharesName(other, request) && other.calledAtMs < endMs && getWaitEndMs(other) > call.settledAtMs,
         )
-        const requestMs = (hasLocalWaiter ? 30 : 8) * getRoundTripMs(history.participants)
-        if (!hasLostData(history, request.calledAtMs, endMs) && lateMs > FORCE_RELEASE_NOTICE_MS + requestMs + TOLERANCE_MS)
+        const polls = origin !== undefined || ['mysql', 'mongodb'].includes(history.scenario.store)
+        const limitMs = (polls ? POLL_MS : SUBSCRIBE_DELAY_MS) + (hasLocalWaiter ? 10 : 4) * getRoundTripMs(history.participants)
+        if (!hasLostData(history, request.calledAtMs, endMs) && lateMs > limitMs + TOLERANCE_MS)
           yield [endMs, `${label} works for ${formatMs(lateMs)} after ${call.label}`]
       }
     }
@@ -106,10 +113,22 @@ function getRollbackMs({ names }: Call): number {
   return names.length > 1 ? STEP_MS : 0
 }
 
-/** If the renewal before the start fails, a request makes a second attempt. In each, several names have their token confirmed. */
-function getOverrunMs(request: Call): number {
-  const attemptMs = request.names.length * FIRST_RESPONSE_MS + (request.names.length > 1 ? STEP_MS : 0)
-  return 2 * attemptMs + STEP_MS + getRollbackMs(request) + HOLDER_LOOKUP_MS
+/** A lock that was granted has more time. If its renewal fails, the request makes a second attempt. */
+function getWaitLimitMs(history: History, request: LockRequest): number {
+  const { names, options, holds, calledAtMs } = request
+  const responseMs = names.length * FIRST_RESPONSE_MS
+  const rejectedAfterMs = Math.max(options.waitMs, FIRST_RESPONSE_MS) + responseMs - FIRST_RESPONSE_MS + getRollbackMs(request) + HOLDER_LOOKUP_MS
+  const endMs = getWaitEndMs(request)
+  const isBlocking = (hold: Hold) =>
+    sharesName(hold.request, request) &&
+    hold.request.share === 'exclusive' &&
+    hold.startMs < calledAtMs &&
+    Math.min(getRelianceEndMs(hold), hold.downgradedAtMs) > endMs &&
+    !mayBeRevoked(history, hold, endMs)
+  const isInOutage = history.outages.some(({ fromMs, untilMs }) => fromMs < calledAtMs && endMs < untilMs)
+  if (holds.length === 0 && (isInOutage || history.holds.some(isBlocking))) return rejectedAfterMs
+  const confirmationMs = names.length > 1 ? STEP_MS : 0
+  return rejectedAfterMs + confirmationMs + STEP_MS + responseMs + confirmationMs
 }
 
 /** The time that a call gets to read its reply after a stall. A stall while the timer is being set looks like one at its end. */

@@ -2,9 +2,9 @@
 
 import type { Locksmith } from '../../../src/index.js'
 import type { LockStore } from '../../../src/store/store.js'
-import type { Database } from '../databases/database.js'
 import { type Call, type History, type Hold, type LockRequest, NEVER, type Participant, type Share } from '../history.js'
 import type { Feature, Scenario } from '../scenario.js'
+import type { SimulatedStore } from '../store.js'
 import type { Dice } from '../world/dice.js'
 import type { Link } from '../world/network.js'
 import type { Package } from '../world/package.js'
@@ -13,7 +13,7 @@ import type { SimulatedProcess } from '../world/process.js'
 /** What all applications of a run share. */
 export interface Deployment {
   readonly halocksmith: Package
-  readonly database: Database
+  readonly store: SimulatedStore
   readonly history: History
   readonly applications: Application[]
   /** For each lock name, how many guarded transactions have written its data. */
@@ -32,19 +32,22 @@ export class Application implements Participant {
   closedAtMs = NEVER
   /** Tasks that have not finished. */
   taskCount = 0
-  private readonly store: LockStore
+  /** Those that may still wait for a lock, or hold one. */
+  private requests: LockRequest[] = []
+  private readonly store: LockStore | undefined
 
   constructor(
     readonly deployment: Deployment,
     readonly link: Link,
   ) {
-    const { halocksmith, database, history, applications } = deployment
+    const { halocksmith, store, history, applications } = deployment
     this.process = link.process
     this.scenario = history.scenario
     this.dice = link.world.dice
-    this.store = database.openStore(halocksmith, link)
+    const options = store.open(halocksmith, link)
+    this.store = options.store
     this.locksmith = halocksmith.createLocksmith({
-      store: this.store,
+      ...options,
       name: this.process.name,
       ttlMs: this.scenario.leasesMs[0],
       handOverLimit: this.scenario.handOverLimit,
@@ -84,20 +87,29 @@ export class Application implements Participant {
     options: LockRequest['options'],
     run: (request: LockRequest) => Promise<unknown>,
   ) {
-    const request: LockRequest = { ...this.createCall(method, names), share, options, abortedAtMs: NEVER, holds: [] }
+    const request: LockRequest = { ...this.createCall(method, names), share, options, abortedAtMs: NEVER, queuedAtMs: NEVER, holds: [] }
     options.signal?.addEventListener('abort', () => {
       request.abortedAtMs = this.process.nowMs
       if (request.settledAtMs === NEVER) this.log(request, 'is aborted')
     })
     this.deployment.history.requests.push(request)
+    this.requests.push(request)
     return this.record(request, () => run(request), this.process.world.log ? ` for the share ${share} with ${JSON.stringify(options)}` : '')
+  }
+
+  /** Handles the event `halocksmith:waiting`, which a request also gets if it waits behind another one of this process. */
+  onWaiting(name: string): void {
+    const isOpen = ({ holds, settledAtMs }: LockRequest) => settledAtMs === NEVER || holds.at(-1)?.releasedAtMs === NEVER
+    this.requests = this.requests.filter(isOpen)
+    const [request, other] = this.requests.filter(({ names }) => names.includes(name))
+    if (request !== undefined && other === undefined && request.holds.length === 0) request.queuedAtMs = this.process.nowMs
   }
 
   async close(drainMs: number): Promise<void> {
     if (!this.isRunning) return
     this.closedAtMs = this.process.nowMs
     await this.call('close', [], () => this.locksmith.close({ drainMs }), drainMs + CLOSE_LIMIT_MS)
-    await this.store.close()
+    await this.store?.close()
   }
 
   private createCall(method: string, names: readonly string[]): Call {

@@ -52,10 +52,16 @@ export class Holder {
     if (dice.chance(0.25)) return
     if (lock.extend !== undefined && application.uses('extend', 0.2)) await this.extend(Math.ceil(ttlMs * dice.between(0.5, 2)))
     if (reentrant && hold.request.share === 'exclusive' && /using/i.test(hold.request.method)) await this.nest()
+    if (application.uses('longWork', 0.15)) return this.workInSteps(8, Math.min(ttlMs / 2, 2_500))
     const stepMs = dice.chance(0.6) ? dice.logUniform(0.1, 200) : dice.between(0, Math.min(ttlMs, 3_000))
+    await this.workInSteps(dice.intInRange([1, 4]), stepMs)
+  }
+
+  async workInSteps(stepCount: number, stepMs: number): Promise<void> {
+    const { dice, process } = this.application
     // Reading the state would hide a signal that aborts too late.
     const checks = dice.chance(0.7)
-    for (let steps = dice.intInRange([1, 4]); steps > 0 && this.isWorking; steps--) {
+    for (let steps = stepCount; steps > 0 && this.isWorking; steps--) {
       await new Promise<void>((resolve) => {
         this.wake = resolve
         process.at(process.nowMs + stepMs, resolve)

@@ -12,7 +12,7 @@ const SEMAPHORE_LIMIT = 4
 type Options = LockRequest['options']
 type Work = (holder: Holder) => Promise<unknown>
 
-interface Target {
+export interface Target {
   readonly names: readonly string[]
   readonly share: Share
   readonly lock: Pick<Mutex, 'acquire' | 'tryAcquire' | 'using' | 'tryUsing'>
@@ -24,16 +24,13 @@ const work: Work = (holder) => holder.work()
 export const OPERATIONS: Record<Operation, (application: Application) => Promise<unknown>> = {
   mutex: (application) => holdInBurst(application, selectMutex(application)),
   severalNames: (application) => hold(application, selectNames(application)),
-  semaphore(application) {
-    const permits = application.dice.pick([1, 1, 2, 3])
-    const lock = application.locksmith.semaphore('pool', SEMAPHORE_LIMIT)
-    return holdInBurst(application, { names: ['pool'], share: permits / SEMAPHORE_LIMIT, lock, extraOptions: { permits } })
-  },
+  semaphore: (application) => holdInBurst(application, selectSemaphore(application, application.dice.pick([1, 1, 2, 3]))),
   readWrite(application) {
     if (application.dice.chance(0.6)) return holdInBurst(application, selectReadWrite(application, 'read'))
     return hold(application, selectReadWrite(application, 'write'), async (holder) => {
       await holder.work()
-      if (holder.isWorking && application.dice.chance(0.5)) await holder.downgrade().then(() => holder.work())
+      const downgrades = application.scenario.store !== 'quorum' && application.dice.chance(0.5)
+      if (holder.isWorking && downgrades) await holder.downgrade().then(() => holder.work())
     })
   },
   once(application) {
@@ -59,7 +56,9 @@ export const OPERATIONS: Record<Operation, (application: Application) => Promise
   webLock: (application) => requestWebLock(application, false),
   steal: (application) => requestWebLock(application, application.dice.chance(0.4)),
   transfer: (application) =>
-    hold(application, application.dice.pick([selectMutex, selectNames])(application), (holder) => transfer(application, holder)),
+    hold(application, application.dice.pick([selectMutex, selectNames])(application), (holder) =>
+      holder.work().then(() => transfer(application, holder)),
+    ),
   async transaction(application) {
     const { dice } = application
     const transaction = new ApplicationTransaction(application)
@@ -91,18 +90,20 @@ function selectName({ dice, scenario }: Application): string {
   return dice.pick(scenario.names)
 }
 
-function selectMutex(application: Application): Target {
-  const name = selectName(application)
+export function selectMutex(application: Application, name = selectName(application)): Target {
   return { names: [name], share: 'exclusive', lock: application.locksmith.mutex(name) }
 }
 
-function selectReadWrite(application: Application, mode: 'read' | 'write'): Target {
-  const name = selectName(application)
+export function selectSemaphore({ locksmith }: Application, permits: number): Target {
+  const lock = locksmith.semaphore('pool', SEMAPHORE_LIMIT)
+  return { names: ['pool'], share: permits / SEMAPHORE_LIMIT, lock, extraOptions: { permits } }
+}
+
+export function selectReadWrite(application: Application, mode: 'read' | 'write', name = selectName(application)): Target {
   return { names: [name], share: mode === 'read' ? 0 : 'exclusive', lock: application.locksmith.readWriteLock(name)[mode] }
 }
 
-function selectNames({ dice, locksmith }: Application): Target {
-  const names = dice.shuffle(['a', 'b', 'c']).slice(0, dice.intInRange([2, 3]))
+export function selectNames({ dice, locksmith }: Application, names = dice.shuffle(['a', 'b', 'c']).slice(dice.intInRange([0, 1]))): Target {
   const bind = (method: keyof Target['lock']) => (locksmith[method] as (...args: unknown[]) => any).bind(locksmith, names)
   return {
     names,
@@ -139,7 +140,7 @@ function holdInBurst(application: Application, target: Target): Promise<unknown>
   return Promise.all(Array.from({ length: application.dice.intInRange([2, 6]) }, () => hold(application, target, briefly, options)))
 }
 
-async function hold(
+export async function hold(
   application: Application,
   target: Target,
   doWork = work,
@@ -201,10 +202,9 @@ function requestWebLock(application: Application, steal: boolean): Promise<unkno
 }
 
 /** Passes the lock to any process, which may be this one, or may have exited. */
-async function transfer(application: Application, holder: Holder): Promise<void> {
+export async function transfer(application: Application, holder: Holder, doWork = work): Promise<void> {
   const { dice, deployment, process } = application
   const { names, share, options } = holder.hold.request
-  await holder.work()
   const serialize = async () => {
     const text = holder.lock.serialize()
     holder.hold.isTransferred = true
@@ -220,7 +220,7 @@ async function transfer(application: Application, holder: Holder): Promise<void>
     await receiver.request('restore', names, share, { ...options, waitMs: 0, signal: undefined }, async (request) => {
       next = new Holder(receiver, request, await receiver.locksmith.restore(serialized), holder.hold)
     })
-    await next?.work()
+    if (next !== undefined) await doWork(next)
     await next?.release()
   })
 }

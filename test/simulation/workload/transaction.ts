@@ -1,44 +1,48 @@
 /** An application's transaction that calls `guard()`. It ignores the lock's signal, so only the database protects its data. */
 
-import type { Transaction } from '../databases/database.js'
+import type { Database, Transaction } from '../databases/database.js'
 import { type GuardedTransaction, NEVER } from '../history.js'
 import { atomically, Connection, type Steps } from '../world/network.js'
 import type { Application } from './application.js'
 import type { Holder } from './holder.js'
 
 /** After this time, the server rolls the transaction back and resets its connection. */
-const LIFETIME_MS = 10_000
+export const TRANSACTION_LIFETIME_MS = 10_000
 
 export class ApplicationTransaction {
   private readonly connection: Connection
+  private readonly database: Database
   private transaction: Transaction | undefined
   private record: GuardedTransaction | undefined
+  private beganAtMs = NEVER
   /** The data as the transaction has read it. */
   private commitCounts = new Map<string, number>()
 
   constructor(private readonly application: Application) {
+    this.database = application.deployment.store as Database
     this.connection = new Connection(application.link)
     this.connection.isTransaction = true
   }
 
   async begin(): Promise<void> {
     const { deployment, link, process } = this.application
-    link.world.at(process.nowMs + LIFETIME_MS, () => {
+    link.world.at(process.nowMs + TRANSACTION_LIFETIME_MS, () => {
       this.end(false)
       this.connection.reset()
     })
     await this.send('BEGIN', () => {
       if (!this.connection.isOpenOnServer) return
-      this.transaction = deployment.database.begin()
+      this.transaction = this.database.begin()
+      this.beganAtMs = link.world.nowMs
       this.commitCounts = new Map(deployment.commitCounts)
     })
   }
 
   async guard({ hold, lock }: Holder): Promise<void> {
-    const { application, transaction } = this
-    const { halocksmith, database, history } = application.deployment
+    const { application, transaction, database } = this
+    const { halocksmith, history } = application.deployment
     if (transaction === undefined || !database.transactions.has(transaction)) return
-    const record = { hold, calledAtMs: application.process.nowMs, guardedAtMs: NEVER, endMs: NEVER }
+    const record = { hold, beganAtMs: this.beganAtMs, calledAtMs: application.process.nowMs, guardedAtMs: NEVER, endMs: NEVER }
     this.record = record
     history.transactions.push(record)
     const execute = <T>(steps: Steps<T>) => this.connection.request('a statement of guard()', steps)
@@ -65,7 +69,7 @@ export class ApplicationTransaction {
   private end(commits: boolean): void {
     const { transaction, record } = this
     const { deployment, link } = this.application
-    const isCommitted = transaction !== undefined && deployment.database.end(transaction, commits)
+    const isCommitted = transaction !== undefined && this.database.end(transaction, commits)
     if (record === undefined || record.endMs < NEVER) return
     Object.assign(record, { endMs: link.world.nowMs, isCommitted })
     const { names, label, share } = record.hold.request

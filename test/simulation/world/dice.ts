@@ -15,6 +15,12 @@ export class Dice extends Random {
     return min * (max / min) ** this.next()
   }
 
+  pickWeighted<T extends string>(weights: Readonly<Record<T, number>>): T {
+    const entries = Object.entries(weights) as [T, number][]
+    let rest = this.next() * entries.reduce((sum, [, weight]) => sum + weight, 0)
+    return (entries.find(([, weight]) => (rest -= weight) <= 0) as [T, number])[0]
+  }
+
   subset<T>(items: readonly T[], probability: number): T[] {
     return items.filter(() => this.chance(probability))
   }

@@ -6,6 +6,7 @@ import type { Period, World } from './world.js'
 
 /** The longest delay of one message, or of one step of a request. */
 const MAX_DELAY_MS = 8_000
+export const SLOW_JITTER = 0.05
 
 /** The server's work on one request. Other requests can run at each `yield`, which may give a minimum delay in milliseconds. */
 export type Steps<T> = Generator<number | undefined, T>
@@ -16,15 +17,22 @@ export function* atomically<T>(execute: () => T): Steps<T> {
   return execute()
 }
 
+/** A part of a link that leads to one server of a quorum. */
+interface Branch {
+  readonly parent: Link
+  /** Where its faults are recorded. Undefined if it has none of its own. */
+  readonly faults: Period[] | undefined
+}
+
 /** The network path of one process. */
 export class Link {
-  readonly connections = new Set<Connection>()
+  readonly connections: Set<{ reset(): void }>
   /** When the process received replies to requests of the store. */
   readonly repliesMs: number[] = []
-  /** Messages are held back until this time. */
-  partitionedUntilMs = 0
   onDelay: ((period: Period) => void) | undefined
   readonly world: World
+  private readonly faults: Period[] | undefined
+  private partitionEndMs = 0
 
   constructor(
     readonly process: SimulatedProcess,
@@ -32,34 +40,67 @@ export class Link {
     /** The usual time of a message in one direction. */
     readonly latencyMs: number,
     private readonly outages: readonly Period[],
+    private readonly branch?: Branch,
   ) {
     this.world = process.world
+    this.connections = branch?.parent.connections ?? new Set()
+    this.onDelay = branch?.parent.onDelay
+    this.faults = branch === undefined ? process.disturbances : branch.faults
   }
 
   get isServerDown(): boolean {
     return this.outages.some(({ untilMs }) => untilMs > this.world.nowMs)
   }
 
-  /** Decides whether a fault affects the current message. */
-  suffers(fault: keyof Scenario['messageFaults']): boolean {
-    return this.world.nowMs < this.scenario.faultsEndMs && this.world.dice.chance(this.scenario.messageFaults[fault])
+  /** Messages are held back until this time. */
+  get partitionedUntilMs(): number {
+    return Math.max(this.partitionEndMs, this.branch?.parent.partitionedUntilMs ?? 0)
   }
 
-  disturb(description: string, untilMs: number): Period {
-    this.world.log?.('net', `FAULT ${this.process.name}: ${description}`)
-    const period = { fromMs: this.world.nowMs, untilMs }
-    this.process.disturbances.push(period)
-    return period
+  /** The share by which the time of a message varies. A slow process keeps close to the round trip that the guarantees name. */
+  get jitter(): number {
+    return this.latencyMs > this.scenario.maxLatencyMs ? SLOW_JITTER : 0.5
+  }
+
+  partition(durationMs: number): void {
+    this.partitionEndMs = Math.max(this.partitionEndMs, this.world.nowMs + durationMs)
+    this.disturb(`partitioned${this.branch ? ' from one server' : ''} for ${durationMs.toFixed(0)} ms`, this.partitionEndMs)
   }
 
   getArrivalMs(sentMs: number, label: string, latencyMs = this.latencyMs): number {
     const { dice } = this.world
-    const arrivalMs = Math.max(sentMs, this.partitionedUntilMs) + latencyMs * dice.between(0.5, 1.5)
+    const arrivalMs = Math.max(sentMs, this.partitionedUntilMs) + latencyMs * (1 + this.jitter * dice.between(-1, 1))
     if (!this.suffers('delay')) return arrivalMs
     const delayMs = dice.chance(0.5) ? dice.logUniform(5, MAX_DELAY_MS) : dice.between(0, MAX_DELAY_MS / 2)
     const period = this.disturb(`${label} is delayed by ${delayMs.toFixed(0)} ms`, arrivalMs + delayMs)
     this.onDelay?.(period)
     return period.untilMs
+  }
+
+  /** May reset the connection, or lose the message. Then it returns the silence that follows, which ends when the connection is closed. */
+  transmit(label: string, connection: { reset(): void }): Period | undefined {
+    if (this.suffers('loss')) return this.disturb(`${label} is lost, and the connection goes silent`, Number.POSITIVE_INFINITY)
+    if (!this.suffers('reset')) return undefined
+    this.disturb(`the connection is reset during ${label}`, this.process.nowMs + 2 * this.latencyMs + 1)
+    connection.reset()
+    return undefined
+  }
+
+  losesNotification(): boolean {
+    return this.suffers('lostNotification') && Boolean(this.disturb('a notification is lost', this.world.nowMs + 1))
+  }
+
+  /** Decides whether a fault affects the current message. */
+  private suffers(fault: keyof Scenario['messageFaults']): boolean {
+    const { world, scenario } = this
+    return this.faults !== undefined && world.nowMs < scenario.faultsEndMs && world.dice.chance(scenario.messageFaults[fault])
+  }
+
+  private disturb(description: string, untilMs: number): Period {
+    this.world.log?.('net', `FAULT ${this.process.name}: ${description}`)
+    const period = { fromMs: this.world.nowMs, untilMs }
+    this.faults?.push(period)
+    return period
   }
 }
 
@@ -87,8 +128,8 @@ export class Connection {
     link.connections.add(this)
   }
 
-  get isIdle(): boolean {
-    return this.requests.length === 0
+  get requestCount(): number {
+    return this.requests.length
   }
 
   request<T>(label: string, steps: Steps<T>): Promise<T> {
@@ -101,8 +142,7 @@ export class Connection {
   /** Sends a notification from the server. It can overtake replies, as it does on a connection of its own. */
   notify(deliver: () => void): void {
     const { link } = this
-    if (link.suffers('lostNotification')) link.disturb('a notification is lost', link.world.nowMs + 1)
-    else if (this.silence === undefined)
+    if (!link.losesNotification() && this.silence === undefined)
       link.process.at(link.getArrivalMs(link.world.nowMs, 'a notification'), () => this.isClosed || deliver())
   }
 
@@ -152,16 +192,11 @@ export class Connection {
   }
 
   private transmits(label: string): boolean {
-    const { link } = this
-    if (link.suffers('loss')) this.silence ??= link.disturb(`${label} is lost, and the connection goes silent`, Number.POSITIVE_INFINITY)
-    else if (link.suffers('reset')) {
-      link.disturb(`the connection is reset during ${label}`, link.process.nowMs + 2 * link.latencyMs + 1)
-      this.reset()
-    }
+    this.silence ??= this.link.transmit(label, this)
     return this.silence === undefined
   }
 }
 
-function createNetworkError(): Error {
-  return Object.assign(new Error('read ECONNRESET'), { code: 'ECONNRESET' })
+export function createNetworkError(code = 'ECONNRESET'): Error {
+  return Object.assign(new Error(`read ${code}`), { code })
 }

@@ -29,6 +29,7 @@ const TIMERS = {
 
 const MODULES: Record<string, object> = {
   'node:timers': TIMERS,
+  'node:net': { connect: (options: { host: string }) => World.current.connect?.(options) },
   'node:perf_hooks': { performance: { now: () => World.current.monotonicMs() } },
   'node:os': { uptime: () => World.current.uptimeMs() / 1_000, hostname: () => 'host' },
   'node:crypto': {
@@ -38,7 +39,17 @@ const MODULES: Record<string, object> = {
   },
 }
 
+/** Replacements in the built code, for the state of modules that must not be shared by all simulated processes. */
+const PATCHES: readonly (readonly [RegExp, string])[] = [
+  [/^let originMs = .*|\boriginMs\b(?<=(?:Math\.abs\(|TOLERANCE_MS\) |return )originMs)/gm, 'World.current.originMs'],
+  // The tasks would retain killed processes, and with them their whole run.
+  [/^function atExit\(.*/gm, '$& return;'],
+]
+
 const GLOBALS = {
+  World,
+  // `withNativeTimers()` would otherwise install the simulated timers as the real ones.
+  globalThis: Object.assign(Object.create(globalThis, { performance: { value: performance } }), TIMERS),
   Math: extend(Math, { random }),
   Date: class extends Date {
     static override now = (): number => World.current.wallMs()
@@ -78,7 +89,8 @@ export function loadPackage(dist: string, transform = (code: string) => code): P
       modules.set(path, module)
       const require = (id: string) => load(resolve(dirname(path), id))
       const scope = { ...GLOBALS, module, exports: module.exports, require, __dirname: dirname(path), __filename: path }
-      compileFunction(transform(readFileSync(path, 'utf8')), Object.keys(scope), { filename: path })(...Object.values(scope))
+      const code = PATCHES.reduce((text, [pattern, patch]) => text.replace(pattern, patch), transform(readFileSync(path, 'utf8')))
+      compileFunction(code, Object.keys(scope), { filename: path })(...Object.values(scope))
     }
     return modules.get(path)?.exports
   }
@@ -90,8 +102,8 @@ export function loadPackage(dist: string, transform = (code: string) => code): P
 }
 
 /**
- * All processes share one copy of the package, which V8 optimizes only once. The only global state that affects its behavior is
- * `systemClock`, so that object delegates to an instance of its class for each process.
+ * All processes share one copy of the package, which V8 optimizes only once. Besides the patched state, only `systemClock`
+ * affects its behavior, so that object delegates to an instance of its class for each process.
  */
 function separateByProcess(systemClock: Required<Clock>): void {
   const SystemClock = systemClock.constructor as new () => Clock

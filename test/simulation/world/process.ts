@@ -43,6 +43,7 @@ export class SimulatedProcess {
   /** The second after each suspend. Timers can be late then, until the package's next check of the clocks. */
   readonly wakeUps: Period[] = []
   readonly freezes: Period[] = []
+  isClockSet = false
   /** When its wall clock jumped ahead of its other clocks. */
   readonly clockJumpsMs: number[] = []
   /** A freeze (`ahead`) or a wall clock that was set `back`, until the process has read that clock. */
@@ -51,6 +52,12 @@ export class SimulatedProcess {
   readonly disturbances: Period[] = []
   /** The package's own `systemClock` for this process. */
   systemClock: Clock | undefined
+  /** The package's own state of `hybrid-clock.ts` for this process. */
+  originMs = 0
+  /** Replaces `net.connect()`. */
+  connect: ((options: { host: string }) => object) | undefined
+  /** Its connections were closed when it was killed. Otherwise its machine has failed, and they appear to be open. */
+  isCrashVisible = false
   /** A pause that begins at a later clock reading, in the middle of a turn. */
   preemption: { readings: number; readonly durationMs: number } | undefined
   wallOffsetMs = EPOCH_MS

@@ -1,0 +1,169 @@
+/** The promises that a free lock is granted, and to the right request. */
+
+import { type History, type Hold, type LockRequest, NEVER } from '../history.js'
+import { getOverlapMs, type Period } from '../world/world.js'
+import {
+  dependsOnWrongClock,
+  formatMs,
+  getQueuedByMs,
+  getRoundTripMs,
+  getStepMs,
+  getWaitEndMs,
+  type Invariant,
+  isOrderly,
+  isUndisturbed,
+  mayBeRevoked,
+  sharesName,
+  TOLERANCE_MS,
+} from './conditions.js'
+
+const CLAIM_WINDOW_MS = 5_000
+/** A waiter that has sent a request this recently is assigned its full lease. */
+const RECENT_REQUEST_MS = 250
+/** After this long without a request, a waiter is removed from the queue. */
+const WAITER_LIFE_MS = 30_000
+const HAND_OVER_LIMIT = 16
+const HAND_OVER_MS = 50
+/** The holder's process learns of another waiter by a notification, or by this poll. */
+const WATCH_INTERVAL_MS = 100
+const ROUND_TRIPS_TO_JOIN = 10
+
+export const ORDER: Record<string, Invariant> = {
+  *'a free lock is granted'(history) {
+    for (const request of history.requests) {
+      const [endMs, limitMs] = [getWaitEndMs(request), getStepMs(history)]
+      if (endMs - request.calledAtMs < limitMs || request.names.length > 1) continue
+      let freeSinceMs = request.calledAtMs
+      for (const { fromMs, untilMs } of [...getBusyPeriods(history, request), { fromMs: endMs, untilMs: NEVER }]) {
+        const freeUntilMs = Math.min(fromMs, endMs)
+        const lateMs = freeUntilMs - freeSinceMs - limitMs
+        if (lateMs > 0 && isOrderly(history, freeSinceMs, freeUntilMs) && lateMs > getCrashDelayMs(history, request, freeSinceMs, freeUntilMs))
+          yield [freeUntilMs, `${request.label} waits ${formatMs(freeUntilMs - freeSinceMs)} for a free lock`]
+        freeSinceMs = Math.max(freeSinceMs, untilMs)
+      }
+    }
+  },
+
+  *'a single attempt gets a free lock'(history) {
+    for (const request of history.requests) {
+      const { options, holds, error, calledAtMs, settledAtMs, label, names, share } = request
+      const wasRefused = options.waitMs === 0 && holds.length === 0 && (error === undefined || error.code === 'LOCK_TIMEOUT')
+      if (!wasRefused || settledAtMs === NEVER || names[0] === 'job') continue
+      const fromMs = calledAtMs - getStepMs(history)
+      const others = history.requests.filter(
+        (other) => other !== request && sharesName(other, request) && other.calledAtMs < settledAtMs && getEndMs(history, other) > fromMs,
+      )
+      const total = [share, ...others.map((other) => other.share)].reduce<number>((sum, one) => sum + (one === 'exclusive' ? 2 : one), 0)
+      if ((others.length === 0 || total <= 1) && isOrderly(history, fromMs, settledAtMs) && !getCrashDelayMs(history, request, fromMs, settledAtMs))
+        yield [settledAtMs, `${label} is refused a free lock`]
+    }
+  },
+
+  *'a slow process joins the queue'({ requests, scenario }) {
+    for (const request of scenario.slowRoundTripMs > 0 ? requests.filter(({ caller }) => caller.process.pid === 1) : []) {
+      // The first of them is when the process has connected.
+      const joinMs = Math.min(request.queuedAtMs, getWaitEndMs(request)) - (request.caller.link.repliesMs[1] ?? 0)
+      if (joinMs > ROUND_TRIPS_TO_JOIN * scenario.slowRoundTripMs) yield [NEVER, `${request.label} takes ${formatMs(joinMs)} to join the queue`]
+    }
+  },
+
+  *'order of arrival'(history) {
+    if (history.scenario.handOverLimit !== 0 || dependsOnWrongClock(history)) return
+    const queued = history.requests.filter(
+      ({ names, method, holds }) => holds.length > 0 && names.length === 1 && names[0] !== 'job' && !['steal', 'restore'].includes(method),
+    )
+    for (const first of queued) {
+      const [queuedByMs, startMs] = [getQueuedByMs(history, first), getWaitEndMs(first)]
+      const overtakes = (other: LockRequest) =>
+        other.calledAtMs > queuedByMs + TOLERANCE_MS &&
+        getWaitEndMs(other) < startMs &&
+        (other.options.priority ?? 0) <= (first.options.priority ?? 0) &&
+        [first.share, other.share].includes('exclusive')
+      const other = queued.find((request) => overtakes(request) && sharesName(first, request))
+      if (other !== undefined && isOrderly(history, first.calledAtMs, startMs) && !mayBeRevoked(history, first.holds[0] as Hold, startMs))
+        yield [startMs, `${other.label} overtakes ${first.label}`]
+    }
+  },
+
+  /** A process can have one grant, and one place in the queue ahead of the waiter. */
+  *'limits of local handoff'(history) {
+    const { scenario, requests, holds, participants } = history
+    const limit = scenario.handOverLimit ?? HAND_OVER_LIMIT
+    for (const request of scenario.workload === 'busyLock' ? requests.filter(({ caller }) => caller.process.pid === 1) : []) {
+      const noticeMs = (['mysql', 'mongodb'].includes(scenario.store) ? WATCH_INTERVAL_MS : 0) + 3 * getRoundTripMs(participants)
+      const [fromMs, endMs] = [request.queuedAtMs + noticeMs, getWaitEndMs(request)]
+      for (const participant of participants) {
+        const startsMs = holds.flatMap(({ request, startMs }) => (request.caller === participant && startMs > fromMs && startMs < endMs ? startMs : []))
+        let grantCount = 0
+        for (let first = 0, i = 0; i < startsMs.length; i++) {
+          if (i > 0 && i - first <= limit && Number(startsMs[i]) - Number(startsMs[first]) < HAND_OVER_MS + TOLERANCE_MS) continue
+          first = i
+          grantCount += 1
+        }
+        if (grantCount > 2) yield [endMs, `${startsMs.length} holders of ${participant.process.name} overtake ${request.label}`]
+      }
+    }
+  },
+}
+
+/** Until when a hold can keep its lock, if its process does not crash. */
+function getHoldEndMs({ request, startMs, releasedAtMs, isTransferred, longestLeaseMs }: Hold): number {
+  const endMs = Math.min(releasedAtMs, request.caller.process.killedAtMs) + (isTransferred ? longestLeaseMs : 0)
+  return Math.max(endMs, startMs + (request.options.minHoldMs ?? 0))
+}
+
+/** Until when a request, its holds or their transactions can be in the way of another request. */
+function getEndMs({ transactions }: History, request: LockRequest): number {
+  // A failed restore() may have renewed some of the names.
+  const settledAtMs = request.settledAtMs + (request.method === 'restore' && request.error ? request.options.ttlMs : 0)
+  const guardedUntilMs = transactions.flatMap(({ hold, endMs }) => (hold.request === request ? endMs : []))
+  return Math.max(Math.min(settledAtMs, request.caller.process.killedAtMs), ...request.holds.map(getHoldEndMs), ...guardedUntilMs)
+}
+
+/** When holders, transactions and requests for several names may have had the lock, in order of their beginning. */
+function getBusyPeriods(history: History, waiter: LockRequest): Period[] {
+  const periods: Period[] = []
+  for (const hold of history.holds) if (sharesName(hold.request, waiter)) periods.push({ fromMs: hold.startMs, untilMs: getHoldEndMs(hold) })
+  for (const { hold, calledAtMs, endMs } of history.transactions)
+    if (sharesName(hold.request, waiter)) periods.push({ fromMs: calledAtMs, untilMs: endMs })
+  for (const request of history.requests) {
+    const untilMs = request.holds[0]?.startMs ?? getEndMs(history, request)
+    if (request.names.length > 1 && sharesName(request, waiter)) periods.push({ fromMs: request.calledAtMs, untilMs })
+  }
+  return periods.sort((a, b) => a.fromMs - b.fromMs)
+}
+
+/** How long the remains of other requests can block the lock in this period. A lease can start over when the server's clock is set back. */
+function getCrashDelayMs(history: History, waiter: LockRequest, fromMs: number, untilMs: number): number {
+  const maxLeaseMs = 2 * Math.max(...history.scenario.leasesMs)
+  const changes = history.clockChanges.filter(({ atMs, byMs }) => atMs < untilMs && byMs < 0)
+  const requests = history.requests.filter((request) => request.calledAtMs < untilMs && sharesName(request, waiter))
+  const delaysMs = [
+    ...changes.map(({ byMs }) => Math.min(-byMs, maxLeaseMs + CLAIM_WINDOW_MS)),
+    ...requests.map((request) => getOwnDelayMs(history, request, fromMs, untilMs)),
+  ]
+  return delaysMs.reduce((sumMs, delayMs) => sumMs + delayMs, 0)
+}
+
+/** A request leaves a queue entry or a lease behind if its process is killed, or its release or cancellation is lost. */
+function getOwnDelayMs(history: History, request: LockRequest, fromMs: number, untilMs: number): number {
+  const { caller, calledAtMs, holds, options, names } = request
+  const { killedAtMs, isCrashVisible } = caller.process
+  const [endMs, stepMs] = [getEndMs(history, request), getStepMs(history)]
+  const leaseMs = Math.max(options.ttlMs, ...holds.map((hold) => hold.longestLeaseMs))
+  if (endMs + WAITER_LIFE_MS + leaseMs < fromMs) return 0
+  // A renewal before the start adds the duration of the previous one to the lease.
+  if (!isUndisturbed(history, [caller], calledAtMs, endMs + stepMs)) return NEVER
+  if (killedAtMs > Math.min(untilMs, endMs + stepMs)) return 0
+  const covers = ({ request: other, startMs, endMs, downgradedAtMs }: Hold) =>
+    other.caller !== caller &&
+    other.share === 'exclusive' &&
+    sharesName(other, request) &&
+    startMs < killedAtMs &&
+    Math.min(endMs, downgradedAtMs, other.caller.process.killedAtMs) > killedAtMs + RECENT_REQUEST_MS + getRoundTripMs([caller])
+  const holder = names.length === 1 ? history.holds.find(covers) : undefined
+  if (holder === undefined || mayBeRevoked(history, holder, untilMs)) return leaseMs + stepMs
+  const hasSilentConnection = getOverlapMs(history.minorityFaults, 0, killedAtMs) > 0
+  const isSkipped = isCrashVisible && !hasSilentConnection && !['mysql', 'mongodb'].includes(history.scenario.store)
+  return isSkipped ? 0 : Math.min(CLAIM_WINDOW_MS, options.ttlMs) + stepMs
+}

@@ -1,0 +1,85 @@
+/** What each process does in the workloads of `scenario.ts`. */
+
+import { NEVER } from '../history.js'
+import type { Workload } from '../scenario.js'
+import type { Application } from './application.js'
+import type { Holder } from './holder.js'
+import { hold, OPERATIONS, selectMutex, selectNames, selectReadWrite, selectSemaphore, type Target, transfer } from './operations.js'
+
+/** Many small runs find more than a few large ones, and their traces are shorter. */
+const MAX_MIXED_CALLS = 150
+const MAX_BUSY_CALLS = 700
+
+/** Returns the concurrent tasks of a process. */
+type Program = (application: Application) => (() => Promise<unknown>)[]
+
+const isFirst = ({ process }: Application): boolean => process.pid === 1
+const workFor = (durationMs: number) => (holder: Holder) => holder.workInSteps(Math.ceil(durationMs / 1_000), Math.min(durationMs, 1_000))
+
+function holdFor(application: Application, target: Target, durationMs: number): Promise<unknown> {
+  return hold(application, target, workFor(durationMs), { ttlMs: application.scenario.leasesMs[0] as number, waitMs: NEVER })
+}
+
+function repeat(application: Application, maxCalls: number, step: () => Promise<unknown>, taskCount = application.scenario.taskCount) {
+  const { process, scenario, deployment } = application
+  return Array.from({ length: taskCount }, () => async () => {
+    while (application.isRunning && process.nowMs < scenario.durationMs && deployment.history.calls.length < maxCalls) await step()
+  })
+}
+
+const runRandomOperations: Program = (application) => {
+  const { dice, process, scenario } = application
+  return repeat(application, MAX_MIXED_CALLS, async () => {
+    await OPERATIONS[dice.pick(scenario.operations)](application)
+    await process.sleep(dice.chance(0.4) ? dice.logUniform(0.01, 100) : dice.between(0, scenario.maxIdleMs))
+  })
+}
+
+export const PROGRAMS: Record<Workload, Program> = {
+  mixed: runRandomOperations,
+  occasional: runRandomOperations,
+
+  /** The first process requests a lock that the others keep handing off locally. */
+  busyLock(application) {
+    const { dice, process, scenario } = application
+    const [target, maxHoldMs] = [selectMutex(application, 'a'), dice.pick([2, 30])]
+    const use = () => holdFor(application, target, dice.between(1, maxHoldMs))
+    const useAndPause = () => use().then(() => process.sleep(dice.between(0, 300)))
+    return repeat(application, MAX_BUSY_CALLS, isFirst(application) ? useAndPause : use, isFirst(application) ? 1 : scenario.taskCount)
+  },
+
+  /** The first process joins the queue of a busy lock, and keeps its share for longer than a lease. */
+  slowProcess(application) {
+    const { dice, scenario } = application
+    const [operation] = scenario.operations
+    const counted = operation === 'semaphore' ? selectSemaphore(application, 1) : selectReadWrite(application, 'read', 'a')
+    const target = operation === 'mutex' ? selectMutex(application, 'a') : counted
+    if (isFirst(application)) return [() => holdFor(application, target, 35_000)]
+    return repeat(application, NEVER, () => holdFor(application, target, dice.between(100, 400)))
+  },
+
+  /** Each process holds a lock of its own, while all work through the same names at once. */
+  manyNames(application) {
+    const { process, scenario } = application
+    let remainingCount = scenario.names.length
+    const keepOwnLock = async (holder: Holder) => {
+      while (remainingCount > 0 && holder.isWorking) await holder.workInSteps(1, 500)
+    }
+    const use = (name: string) => async () => {
+      await process.sleep(scenario.durationMs - process.nowMs)
+      await holdFor(application, selectMutex(application, name), 20)
+      remainingCount -= 1
+    }
+    return [() => hold(application, selectMutex(application, process.name), keepOwnLock), ...scenario.names.map(use)]
+  },
+
+  /** The first process holds a lock for minutes, or transfers it to one that does. The others wait for it. */
+  longWait(application) {
+    const { dice, process, scenario } = application
+    const [target, options] = [selectMutex(application, 'a'), { ttlMs: scenario.leasesMs[0] as number, waitMs: NEVER }]
+    const work = workFor(scenario.durationMs)
+    const wait = () => holdFor(application, dice.chance(0.5) ? target : selectNames(application, ['a', 'b']), 100)
+    if (!isFirst(application)) return [() => process.sleep(1_500).then(wait)]
+    return [() => hold(application, target, dice.chance(0.3) ? (holder) => transfer(application, holder, work) : work, options)]
+  },
+}
