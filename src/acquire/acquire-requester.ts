@@ -170,7 +170,9 @@ export class AcquireRequester {
     // A lease can be shorter than requested, but a reply is never older than its request.
     const validFromMs = Math.max(grant.validUntilMs - claim.ttlMs, pushed ? Number.NEGATIVE_INFINITY : (slot.sentAtMs as number))
     const remainingMs = deadlineMs(grant.validUntilMs, claim.ttlMs) - nowMs
-    if (remainingMs <= missedMs(this.context.clock, validFromMs)) {
+    // A notification can be late, and its time is less certain after a long wait. The lease must outlast its first renewal.
+    const minRemainingMs = pushed ? Math.min(claim.ttlMs, this.context.store.claimWindowMs) / 2 : 0
+    if (remainingMs <= minRemainingMs + missedMs(this.context.clock, validFromMs)) {
       // The grant may be too old to use. Resending the request renews it, or puts the claim back into the queue.
       const failure = new StoreFailure('unreachable', `the grant arrived too late for its lease of ${claim.ttlMs} ms. Increase ttlMs`)
       if (pushed || remainingMs > 0) this.resend(slot)

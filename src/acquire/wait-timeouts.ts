@@ -27,7 +27,8 @@ export class WaitTimeouts {
     const onTimeout = () => {
       const nowMs = this.clock.now()
       const { hasAnswered, lastError } = pending.queue ?? {}
-      const isStatusKnown = hasAnswered === true || (lastError ?? this.store.lastError) !== undefined
+      // The store's own error says nothing about this request: it also has one while it connects.
+      const isStatusKnown = hasAnswered === true || lastError !== undefined
       const graceMs = isStatusKnown ? 0 : pending.startedAtMs + FIRST_REPLY_GRACE_MS - nowMs
       if (graceMs > 0) this.arm(pending, Math.min(graceMs, Math.max(pending.waitOptions.waitMs, RECHECK_MS)))
       else this.onTimeout(pending, this.getUnavailableError(pending))

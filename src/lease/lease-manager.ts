@@ -7,7 +7,7 @@
  * ```
  */
 
-import { StoreFailure, VERIFY_TTL_MS } from '../store/store.js'
+import { type RenewReply, StoreFailure, VERIFY_TTL_MS } from '../store/store.js'
 import { withTimeout } from '../util/async/timeout.js'
 import { BoundedMap } from '../util/collections/bounded-map.js'
 import { CompactingMap } from '../util/collections/compacting-map.js'
@@ -245,6 +245,19 @@ export class LeaseManager {
     }
   }
 
+  /**
+   * Returns whether a renewal found the grant, and handles the loss if not. A token that this process has never had belongs to another
+   * grant: a late request has obtained it after the lock was lost, and other processes may have held the lock in between.
+   */
+  checkRenewal(lease: Lease, reply: RenewReply, sentToken = 0): reply is Extract<RenewReply, { status: 'held' }> {
+    if (reply.status === 'held') {
+      if (lease.isDetached || (reply.fencingToken ?? 0) <= Math.max(lease.sharedGrant.lastToken, sentToken)) return true
+      lease.sharedGrant.inDoubt = true
+    }
+    this.handleLost(lease)
+    return false
+  }
+
   /** The store no longer has the lock. The loss also applies to the current holder, which after a handoff is another lease with this id. */
   handleLost(lease: Lease): void {
     for (const affected of new Set([lease, this.byId.get(lease.id) ?? lease])) {
@@ -325,9 +338,7 @@ export class LeaseManager {
       const { holderUpdate } = lease
       const ownerBinding = store.detectsProcessExit === true ? [lease.getOwnerBinding(session)] : []
       const reply = await store.renew(lease.terms.name, lease.id, ttlMs, holderUpdate, lease.terms.minReplicas, ...ownerBinding)
-      if (reply.status === 'lost') {
-        this.handleLost(lease)
-      } else {
+      if (this.checkRenewal(lease, reply)) {
         if (lease.holderUpdate === holderUpdate) lease.holderUpdate = undefined
         if (lease.isActive) lease.sharedGrant.info = lease.terms.info
         this.confirm(lease, lease.terms.autoExtend ? reply.validUntilMs : Math.min(reply.validUntilMs, sentAtMs + ttlMs), ttlMs)

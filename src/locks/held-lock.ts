@@ -171,8 +171,8 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
     const leaseMs = this.#lease.clampTtlMs(checkedMs)
     try {
       const reply = await this.#services.store.renew(name, this.#lease.id, leaseMs, undefined, minReplicas)
-      if (reply.status === 'lost') this.#services.leaseManager.handleLost(this.#lease)
-      else this.#services.leaseManager.confirm(this.#lease, reply.validUntilMs, leaseMs)
+      const { leaseManager } = this.#services
+      if (leaseManager.checkRenewal(this.#lease, reply)) leaseManager.confirm(this.#lease, reply.validUntilMs, leaseMs)
     } catch (error) {
       this.assertNotLost()
       throw toUnavailableError(error, 'extend', name)
@@ -267,10 +267,10 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
     const { name, info, minReplicas } = lease.terms
     try {
       const reply = await store.renew(name, lease.id, VERIFY_TTL_MS, { fencingToken, info }, minReplicas)
-      if (!lease.isActive) return
-      if (reply.status === 'lost') leaseManager.handleLost(lease)
-      else lease.raiseToken(fencingToken)
+      if (lease.isActive && leaseManager.checkRenewal(lease, reply, fencingToken)) lease.raiseToken(fencingToken)
     } catch (error) {
+      // The store may have recorded it.
+      lease.sharedGrant.raiseToken(fencingToken)
       if (lease.isActive) throw toUnavailableError(error, 'acquire', name)
     }
   }

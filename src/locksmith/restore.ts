@@ -34,7 +34,9 @@ export async function restoreGrants(serialized: string, context: RestoreContext)
     const reply = await (subscribing === undefined ? renew() : subscribing.then(renew)).catch((cause) => {
       throw new LockUnavailableError(`${prefix}: ${cause.message}`, { key: name, cause })
     })
-    if (reply.status === 'lost') throw new LockLostError(`${prefix}: it has expired or was released. Acquire it again`, { key: name })
+    // See `LeaseManager.checkRenewal()`.
+    if (reply.status === 'lost' || (reply.fencingToken ?? 0) > fencingToken)
+      throw new LockLostError(`${prefix}: it has expired or was released. Acquire it again`, { key: name })
     const lockMode = part.shared === undefined ? EXCLUSIVE : { mode: 'counted' as const, ...part.shared }
     const request = { id, ...lockMode, ttlMs, priority: 0, minReplicas, keepForMs }
     const terms = { name, claimId: id, info, ttlMs, autoExtend, maxHoldMs, minHoldMs, minReplicas }

@@ -122,8 +122,15 @@ export type ClaimDecision =
 
 /** The reply to a renewal. A renewal never recreates a lost lock. */
 export type RenewReply =
-  /** `tokenRefused` means that the token of the {@link HolderUpdate} was not stored, because another holder may have the same token. */
-  { readonly status: 'held'; readonly validUntilMs: number; readonly tokenRefused?: boolean } | { readonly status: 'lost' }
+  | {
+      readonly status: 'held'
+      readonly validUntilMs: number
+      /** The largest token that the store has for this grant. Needed only if a late request can obtain a second grant for the same id. */
+      readonly fencingToken?: number
+      /** The token of the {@link HolderUpdate} was not stored, because another holder may have the same token. */
+      readonly tokenRefused?: boolean
+    }
+  | { readonly status: 'lost' }
 
 /** The reply to a downgrade. `conflict` means that other requests wait for permits of a semaphore with `limit`, and nothing was changed. */
 export type DowngradeReply = { readonly status: 'held' | 'lost' } | { readonly status: 'conflict'; readonly limit: number }

@@ -1,43 +1,102 @@
-/** Tests the simulation: plants one fault at a time in the built package, and counts the seeds until an invariant is violated. */
+/** Tests the simulation: plants one fault at a time in the built package, and counts the seeds until it violates an invariant. */
 
+import { LuaHost } from './redis/lua-host.js'
+import { type SeedFilter, selectSeeds } from './seeds.js'
 import { Simulation } from './simulation.js'
-import { loadPackage } from './world/package.js'
+import { loadPackage, type Package } from './world/package.js'
 
 const MAX_SEEDS = 5_000
+const DATABASES = { stores: ['mysql', 'mongodb', 'postgres'] }
+const REDIS = { stores: ['redis'] }
+const QUORUM = { stores: ['quorum'] }
 
-/** The code in `dist/` that each fault replaces, and its replacement. */
-const FAULTS: Record<string, readonly [code: string, replacement: string]> = {
-  'a semaphore counts holders instead of permits': ['used += holder.claim.permits', 'used += 1'],
-  'a renewed lease counts from its reply': ['lease.confirm(Math.min(validUntilMs,', 'lease.confirm(Math.min(this.clock.now() + leaseMs,'],
-  'leases expire by the latest possible time': ['const nowMs = interval.earliestMs', 'const nowMs = interval.latestMs'],
-  'a system suspend is not counted': ['this.totalSuspendedMs += suspendedMs', ''],
-  'a holder starts with any lease': ['>= minStartingLeaseMs(this.terms.ttlMs)', '> 0'],
-  'a release does not report the tokens of handoffs': ['if (holder) this.recordToken(fencingToken)', ''],
-  'a write in doubt counts as written': ['else if (wasWritten) resolveEntry', 'else resolveEntry'],
-  'guard() does not mark the lock': ['this.state.guardMark = ++this.state.lastToken', ''],
-  'a failed request is not retried': ['queue.pollTimer.scheduleRetry(', 'void ('],
-  'a cached result ignores the lag of the clock': ['keepMs + (this.context.clockLagMs ?? 0)', 'keepMs'],
-  'a canceled request stays in the queue': ['withdraw && !this.dequeue(id)', 'withdraw'],
-  'the newest waiter goes first': ['a.ticket < b.ticket', 'a.ticket > b.ticket'],
+/** The seeds that can show the fault, the code in `dist/` that it replaces, and the replacement. */
+type Fault = readonly [filter: SeedFilter, code: string, replacement: string]
+
+const FAULTS: Record<string, Fault> = {
+  'a semaphore counts holders instead of permits': [DATABASES, 'used += holder.claim.permits', 'used += 1'],
+  'a renewed lease counts from its reply': [
+    DATABASES,
+    'lease.confirm(Math.min(validUntilMs,',
+    'lease.confirm(Math.min(this.clock.now() + leaseMs,',
+  ],
+  'leases expire by the latest possible time': [DATABASES, 'const nowMs = interval.earliestMs', 'const nowMs = interval.latestMs'],
+  'a system suspend is not counted': [DATABASES, 'this.totalSuspendedMs += suspendedMs', ''],
+  'a holder starts with any lease': [DATABASES, '>= minStartingLeaseMs(this.terms.ttlMs)', '> 0'],
+  'a release does not report the tokens of handoffs': [DATABASES, 'if (holder) this.recordToken(fencingToken)', ''],
+  'a write in doubt counts as written': [DATABASES, 'else if (wasWritten) resolveEntry', 'else resolveEntry'],
+  'guard() does not mark the lock': [DATABASES, 'this.state.guardMark = ++this.state.lastToken', ''],
+  'a failed request is not retried': [DATABASES, 'queue.pollTimer.scheduleRetry(', 'void ('],
+  'a cached result ignores the lag of the clock': [DATABASES, 'keepMs + (this.context.clockLagMs ?? 0)', 'keepMs'],
+  'a canceled request stays in the queue': [DATABASES, 'withdraw && !this.dequeue(id)', 'withdraw'],
+  'the newest waiter goes first': [DATABASES, 'a.ticket < b.ticket', 'a.ticket > b.ticket'],
+  'waiters of once() do not get its result': [DATABASES, 'effectiveTicket <= cachedResult.maxTicket', 'false'],
+  'a scheduled job ignores missed ticks': [DATABASES, '(missedTicks + 1 - ', '(1 - '],
+  'local handoffs are not counted': [DATABASES, 'this.handoffCount += 1', ''],
+  'a crashed waiter is assigned its full lease': [DATABASES, 'Math.min(claimWindowMs, waiter.claim.ttlMs)', 'waiter.claim.ttlMs'],
+  'a reservation lasts at most 2 s': [DATABASES, 'MAX_RESERVATION_MS = 3800', 'MAX_RESERVATION_MS = 2e3'],
+  'a new connection does not subscribe again': [
+    REDIS,
+    'this.subscriptions.attach(transport)',
+    'this.upSinceMs === (this.firstUpMs ??= this.upSinceMs) && this.subscriptions.attach(transport)',
+  ],
+  'a request times out half a second late': [DATABASES, 'this.timeouts.arm(pending, waitMs)', 'this.timeouts.arm(pending, waitMs + 500)'],
+  'a holder verifies a forced release a second late': [
+    DATABASES,
+    'if (!coordinator.onChanged(id)) leaseManager.verify(id)',
+    'if (!coordinator.onChanged(id)) this.context.clock.after(1e3, () => leaseManager.verify(id))',
+  ],
+  'guard() rejects every holder': [DATABASES, 'record.mark(id))).includes(false)', 'record.mark(id))).includes(true)'],
+  'a single attempt for a shared lock always fails': [
+    DATABASES,
+    'if (waitMs === 0) return this.tryAcquire(pending)',
+    'if (waitMs === 0) return claim.mode === "counted" ? resolve(null) : this.tryAcquire(pending)',
+  ],
+  'a shared lock ignores minHoldMs': [DATABASES, 'if (holder && keepMs > 0)', 'if (holder?.claim.mode === "exclusive" && keepMs > 0)'],
+  'the Lua admits a holder if one permit is free': [REDIS, 'z.used + permits <= limit', 'z.used < limit'],
+  'a renewal accepts the grant of a late request': [REDIS, '(reply.fencingToken ?? 0) <= Math.max(', '0 <= Math.max('],
+  'a late yield takes back a newer vote': [QUORUM, 'c.max_token and z.h.token <= c.max_token', 'c.max_token'],
+  'a yielded vote counts if its reply is late': [
+    QUORUM,
+    'reply.status === "granted" && reply.fencingToken <= this.yieldedTokens[index]',
+    'false',
+  ],
+  'a token is used before a majority has it': [QUORUM, 'isTokenConfirmed: confirmedToken !== void 0', 'isTokenConfirmed: true'],
+  'a server that has lost its data votes at once': [QUORUM, 'const quarantineMs = isNew ? 0 :', 'const quarantineMs = true ? 0 :'],
 }
 
-async function search(name: string, code: string, replacement: string): Promise<string | undefined> {
+function plant(name: string, code: string, replacement: string): Package {
   let matchCount = 0
   const halocksmith = loadPackage('dist', (text) => {
     matchCount += text.split(code).length - 1
     return text.replace(code, replacement)
   })
   if (matchCount !== 1) throw new Error(`the code for "${name}" occurs ${matchCount} times in dist/. Update FAULTS: ${code}`)
-  for (let seed = 1; seed <= MAX_SEEDS; seed++) {
-    const [violation] = await new Simulation(halocksmith, seed).run()
-    if (violation !== undefined) return `${seed} seeds, "${violation.invariant}"`
+  return halocksmith
+}
+
+async function search(halocksmith: Package, filter: SeedFilter): Promise<string | undefined> {
+  let count = 0
+  for (const seed of selectSeeds(1, filter)) {
+    if (++count > MAX_SEEDS) break
+    const [violation] = await new Simulation(seed).run(halocksmith, luaHost)
+    // Otherwise the seed shows a real fault.
+    if (violation !== undefined && (await new Simulation(seed).run(original, luaHost)).length === 0)
+      return `${count} seeds, "${violation.invariant}"`
   }
   return undefined
 }
 
-const [filter = ''] = process.argv.slice(2)
-for (const [name, [code, replacement]] of Object.entries(FAULTS).filter(([name]) => name.includes(filter))) {
-  const result = await search(name, code, replacement)
-  console.log(`${name}: ${result ?? `NOT FOUND in ${MAX_SEEDS} seeds`}`)
-  if (result === undefined) process.exitCode = 1
+const [pattern = ''] = process.argv.slice(2)
+const original = loadPackage('dist')
+const luaHost = await LuaHost.start()
+Error.stackTraceLimit = 0
+try {
+  for (const [name, [filter, code, replacement]] of Object.entries(FAULTS).filter(([name]) => new RegExp(pattern).test(name))) {
+    const result = await search(plant(name, code, replacement), filter)
+    console.log(`${name}: ${result ?? `NOT FOUND in ${MAX_SEEDS} seeds`}`)
+    if (result === undefined) process.exitCode = 1
+  }
+} finally {
+  await luaHost.stop()
 }

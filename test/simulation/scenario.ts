@@ -5,8 +5,8 @@ import type { Dice } from './world/dice.js'
 
 export const STORES = ['mysql', 'mongodb', 'postgres', 'redis', 'quorum'] as const
 
-/** How many of 100 seeds run each workload of `workload/programs.ts`. Those after the first two take about ten times as long. */
-export const WORKLOADS = { mixed: 84, occasional: 3, busyLock: 7, slowProcess: 3, manyNames: 1.5, longWait: 1.5 }
+/** How many of 100 seeds run each workload of `workload/programs.ts`. Most of the others take ten times as long as the first. */
+export const WORKLOADS = { mixed: 90, occasional: 2, busyLock: 3, slowProcess: 3, manyNames: 1, longWait: 1 }
 
 const PROCESS_FAULTS = ['pause', 'preempt', 'suspend', 'freeze', 'kill', 'close', 'partition', 'setProcessClock'] as const
 const SERVER_FAULTS = ['outage', 'setServerClockBack'] as const
@@ -87,7 +87,7 @@ function createMixedScenario(dice: Dice, store: StoreName, workload: Workload) {
     store,
     workload,
     /** No operation begins after this time. With a quorum, some runs outlast a quarantine. */
-    durationMs: dice.intInRange([15_000, store === 'quorum' ? 60_000 : 40_000]),
+    durationMs: store === 'quorum' ? dice.pick([10_000, 15_000, 20_000, 50_000]) : dice.intInRange([15_000, 40_000]),
     faultsEndMs: 0,
     processCount: dice.intInRange([2, 4]),
     /** How many operations a process runs concurrently. */
@@ -107,6 +107,8 @@ function createMixedScenario(dice: Dice, store: StoreName, workload: Workload) {
     /** The connections of a store that has a pool, and the time that a database takes for each record of a write. */
     poolSize: dice.pick([3, 10, 100]),
     recordMs: 0.05,
+    /** A custom backend reserves one record per request. */
+    reservesBatches: store === 'mysql' || dice.chance(0.7),
     operations: operations.filter(isSupported),
     features,
     eventFaults,
@@ -147,11 +149,12 @@ function getOverrides(dice: Dice, mixed: Scenario): Partial<Scenario> {
     case 'slowProcess':
       return {
         ...calm,
-        durationMs: 45_000,
+        durationMs: 60_000,
         processCount: 3,
+        handOverLimit: dice.pick([0, 0, undefined]),
         taskCount: dice.intInRange([1, 2]),
         maxLatencyMs: 2,
-        slowRoundTripMs: dice.between(300, 2_000),
+        slowRoundTripMs: dice.between(300, mixed.store === 'mysql' ? 1_000 : 2_000),
         operations: [dice.pick(['mutex', ...counted, ...counted])],
       }
     case 'manyNames': {

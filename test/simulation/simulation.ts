@@ -22,6 +22,8 @@ import { World } from './world/world.js'
 const RECOVERY_LIMIT_MS = 600_000
 /** The package's clock stops its sampling timer at the first sample without other timers. */
 const TIMER_LINGER_MS = 3_000
+/** A fault during a delay can cause further delays, without end. */
+const MAX_FAULTS = 60
 
 export class Simulation {
   readonly world: World
@@ -29,6 +31,7 @@ export class Simulation {
   readonly history: History
   private deployment!: Deployment
   private processCount = 0
+  private faultCount = 0
 
   constructor(seed: number, isTraced = false) {
     // The generator's sequences for consecutive states are related.
@@ -92,7 +95,7 @@ export class Simulation {
 
   private scheduleFault(dueMs: number): void {
     const { world, scenario } = this
-    if (dueMs >= scenario.faultsEndMs || scenario.eventFaults.length === 0) return
+    if (dueMs >= scenario.faultsEndMs || scenario.eventFaults.length === 0 || ++this.faultCount > MAX_FAULTS) return
     world.at(dueMs, () => {
       // A stalled process is ahead of the world, and its past cannot be changed.
       const target = world.dice.pick(this.deployment.applications.filter(({ isRunning, process }) => isRunning && process.nowMs <= dueMs))

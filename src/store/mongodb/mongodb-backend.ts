@@ -1,7 +1,14 @@
 /** Keeps records in a collection. Every command states its own concerns, so that a grant survives a crash and a failover. */
 
 import type { DocumentStoreTimings } from '../engine/documents/document-store.js'
-import type { BuiltInBackend, GuardBackend, RecordReservation, RecordWrite, StoredRecord } from '../engine/records/backend.js'
+import type {
+  BuiltInBackend,
+  GuardBackend,
+  KeyedReservation,
+  RecordReservation,
+  RecordWrite,
+  StoredRecord,
+} from '../engine/records/backend.js'
 import { openRecordStore } from '../engine/records/record-engine.js'
 import { type LockStore, StoreFailure } from '../store.js'
 import type { CommandRunner, Reply } from './client.js'
@@ -92,10 +99,17 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     return this.update(updates)
   }
 
-  async reserve(key: string, { version, owner, untilMs, rankMs, yieldsBeforeMs, nowMs, horizonMs }: RecordReservation): Promise<boolean> {
-    const isRefused = { reservedBy: { $ne: owner }, reservedUntil: { $gte: nowMs, $lte: horizonMs }, yieldsBefore: { $lte: rankMs } }
-    const $set = { version, reservedBy: owner, reservedUntil: untilMs, yieldsBefore: yieldsBeforeMs }
-    return (await this.update([{ q: { _id: key, $nor: [isRefused] }, u: { $set } }])) > 0
+  async reserve(key: string, reservation: RecordReservation): Promise<boolean> {
+    return (await this.reserveAll([{ ...reservation, key }])) > 0
+  }
+
+  reserveAll(reservations: readonly KeyedReservation[]): Promise<number> {
+    const updates = reservations.map(({ key, version, owner, untilMs, rankMs, yieldsBeforeMs, nowMs, horizonMs }) => {
+      const isRefused = { reservedBy: { $ne: owner }, reservedUntil: { $gte: nowMs, $lte: horizonMs }, yieldsBefore: { $lte: rankMs } }
+      const $set = { version, reservedBy: owner, reservedUntil: untilMs, yieldsBefore: yieldsBeforeMs }
+      return { q: { _id: key, $nor: [isRefused] }, u: { $set } }
+    })
+    return this.update(updates)
   }
 
   scan(fromKey: string, nowMs: number, limit: number): Promise<StoredRecord[]> {

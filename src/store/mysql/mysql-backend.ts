@@ -1,10 +1,16 @@
 /** Keeps records in an InnoDB table. */
 
 import type { DocumentStoreTimings } from '../engine/documents/document-store.js'
-import type { BuiltInBackend, GuardBackend, RecordReservation, RecordWrite, StoredRecord } from '../engine/records/backend.js'
+import type {
+  BuiltInBackend,
+  GuardBackend,
+  KeyedReservation,
+  RecordReservation,
+  RecordWrite,
+  StoredRecord,
+} from '../engine/records/backend.js'
 import { openRecordStore } from '../engine/records/record-engine.js'
 import type { LockStore, StoreFailure } from '../store.js'
-import { coalesce } from './coalesce.js'
 import { MysqlConnection, type MysqlRow } from './connection.js'
 import { isConflict, LOCK_WAIT_TIMEOUT } from './failures.js'
 import { GuardRows } from './guard-rows.js'
@@ -13,8 +19,6 @@ import type { MysqlSettings } from './options.js'
 
 export const TIME_US_SQL = "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))"
 const COLUMNS = 'name, version, value, reserved_until'
-
-type KeyedReservation = RecordReservation & { readonly key: string }
 
 export function openMysqlStore(settings: MysqlSettings, timings?: DocumentStoreTimings): LockStore {
   return openRecordStore(new MysqlBackend(settings), settings.prefix, timings)
@@ -25,7 +29,6 @@ export class MysqlBackend implements BuiltInBackend {
   readonly label: string
   private readonly connection: MysqlConnection
   private readonly table: LockTable
-  private readonly queueReservation = coalesce((requests: readonly KeyedReservation[]) => this.reserveAll(requests))
 
   constructor(settings: MysqlSettings) {
     this.connection = new MysqlConnection(settings)
@@ -56,8 +59,21 @@ export class MysqlBackend implements BuiltInBackend {
     return count + (await inserting.catch((error) => (count > 0 && error.kind === 'refused' ? 0 : Promise.reject(error))))
   }
 
-  reserve(key: string, reservation: RecordReservation): Promise<boolean> {
-    return this.queueReservation({ ...reservation, key })
+  async reserve(key: string, reservation: RecordReservation): Promise<boolean> {
+    return (await this.reserveAll([{ ...reservation, key }])) > 0
+  }
+
+  reserveAll(requests: readonly KeyedReservation[]): Promise<number> {
+    const select = (field: keyof RecordReservation) => selectByName(requests, (request) => request[field])
+    const times = `reserved_until = ${select('untilMs')}, yields_before = ${select('yieldsBeforeMs')}`
+    const assignments = `version = ${select('version')}, reserved_by = ${select('owner')}, ${times}`
+    const isRefused = selectByName(
+      requests,
+      ({ owner, nowMs, horizonMs, rankMs }) =>
+        `reserved_by <> ${owner} AND reserved_until BETWEEN ${nowMs} AND ${horizonMs} AND yields_before <= ${rankMs}`,
+    )
+    const hasName = toNameCondition(requests.map(({ key }) => key))
+    return this.table.change(`UPDATE ${this.table.byName} SET ${assignments} WHERE ${hasName} AND NOT (${isRefused})`)
   }
 
   async scan(fromKey: string, nowMs: number, limit: number): Promise<StoredRecord[]> {
@@ -87,28 +103,6 @@ export class MysqlBackend implements BuiltInBackend {
 
   async close(): Promise<void> {
     this.connection.close()
-  }
-
-  private async reserveAll(requests: readonly KeyedReservation[]): Promise<boolean[]> {
-    // A statement changes a row only once.
-    const repeated = requests.findIndex(({ key }, index) => requests.findIndex((other) => other.key === key) < index)
-    if (repeated > 0) return [...(await this.reserveAll(requests.slice(0, repeated))), ...(await this.reserveAll(requests.slice(repeated)))]
-    const select = (field: keyof RecordReservation) => selectByName(requests, (request) => request[field])
-    const times = `reserved_until = ${select('untilMs')}, yields_before = ${select('yieldsBeforeMs')}`
-    const assignments = `version = ${select('version')}, reserved_by = ${select('owner')}, ${times}`
-    const isRefused = selectByName(
-      requests,
-      ({ owner, nowMs, horizonMs, rankMs }) =>
-        `reserved_by <> ${owner} AND reserved_until BETWEEN ${nowMs} AND ${horizonMs} AND yields_before <= ${rankMs}`,
-    )
-    const hasName = toNameCondition(requests.map(({ key }) => key))
-    const count = await this.table.change(`UPDATE ${this.table.byName} SET ${assignments} WHERE ${hasName} AND NOT (${isRefused})`)
-    if (count === 0 || count === requests.length) return requests.map(() => count > 0)
-    const rows = await this.table.query(
-      `SELECT name FROM ${this.table.byName} WHERE ${hasName} AND version = ${select('version')} FOR UPDATE`,
-    )
-    const reserved = new Set(rows.map(([name]) => `${name}`))
-    return requests.map(({ key }) => reserved.has(key))
   }
 
   private update(records: readonly RecordWrite[]): Promise<number> {

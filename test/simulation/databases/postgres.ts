@@ -137,7 +137,9 @@ export class PostgresDatabase extends Database {
       case 'SELECT':
         return []
       case 'prune': {
-        const names = [...this.rows].flatMap(([name, { endsMs }]) => (endsMs < this.nowMs - RETENTION_MS && !this.isLocked(name) ? name : []))
+        const names = [...this.rows].flatMap(([name, { endsMs }]) =>
+          endsMs < this.nowMs - RETENTION_MS && !this.isLocked(name) ? name : [],
+        )
         for (const name of names) this.guardRows.delete(name)
         return [{ count: `${this.prune(names)}` }]
       }

@@ -1,6 +1,12 @@
 /** A database behind a `RecordBackend`, whose waiters poll. As `mysql`, a store has one connection. As `mongodb`, it has a pool. */
 
-import type { BuiltInBackend, GuardBackend, RecordReservation, RecordWrite } from '../../../src/store/engine/records/backend.js'
+import type {
+  BuiltInBackend,
+  GuardBackend,
+  KeyedReservation,
+  RecordReservation,
+  RecordWrite,
+} from '../../../src/store/engine/records/backend.js'
 import type { LockStore } from '../../../src/store/store.js'
 import { atomically, Connection, type Link, type Steps } from '../world/network.js'
 import type { Package } from '../world/package.js'
@@ -33,6 +39,7 @@ export class RecordDatabase extends Database {
           'a reservation',
           atomically(() => this.reserve(link, key, reservation)),
         ),
+      ...(link.scenario.reservesBatches && { reserveAll: (reservations) => send('a reservation', this.reserveAll(link, reservations)) }),
       scan: (fromKey, nowMs, limit) =>
         send(
           'a scan',
@@ -75,6 +82,15 @@ export class RecordDatabase extends Database {
       if (!matches) continue
       this.rows.set(key, { reservedUntilMs: 0, ...record })
       count += 1
+    }
+    return count
+  }
+
+  private *reserveAll(link: Link, reservations: readonly KeyedReservation[]): Steps<number> {
+    let count = 0
+    for (const reservation of reservations) {
+      if (reservation !== reservations[0]) yield link.scenario.recordMs
+      count += Number(this.reserve(link, reservation.key, reservation))
     }
     return count
   }

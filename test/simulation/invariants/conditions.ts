@@ -19,6 +19,8 @@ const ROUND_TRIPS_PER_LEASE = 14
 /** "A few round trips": joining a contended queue, or a handoff, with the delays between lost updates. */
 const ROUND_TRIPS_PER_STEP = 30
 const RETRY_DELAY_MS = 1_000
+/** A slower process can miss its turn at a busy lock. */
+const MAX_ORDERLY_ROUND_TRIP_MS = 700
 const REVOKING_METHODS = new Set(['forceRelease', 'forceReleaseHolder', 'steal'])
 
 export const sharesName = (a: Call, b: Call): boolean => a.names.some((name) => b.names.includes(name))
@@ -70,6 +72,7 @@ export function suitsNetwork(ttlMs: number, participants: readonly Participant[]
 export function isOrderly(history: History, fromMs: number, untilMs: number): boolean {
   const { participants, scenario } = history
   if (scenario.workload === 'manyNames' || !suitsNetwork(Math.min(...scenario.leasesMs), participants)) return false
+  if (getRoundTripMs(participants) > MAX_ORDERLY_ROUND_TRIP_MS) return false
   return isUndisturbed(history, participants, fromMs, untilMs) && !hasLostData(history, fromMs - AFTERMATH_MS, untilMs)
 }
 
@@ -80,7 +83,12 @@ export function dependsOnWrongClock({ scenario, participants }: History): boolea
 }
 
 /** Whether no stall, network fault or outage has affected these processes. */
-export function isUndisturbed({ outages, serverFaults }: History, participants: readonly Participant[], fromMs: number, untilMs: number): boolean {
+export function isUndisturbed(
+  { outages, serverFaults }: History,
+  participants: readonly Participant[],
+  fromMs: number,
+  untilMs: number,
+): boolean {
   const isClear = (periods: readonly Period[]) => getOverlapMs(periods, fromMs - AFTERMATH_MS, untilMs) === 0
   return isClear(outages) && isClear(serverFaults) && participants.every(({ process }) => isClear(process.disturbances))
 }
@@ -103,7 +111,16 @@ export function mayTakeEffect(call: Call, fromMs: number, untilMs: number): bool
 export function mayBeRevoked(history: History, hold: Hold, untilMs: number): boolean {
   const fromMs = getGrantRequestedMs(history, hold)
   const revokes = (call: Call) => REVOKING_METHODS.has(call.method) && call !== hold.request && sharesName(call, hold.request)
-  return hasLostData(history, fromMs, untilMs) || history.calls.some((call) => revokes(call) && mayTakeEffect(call, fromMs, untilMs))
+  const takesEffect = (call: Call) => mayTakeEffect(call, isOnImpairedQuorum(history, call) ? 0 : fromMs, untilMs)
+  return hasLostData(history, fromMs, untilMs) || history.calls.some((call) => revokes(call) && takesEffect(call))
+}
+
+/** A forced release resolves without the servers that fail. They keep the lock, or execute the request later. */
+export function isOnImpairedQuorum(history: History, { caller, calledAtMs, settledAtMs }: Call): boolean {
+  const isImpaired = () =>
+    !isUndisturbed(history, [caller], calledAtMs, settledAtMs) ||
+    getOverlapMs(history.minorityFaults, calledAtMs - AFTERMATH_MS, settledAtMs) > 0
+  return history.scenario.store === 'quorum' && isImpaired()
 }
 
 /** The earliest time at which the store can have granted the lock. Overlapping requests of one process can share a grant. */

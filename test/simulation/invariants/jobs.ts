@@ -26,7 +26,10 @@ export const JOBS: Record<string, Invariant> = {
       const [next] = getOtherHolds(history, hold, hold.startMs, keepUntilMs - TOLERANCE_MS)
       if (next === undefined || [hold, next].some((one) => mayBeRevoked(history, one, next.startMs))) continue
       if (!history.calls.some((call) => call.method === 'forget' && mayTakeEffect(call, hold.endMs, next.startMs)))
-        yield [next.startMs, `${next.request.label} runs ${formatMs(keepUntilMs - next.startMs)} before the result of ${hold.request.label} expires`]
+        yield [
+          next.startMs,
+          `${next.request.label} runs ${formatMs(keepUntilMs - next.startMs)} before the result of ${hold.request.label} expires`,
+        ]
     }
   },
 

@@ -26,7 +26,7 @@ const HAND_OVER_LIMIT = 16
 const HAND_OVER_MS = 50
 /** The holder's process learns of another waiter by a notification, or by this poll. */
 const WATCH_INTERVAL_MS = 100
-const ROUND_TRIPS_TO_JOIN = 10
+const ROUND_TRIPS_TO_ACQUIRE = 20
 
 export const ORDER: Record<string, Invariant> = {
   *'a free lock is granted'(history) {
@@ -37,7 +37,11 @@ export const ORDER: Record<string, Invariant> = {
       for (const { fromMs, untilMs } of [...getBusyPeriods(history, request), { fromMs: endMs, untilMs: NEVER }]) {
         const freeUntilMs = Math.min(fromMs, endMs)
         const lateMs = freeUntilMs - freeSinceMs - limitMs
-        if (lateMs > 0 && isOrderly(history, freeSinceMs, freeUntilMs) && lateMs > getCrashDelayMs(history, request, freeSinceMs, freeUntilMs))
+        if (
+          lateMs > 0 &&
+          isOrderly(history, freeSinceMs, freeUntilMs) &&
+          lateMs > getCrashDelayMs(history, request, freeSinceMs, freeUntilMs)
+        )
           yield [freeUntilMs, `${request.label} waits ${formatMs(freeUntilMs - freeSinceMs)} for a free lock`]
         freeSinceMs = Math.max(freeSinceMs, untilMs)
       }
@@ -54,17 +58,24 @@ export const ORDER: Record<string, Invariant> = {
         (other) => other !== request && sharesName(other, request) && other.calledAtMs < settledAtMs && getEndMs(history, other) > fromMs,
       )
       const total = [share, ...others.map((other) => other.share)].reduce<number>((sum, one) => sum + (one === 'exclusive' ? 2 : one), 0)
-      if ((others.length === 0 || total <= 1) && isOrderly(history, fromMs, settledAtMs) && !getCrashDelayMs(history, request, fromMs, settledAtMs))
+      if (
+        (others.length === 0 || total <= 1) &&
+        isOrderly(history, fromMs, settledAtMs) &&
+        !getCrashDelayMs(history, request, fromMs, settledAtMs)
+      )
         yield [settledAtMs, `${label} is refused a free lock`]
     }
   },
 
-  *'a slow process joins the queue'({ requests, scenario }) {
-    for (const request of scenario.slowRoundTripMs > 0 ? requests.filter(({ caller }) => caller.process.pid === 1) : []) {
-      // The first of them is when the process has connected.
-      const joinMs = Math.min(request.queuedAtMs, getWaitEndMs(request)) - (request.caller.link.repliesMs[1] ?? 0)
-      if (joinMs > ROUND_TRIPS_TO_JOIN * scenario.slowRoundTripMs) yield [NEVER, `${request.label} takes ${formatMs(joinMs)} to join the queue`]
-    }
+  *'a slow process gets its turn'(history) {
+    const { requests, scenario } = history
+    const request = requests.findLast(({ caller }) => caller.process.pid === 1)
+    if (scenario.workload !== 'slowProcess' || request === undefined) return
+    const getsTurn = isOrderly(history, 0, NEVER)
+    const tookMs = Math.min(getsTurn ? NEVER : request.queuedAtMs, getWaitEndMs(request)) - request.calledAtMs
+    // It also waits for the holders that are ahead of it.
+    if (tookMs > ROUND_TRIPS_TO_ACQUIRE * scenario.slowRoundTripMs + 3_000)
+      yield [NEVER, `${request.label} takes ${formatMs(tookMs)} to ${getsTurn ? 'get the lock' : 'join the queue'}`]
   },
 
   *'order of arrival'(history) {
@@ -93,7 +104,9 @@ export const ORDER: Record<string, Invariant> = {
       const noticeMs = (['mysql', 'mongodb'].includes(scenario.store) ? WATCH_INTERVAL_MS : 0) + 3 * getRoundTripMs(participants)
       const [fromMs, endMs] = [request.queuedAtMs + noticeMs, getWaitEndMs(request)]
       for (const participant of participants) {
-        const startsMs = holds.flatMap(({ request, startMs }) => (request.caller === participant && startMs > fromMs && startMs < endMs ? startMs : []))
+        const startsMs = holds.flatMap(({ request, startMs }) =>
+          request.caller === participant && startMs > fromMs && startMs < endMs ? startMs : [],
+        )
         let grantCount = 0
         for (let first = 0, i = 0; i < startsMs.length; i++) {
           if (i > 0 && i - first <= limit && Number(startsMs[i]) - Number(startsMs[first]) < HAND_OVER_MS + TOLERANCE_MS) continue
@@ -123,7 +136,8 @@ function getEndMs({ transactions }: History, request: LockRequest): number {
 /** When holders, transactions and requests for several names may have had the lock, in order of their beginning. */
 function getBusyPeriods(history: History, waiter: LockRequest): Period[] {
   const periods: Period[] = []
-  for (const hold of history.holds) if (sharesName(hold.request, waiter)) periods.push({ fromMs: hold.startMs, untilMs: getHoldEndMs(hold) })
+  for (const hold of history.holds)
+    if (sharesName(hold.request, waiter)) periods.push({ fromMs: hold.startMs, untilMs: getHoldEndMs(hold) })
   for (const { hold, calledAtMs, endMs } of history.transactions)
     if (sharesName(hold.request, waiter)) periods.push({ fromMs: calledAtMs, untilMs: endMs })
   for (const request of history.requests) {

@@ -5,8 +5,17 @@ import { type Call, type History, type Hold, type LockRequest, NEVER } from '../
 import { APPLICATION_ERROR } from '../workload/holder.js'
 import { TRANSACTION_LIFETIME_MS } from '../workload/transaction.js'
 import { getOverlapMs } from '../world/world.js'
-import { getRoundTripMs, hasLostData, type Invariant, isOrderly, isUndisturbed, mayBeRevoked, sharesName } from './conditions.js'
-import { suitsNetwork } from './conditions.js'
+import {
+  getRoundTripMs,
+  hasLostData,
+  type Invariant,
+  isOrderly,
+  isUndisturbed,
+  mayBeRevoked,
+  sharesName,
+  suitsNetwork,
+  TOLERANCE_MS,
+} from './conditions.js'
 
 /** A single attempt or a short wait can fail if the steps of a request take this many round trips. */
 const ROUND_TRIPS_PER_REQUEST = 30
@@ -42,7 +51,8 @@ export const PROGRESS: Record<string, Invariant> = {
       const { caller, options } = request
       if (lostAtMs >= releasedAtMs || options.autoExtend === false || options.maxHoldMs !== undefined) continue
       const isHealthy = suitsNetwork(options.ttlMs, [caller]) && isUndisturbed(history, [caller], startMs, lostAtMs)
-      if (isHealthy && !mayBeRevoked(history, hold, lostAtMs) && !mayLackVotes(history, hold)) yield [lostAtMs, `${request.label}: ${lossReason}`]
+      if (isHealthy && !mayBeRevoked(history, hold, lostAtMs) && !mayLackVotes(history, hold))
+        yield [lostAtMs, `${request.label}: ${lossReason}`]
     }
   },
 
@@ -57,7 +67,8 @@ export const PROGRESS: Record<string, Invariant> = {
       )
       const isInTime = beganAtMs > hold.startMs && endMs - beganAtMs < TRANSACTION_LIFETIME_MS - 1_000
       if (guardedAtMs < NEVER || !isHeld || conflicts || !isInTime) continue
-      if (isOrderly(history, beganAtMs, endMs) && !mayBeRevoked(history, hold, endMs)) yield [calledAtMs, `guard() rejects ${request.label}`]
+      if (isOrderly(history, beganAtMs, endMs) && !mayBeRevoked(history, hold, endMs))
+        yield [calledAtMs, `guard() rejects ${request.label}`]
     }
   },
 }
@@ -96,7 +107,9 @@ function isErrorExpected(history: History, call: Call & Partial<LockRequest>): b
       const isSlow = ROUND_TRIPS_PER_REQUEST * getRoundTripMs(history.participants) > Math.min(1_000, options?.ttlMs ?? NEVER)
       const hasFault =
         !isUndisturbed(history, history.participants, calledAtMs, settledAtMs) || hasLostData(history, calledAtMs, settledAtMs)
-      return isLimited && (isClosed || isBlocked || isSlow || hasFault)
+      // A new instance briefly waits for every server of a quorum.
+      const isStarting = history.minorityFaults.length > 0 && settledAtMs < (caller.link.repliesMs[0] ?? NEVER) + TOLERANCE_MS
+      return isLimited && (isClosed || isBlocked || isSlow || hasFault || isStarting)
     }
     default:
       return false

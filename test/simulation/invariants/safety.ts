@@ -4,15 +4,15 @@ import { SPARE_TOKENS } from '../../../src/store/store.js'
 import { type History, type Hold, NEVER } from '../history.js'
 import { getOverlapMs } from '../world/world.js'
 import {
+  dependsOnWrongClock,
   formatMs,
   getGrantRequestedMs,
+  getOtherHolds,
   getRelianceEndMs,
   getRoundTripMs,
   hasLostData,
-  type Invariant,
-  dependsOnWrongClock,
-  getOtherHolds,
   hasWorked,
+  type Invariant,
   MIN_RATE,
   mayBeRevoked,
   sharesName,
@@ -35,7 +35,8 @@ function* findExcess(history: History, isCounted: (hold: Hold, atMs: number) => 
     const active = [...getOtherHolds(history, hold, 0, startMs).filter((other) => isCounted(other, startMs)), hold]
     if (!exceedsLimit(active, startMs) || mayBeRevoked(history, hold, startMs)) continue
     const entitled = active.filter((one) => !mayBeRevoked(history, one, startMs))
-    if (exceedsLimit(entitled, startMs)) yield [startMs, `${entitled.map(({ request }) => request.label).join(' and ')} hold the lock together`]
+    if (exceedsLimit(entitled, startMs))
+      yield [startMs, `${entitled.map(({ request }) => request.label).join(' and ')} hold the lock together`]
   }
 }
 

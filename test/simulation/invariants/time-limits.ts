@@ -5,14 +5,14 @@ import { getOverlapMs } from '../world/world.js'
 import {
   formatMs,
   getRelianceEndMs,
-  MIN_RATE,
-  mayBeRevoked,
   getRoundTripMs,
   getRunningMs,
   getWaitEndMs,
   hasLostData,
   type Invariant,
   isUndisturbed,
+  MIN_RATE,
+  mayBeRevoked,
   sharesName,
   TOLERANCE_MS,
 } from './conditions.js'
@@ -30,6 +30,7 @@ const POLL_MS = 2_000
 const SUBSCRIBE_DELAY_MS = 100
 /** Two seconds, measured in steps, from the first request that fails. */
 const UNREACHABLE_WARNING_MS = 2_500
+const MAX_RECONNECT_DELAY_MS = 1_000
 
 export const TIME_LIMITS: Record<string, Invariant> = {
   *waitMs(history) {
@@ -97,10 +98,12 @@ export const TIME_LIMITS: Record<string, Invariant> = {
     }
   },
 
-  *'warning of an outage'({ outages, requests }) {
+  *'warning of an outage'({ outages, requests, scenario }) {
+    // On Redis, a request fails with the next attempt to connect.
+    const limitMs = UNREACHABLE_WARNING_MS + (scenario.store === 'redis' || scenario.store === 'quorum' ? MAX_RECONNECT_DELAY_MS : 0)
     for (const request of requests) {
       const { caller, calledAtMs, label } = request
-      const dueMs = calledAtMs + UNREACHABLE_WARNING_MS + 4 * getRoundTripMs([caller])
+      const dueMs = calledAtMs + limitMs + 4 * getRoundTripMs([caller])
       const isInOutage = outages.some(({ fromMs, untilMs }) => fromMs < calledAtMs && dueMs < untilMs)
       if (!isInOutage || getWaitEndMs(request) < dueMs || caller.process.disturbances.length > 0 || request.options.waitMs < NEVER) continue
       if (!caller.warnings.some(({ code, atMs }) => code === 'UNREACHABLE' && atMs <= dueMs))
@@ -117,7 +120,8 @@ function getRollbackMs({ names }: Call): number {
 function getWaitLimitMs(history: History, request: LockRequest): number {
   const { names, options, holds, calledAtMs } = request
   const responseMs = names.length * FIRST_RESPONSE_MS
-  const rejectedAfterMs = Math.max(options.waitMs, FIRST_RESPONSE_MS) + responseMs - FIRST_RESPONSE_MS + getRollbackMs(request) + HOLDER_LOOKUP_MS
+  const rejectedAfterMs =
+    Math.max(options.waitMs, FIRST_RESPONSE_MS) + responseMs - FIRST_RESPONSE_MS + getRollbackMs(request) + HOLDER_LOOKUP_MS
   const endMs = getWaitEndMs(request)
   const isBlocking = (hold: Hold) =>
     sharesName(hold.request, request) &&

@@ -29,7 +29,7 @@ export class LuaHost {
     // Node.js has no public way to read from a socket synchronously.
     const handle = Reflect.get(socket, '_handle')
     handle.setBlocking(true)
-    const host = new LuaHost(handle.fd, () => (socket.destroy(), server.stop()))
+    const host = new LuaHost(handle.fd, () => server.stop().finally(() => socket.destroy()))
     if ((host.command('COMMAND', 'INFO', 'PEXPIRETIME') as unknown[])[0]) return host
     await host.stop()
     throw new Error('The simulation needs Redis 7 or later, or Valkey')

@@ -71,8 +71,8 @@ export class RedisServer {
     this.newRun()
     this.scripts.clear()
     this.hungUntilMs = 0
-    this.startedAtMs = world.nowMs + durationMs * world.dice.pick([1, 1, 0.5])
-    this.loadedAtMs = world.nowMs + durationMs
+    this.loadedAtMs = Math.max(this.loadedAtMs, world.nowMs + durationMs)
+    this.startedAtMs = this.loadedAtMs - durationMs * world.dice.pick([0, 0, 0.5])
     if (data === 'a snapshot') this.host.copy(this.database + SNAPSHOT_OFFSET, this.database)
     else if (data === 'no data') this.flush()
   }
@@ -91,6 +91,7 @@ export class RedisServer {
   }
 
   private getReply(socket: SimulatedSocket, command: string, args: string[]): unknown {
+    socket.isProxyTest ||= command === 'GET'
     if (command === 'CLIENT') return 'OK'
     if (command === 'INFO') return this.getInfo()
     if (command === 'CONFIG') return ['appendfsync', this.settings.isDurable ? 'always' : 'everysec']

@@ -32,6 +32,8 @@ class Stream {
 
 export class SimulatedSocket extends EventEmitter {
   protocol = 2
+  /** The client tests whether a proxy closes the connection on `HELLO`. It would take a second reset for proof of that. */
+  isProxyTest = false
   readonly channels = new Set<string>()
   private readonly requests = new Stream()
   private readonly replies = new Stream()
@@ -119,7 +121,8 @@ export class SimulatedSocket extends EventEmitter {
   }
 
   private transmits(label: string): boolean {
-    if (this.silence === undefined && !this.isDestroyed) this.silence = this.link.transmit(`${label} (${this.server.name})`, this)
+    if (this.silence === undefined && !this.isDestroyed && !this.isProxyTest)
+      this.silence = this.link.transmit(`${label} (${this.server.name})`, this)
     return this.silence === undefined
   }
 }

@@ -51,7 +51,10 @@ export class Application implements Participant {
       name: this.process.name,
       ttlMs: this.scenario.leasesMs[0],
       handOverLimit: this.scenario.handOverLimit,
-      onWarning: ({ code }) => void this.warnings.push({ code, atMs: this.process.nowMs }),
+      onWarning: ({ code, message }) => {
+        link.world.log?.(this.process, `warns: ${message}`)
+        this.warnings.push({ code, atMs: this.process.nowMs })
+      },
     })
     history.participants.push(this)
     applications.push(this)
@@ -102,7 +105,8 @@ export class Application implements Participant {
     const isOpen = ({ holds, settledAtMs }: LockRequest) => settledAtMs === NEVER || holds.at(-1)?.releasedAtMs === NEVER
     this.requests = this.requests.filter(isOpen)
     const [request, other] = this.requests.filter(({ names }) => names.includes(name))
-    if (request !== undefined && other === undefined && request.holds.length === 0) request.queuedAtMs = this.process.nowMs
+    if (request !== undefined && other === undefined && request.holds.length === 0)
+      request.queuedAtMs = Math.min(request.queuedAtMs, this.process.nowMs)
   }
 
   async close(drainMs: number): Promise<void> {

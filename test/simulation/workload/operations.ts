@@ -103,7 +103,10 @@ export function selectReadWrite(application: Application, mode: 'read' | 'write'
   return { names: [name], share: mode === 'read' ? 0 : 'exclusive', lock: application.locksmith.readWriteLock(name)[mode] }
 }
 
-export function selectNames({ dice, locksmith }: Application, names = dice.shuffle(['a', 'b', 'c']).slice(dice.intInRange([0, 1]))): Target {
+export function selectNames(
+  { dice, locksmith }: Application,
+  names = dice.shuffle(['a', 'b', 'c']).slice(dice.intInRange([0, 1])),
+): Target {
   const bind = (method: keyof Target['lock']) => (locksmith[method] as (...args: unknown[]) => any).bind(locksmith, names)
   return {
     names,

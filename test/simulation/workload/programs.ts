@@ -54,8 +54,9 @@ export const PROGRAMS: Record<Workload, Program> = {
     const [operation] = scenario.operations
     const counted = operation === 'semaphore' ? selectSemaphore(application, 1) : selectReadWrite(application, 'read', 'a')
     const target = operation === 'mutex' ? selectMutex(application, 'a') : counted
-    if (isFirst(application)) return [() => holdFor(application, target, 35_000)]
-    return repeat(application, NEVER, () => holdFor(application, target, dice.between(100, 400)))
+    const connect = () => holdFor(application, selectMutex(application, 'b'), 1_000)
+    if (isFirst(application)) return [() => connect().then(() => holdFor(application, target, 35_000))]
+    return repeat(application, NEVER, () => holdFor(application, target, dice.between(200, 600)))
   },
 
   /** Each process holds a lock of its own, while all work through the same names at once. */

@@ -97,6 +97,8 @@ export function loadPackage(dist: string, transform = (code: string) => code): P
   World.current = new SimulatedProcess(new World(new Dice(0), false), 0, 1)
   const files = ['index.js', 'fence/index.js', 'store/index.js', 'store/postgres/open.js', 'store/engine/records/record-engine.js']
   const loaded = Object.assign({}, ...files.map((file) => load(resolve(dist, file))))
+  // These are loaded on demand, but a fault must be planted now.
+  for (const file of ['store/redis/open.js', 'store/redis/quorum/quorum-store.js']) load(resolve(dist, file))
   separateByProcess(loaded.openRecordStore({}, '').clock)
   return loaded
 }

@@ -29,11 +29,13 @@ export interface BatchEntry {
   lostInsertCount: number
   /** The next read must sample the server's clock. One that follows a lost round need not. */
   needsTime: boolean
+  /** A read has been repeated for a newer sample. If that is needed again, other processes keep changing the row. */
+  hasRereadClock?: true
   readonly contender: Contender
   /** When the first lease of the lock expires on the server's clock, as far as the last round knew. */
   leaseEndMs: number
   /** Why the current round did not settle the job, unless another process wrote first. */
-  obstacle?: 'reservation refused' | 'guard' | undefined
+  obstacle?: 'reservation refused' | 'guard' | 'clock' | undefined
   /** The job has been resolved or rejected, and must not be applied again. */
   isSettled: boolean
   /**
@@ -73,13 +75,19 @@ export function rejectEntry(entry: BatchEntry, error: unknown): void {
   entry.job.reject(error)
 }
 
+/** A missing row cannot be reserved. */
+export function shouldReserve({ contender, lostInsertCount }: BatchEntry): boolean {
+  return contender.shouldReserve && lostInsertCount < 2
+}
+
 /** Records a round that did not settle the entry, and rejects it if that was its last. */
 export function recordRound(entry: BatchEntry, startedMs: number): void {
   const { contender, obstacle } = entry
   const nowMs = systemClock.now()
   entry.obstacle = undefined
+  if (obstacle === 'clock') entry.hasRereadClock = true
   // Detecting a guard takes two rounds, which a reservation would not shorten.
-  if (obstacle !== 'guard') contender.recordLoss(nowMs, nowMs - startedMs, obstacle === 'reservation refused')
+  else if (obstacle !== 'guard') contender.recordLoss(nowMs, nowMs - startedMs, obstacle === 'reservation refused')
   const failure = entry.lostInsertCount < MAX_LOST_INSERTS ? contender.failure : createLostInsertFailure()
   if (failure !== undefined) rejectEntry(entry, failure)
 }

@@ -11,10 +11,15 @@ import { ContentionFailure } from '../../store.js'
 const LOSSES_BEFORE_RESERVING = 2
 const MAX_LOSSES = 100
 const MIN_RESERVATION_MS = 50
-/** The longest time for which a process that pauses or dies can delay the others. */
-const MAX_RESERVATION_MS = 2_000
-/** A reservation with more time left was made before the backend's clock was set back, and does not count. */
-export const RESERVATION_HORIZON_MS = 2 * MAX_RESERVATION_MS
+/**
+ * The longest time for which a process that pauses or dies can delay the others. A reservation with more time left was made before the
+ * backend's clock was set back, and does not count. All versions since 3.1.0 have this limit.
+ */
+export const RESERVATION_HORIZON_MS = 4_000
+/** Leaves room for the uncertainty of that clock. */
+const MAX_RESERVATION_MS = RESERVATION_HORIZON_MS - 200
+/** A reservation has to outlast its own reply, a read, a poll that is ahead on the connection, and the way of the write. */
+const ROUNDS_PER_RESERVATION = 3
 /** An urgent update is overdue after this time, or after a quarter of the time until a lease expires. */
 const OVERDUE_MS = 1_000
 /** Each level of precedence makes an update count as this much older. */
@@ -98,11 +103,15 @@ export class Contender {
     this.isOvertaking = wasRefused && nowMs >= this.overtakeAtMs
   }
 
-  /** An update that has lost a reservation gets the level of urgent ones, so that they cannot starve it. Overdue ones precede both. */
+  /**
+   * An update that has lost a reservation gets the level of urgent ones, so that they cannot starve it. Overdue ones precede both. So
+   * does a slow update that has lost one, because urgent ones become overdue during its round.
+   */
   createRequest(nowMs: number, backendNowMs: number): ReservationRequest {
     this.owner ??= randomInt(2 ** 47)
-    const durationMs = Math.round(Math.min(MAX_RESERVATION_MS, MIN_RESERVATION_MS + 2 * this.longestRoundMs))
-    const level = this.isUrgent && nowMs >= this.overdueAtMs ? 2 : Number(this.isUrgent || this.hasReserved)
+    const durationMs = Math.round(Math.min(MAX_RESERVATION_MS, MIN_RESERVATION_MS + ROUNDS_PER_RESERVATION * this.longestRoundMs))
+    const isOverdue = this.isUrgent ? nowMs >= this.overdueAtMs : this.hasReserved && this.longestRoundMs > OVERDUE_MS
+    const level = isOverdue ? 2 : Number(this.isUrgent || this.hasReserved)
     const rankMs = Math.round(backendNowMs - (nowMs - this.startedMs) - level * LEVEL_MS)
     return { owner: this.owner, rankMs, yieldsBeforeMs: rankMs - durationMs, durationMs }
   }

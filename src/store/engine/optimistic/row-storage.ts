@@ -76,6 +76,8 @@ export interface RowStorage {
   readonly storesQueueSeparately?: boolean
   /** A write that loses a race is so expensive that the next round should reserve the row. */
   readonly reservesEarly?: boolean
+  /** The most rows that one round reserves. The others are only read. */
+  readonly maxReservations?: number | undefined
   /** Also samples the server's clock. Omits the rows whose reservation is refused, and resolves to undefined after a conflict. */
   read(requests: readonly RowRequest[]): Promise<ReadonlyMap<string, ReadRow> | undefined>
   write(writes: readonly RowWrite[]): Promise<WriteOutcomes>

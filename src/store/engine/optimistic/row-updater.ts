@@ -13,7 +13,7 @@ import { systemClock } from '../../../util/time/clock.js'
 import { closedFailure } from '../../store.js'
 import type { Apply, DocumentSnapshot, OperationBatch, TimeInterval } from '../documents/backend.js'
 import { CLOCK_LAG_TOLERANCE_MS } from '../rules/lock-state-machine.js'
-import { type BatchEntry, createEntry, recordRound, rejectEntry, resolveEntry, type UpdateJob } from './batch-entry.js'
+import { type BatchEntry, createEntry, recordRound, rejectEntry, resolveEntry, shouldReserve, type UpdateJob } from './batch-entry.js'
 import { KeyedBatcher } from './keyed-batcher.js'
 import type { Doubt, ReadRow, Row, RowStorage, RowWrite } from './row-storage.js'
 import type { ServerClock } from './server-clock.js'
@@ -150,11 +150,11 @@ export class RowUpdater {
     const planned: PlannedWrite[] = []
     const unread: BatchEntry[] = []
     const reserving: BatchEntry[] = []
+    const { maxReservations = entries.length } = this.storage
     for (const entry of entries) {
       const write = isFirst ? this.planWithoutRead(entry) : undefined
       if (write !== undefined) planned.push(write)
-      // A missing row cannot be reserved.
-      else if (!entry.isSettled) (entry.contender.shouldReserve && entry.lostInsertCount < 2 ? reserving : unread).push(entry)
+      else if (!entry.isSettled) (shouldReserve(entry) && reserving.length < maxReservations ? reserving : unread).push(entry)
     }
     if (unread.length > 0) planned.push(...(await this.planWithRead(unread, false)))
     if (reserving.length > 0) planned.push(...(await this.planWithRead(reserving, true)))
@@ -166,6 +166,7 @@ export class RowUpdater {
     const planned: PlannedWrite[] = []
     for (const [entry, row] of await this.read(entries, reserves)) {
       const plan = this.plan(entry, row)
+      if (plan === undefined && !entry.hasRereadClock) entry.obstacle = 'clock'
       entry.needsTime = plan === undefined
       if (plan === undefined) continue
       if (isWrite(plan)) {

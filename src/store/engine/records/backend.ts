@@ -78,6 +78,8 @@ export interface RecordBackend {
   close(): Promise<void>
 }
 
+export type KeyedReservation = RecordReservation & { readonly key: string }
+
 /** What the built-in backends have in addition. */
 export interface BuiltInBackend extends RecordBackend {
   /** Names the server in error messages. */
@@ -85,6 +87,8 @@ export interface BuiltInBackend extends RecordBackend {
   /** While a connection is being opened, no request times out. The backend limits that time itself. */
   readonly isConnecting?: boolean
   readonly guard?: GuardBackend
+  /** Reserves up to 128 distinct records with one request, and resolves to the number that it has reserved. */
+  reserveAll?(reservations: readonly KeyedReservation[]): Promise<number>
   /** See `LockStore.load()`. */
   load?(): Promise<void> | undefined
 }

@@ -26,6 +26,8 @@ const MAX_VALUE_BYTES = 7_000_000
 const MAX_BATCH_LENGTH = 500_000
 /** The share of refused reservations that are followed by a read. Only a read shows whether the record has been deleted. */
 const READ_AFTER_REFUSAL = 0.25
+/** Where each reservation is a request, more of them would fill the backend's pool, and delay renewals. */
+const MAX_SINGLE_RESERVATIONS = 8
 const PAGE_SIZE = 500
 const PRUNED_RECORDS = 1_000
 
@@ -48,6 +50,7 @@ class RecordEngine implements DocumentBackend, RowStorage {
   readonly hasMonotonicClock = false
   readonly deliversMessages = true
   readonly reservesEarly = true
+  readonly maxReservations: number | undefined
   readonly guardRow: DocumentBackend['guardRow']
   readonly reconnectIfSilent = () => this.caller.reconnectIfSilent()
   readonly expedite = (name: string) => this.updater.expedite(toKey(this.prefix + name))
@@ -65,6 +68,7 @@ class RecordEngine implements DocumentBackend, RowStorage {
     checkEveryMs: number,
   ) {
     const { guard } = backend
+    this.maxReservations = backend.reserveAll === undefined ? MAX_SINGLE_RESERVATIONS : undefined
     this.guardRow = guard && ((name, mark) => this.createGuardRow(guard, name, mark))
     this.caller = new BackendCaller(backend, (failure) => this.onHealthChange(failure))
     this.watcher = new RecordWatcher({
@@ -123,8 +127,8 @@ class RecordEngine implements DocumentBackend, RowStorage {
   }
 
   async read(requests: readonly RowRequest[]): Promise<Map<string, ReadRow>> {
-    const reserved = await Promise.all(requests.map(({ key, reservation }) => reservation === undefined || this.reserve(key, reservation)))
-    if (!reserved.includes(true) && Math.random() > READ_AFTER_REFUSAL) return new Map()
+    const { count, versions } = requests[0]?.reservation ? await this.reserve(requests) : { count: requests.length, versions: [] }
+    if (count === 0 && Math.random() > READ_AFTER_REFUSAL) return new Map()
     const keys = requests.map(({ key }) => key)
     // On MongoDB, the time costs a second command.
     const needsTime = !this.serverClock.isSynchronized || requests.some((request) => request.needsTime)
@@ -133,7 +137,7 @@ class RecordEngine implements DocumentBackend, RowStorage {
     for (const [index, record] of orderBy(keys, records).entries()) {
       const [key, row] = [keys[index] as string, decodeRecord(record)]
       this.watcher.observe(key, row)
-      if (reserved[index] || row.version === 0) rows.set(key, this.toReadRow(row))
+      if (count === requests.length || row.version === versions[index] || row.version === 0) rows.set(key, this.toReadRow(row))
     }
     return rows
   }
@@ -205,11 +209,28 @@ class RecordEngine implements DocumentBackend, RowStorage {
     return isFirst && !this.serverClock.isPrecise ? this.readWithTime(keys) : { records, nowMs }
   }
 
-  private reserve(key: string, { durationMs, ...request }: ReservationRequest): Promise<boolean> {
-    const nowMs = Math.round(this.serverClock.estimate())
-    const times = { nowMs, untilMs: nowMs + durationMs, horizonMs: nowMs + RESERVATION_HORIZON_MS }
-    // A repeated request must not restore a version that has been replaced.
-    return this.caller.call(() => this.backend.reserve(key, { ...request, ...times, version: createVersion() }))
+  /** Resolves to the number of reserved records, and to the version by which a read recognizes each of them. */
+  private reserve(requests: readonly RowRequest[]): Promise<{ count: number; versions: number[] }> {
+    const { backend, serverClock } = this
+    // The latest time is about that at which the request arrives.
+    const [nowMs, arrivalMs] = [Math.round(serverClock.estimate()), Math.round(serverClock.now().latestMs)]
+    return this.caller.call(async () => {
+      const reservations = requests.map(({ key, reservation }) => {
+        const { durationMs, ...request } = reservation as ReservationRequest
+        // A repeated request must not restore a version that has been replaced.
+        return {
+          ...request,
+          key,
+          nowMs,
+          untilMs: arrivalMs + durationMs,
+          horizonMs: arrivalMs + RESERVATION_HORIZON_MS,
+          version: createVersion(),
+        }
+      })
+      const reserveEach = () => Promise.all(reservations.map(({ key, ...reservation }) => backend.reserve(key, reservation)))
+      const count = (await backend.reserveAll?.(reservations)) ?? (await reserveEach()).filter(Boolean).length
+      return { count, versions: reservations.map(({ version }) => version) }
+    })
   }
 
   private async revokeGuard({ key, guardMark }: RowWrite, { guarded, failures }: Outcomes): Promise<void> {

@@ -189,7 +189,8 @@ export function isTokenFromServerTime(fencingToken: number, serverNowMs: number)
 export function parseRenewReply(reply: OperationReply, ttlMs: number): RenewReply {
   const status = parseInteger(reply.fields[0])
   if (status !== 2 && !parseFlag(reply)) return { status: 'lost' }
-  return { status: 'held', validUntilMs: reply.sentAtMs + ttlMs - SERVER_ROUNDING_MS, ...(status === 2 && { tokenRefused: true }) }
+  const validUntilMs = reply.sentAtMs + ttlMs - SERVER_ROUNDING_MS
+  return { status: 'held', validUntilMs, fencingToken: parseNatural(reply.fields[1]), ...(status === 2 && { tokenRefused: true }) }
 }
 
 export function parseDowngradeReply({ fields }: OperationReply): DowngradeReply {

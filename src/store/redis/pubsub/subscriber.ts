@@ -49,6 +49,7 @@ export class Subscriber {
   private readonly sharded: ShardedSubscriber
   private hasWarnedPolling = false
   private isPublishDenied = false
+  private isClosed = false
 
   constructor(
     private readonly client: RedisClient,
@@ -108,6 +109,8 @@ export class Subscriber {
   }
 
   close(): void {
+    this.isClosed = true
+    for (const { retryTimer } of this.sessions.values()) retryTimer?.cancel()
     this.sharded.close()
   }
 
@@ -143,7 +146,7 @@ export class Subscriber {
   }
 
   private subscribeLater(session: string, entry: SessionSubscription, attempt = 0): void {
-    if (this.sessions.get(session) !== entry || entry.retryTimer !== undefined) return
+    if (this.isClosed || this.sessions.get(session) !== entry || entry.retryTimer !== undefined) return
     entry.retryTimer = this.clock.after(getRetryDelayMs(attempt), () => {
       entry.retryTimer = undefined
       this.subscribe(session, entry).then(

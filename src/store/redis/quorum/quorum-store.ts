@@ -99,6 +99,11 @@ export class QuorumStore implements LockStore {
     return this.nodes.filter(({ store }) => store.hasAnswered).length >= this.majority
   }
 
+  /** By this time, a majority has replied. */
+  get lastReplyAtMs(): number | undefined {
+    return this.nodes.flatMap(({ store }) => store.lastReplyAtMs ?? []).sort((a, b) => b - a)[this.majority - 1]
+  }
+
   async listen(session: string, listener: SessionListener): Promise<() => Promise<void>> {
     this.listeners.set(session, listener)
     // Wait briefly for the remaining nodes too, or a claim would miss the grants that they push.

@@ -2,7 +2,7 @@
 
 local function renew_setnx(key, fields)
   local reply = renew(key, fields)
-  if reply == '1' then sync_v2_lock(key) end
+  if reply ~= '0' then sync_v2_lock(key) end
   return reply
 end
 
