@@ -5,8 +5,8 @@ import type { Dice } from './world/dice.js'
 
 export const STORES = ['mysql', 'mongodb', 'postgres', 'redis', 'quorum'] as const
 
-/** How many of 100 seeds run each workload of `workload/programs.ts`. Most of the others take ten times as long as the first. */
-export const WORKLOADS = { mixed: 90, occasional: 2, busyLock: 3, slowProcess: 3, manyNames: 1, longWait: 1 }
+/** How many of 100 seeds run each workload of `workload/programs.ts`. The last four take about ten times as long as the others. */
+export const WORKLOADS = { mixed: 85, removedLocks: 5, occasional: 2, busyLock: 3, slowProcess: 3, manyNames: 1, longWait: 1 }
 
 const PROCESS_FAULTS = ['pause', 'preempt', 'suspend', 'freeze', 'kill', 'close', 'partition', 'setProcessClock'] as const
 const SERVER_FAULTS = ['outage', 'setServerClockBack'] as const
@@ -141,6 +141,18 @@ function getOverrides(dice: Dice, mixed: Scenario): Partial<Scenario> {
   switch (mixed.workload) {
     case 'mixed':
       return {}
+    case 'removedLocks':
+      // A lock is taken from a holder that keeps working, while requests are late.
+      return {
+        names: ['a'],
+        taskCount: 1,
+        maxIdleMs: 2_000,
+        leasesMs: [8_000],
+        features: ['longWork', 'try'],
+        eventFaults: [mixed.store === 'quorum' ? 'forceRelease' : dice.pick(['deleteData', 'forceRelease'] as const)],
+        faultCorrelation: 0.8,
+        messageFaults: { delay: dice.between(0.05, 0.2), loss: 0, reset: dice.pick([0, 0.05]), lostNotification: 0.8 },
+      }
     case 'occasional':
       // Unused names are pruned, and their keys expire, after an hour.
       return { durationMs: 600 * MINUTE_MS, maxIdleMs: 150 * MINUTE_MS, meanFaultIntervalMs: 60 * MINUTE_MS }

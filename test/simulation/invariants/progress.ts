@@ -9,6 +9,7 @@ import {
   getRoundTripMs,
   hasLostData,
   type Invariant,
+  isOnImpairedQuorum,
   isOrderly,
   isUndisturbed,
   mayBeRevoked,
@@ -109,7 +110,9 @@ function isErrorExpected(history: History, call: Call & Partial<LockRequest>): b
         !isUndisturbed(history, history.participants, calledAtMs, settledAtMs) || hasLostData(history, calledAtMs, settledAtMs)
       // A new instance briefly waits for every server of a quorum.
       const isStarting = history.minorityFaults.length > 0 && settledAtMs < (caller.link.repliesMs[0] ?? NEVER) + TOLERANCE_MS
-      return isLimited && (isClosed || isBlocked || isSlow || hasFault || isStarting)
+      // These renew a lock. See `mayLackVotes()`.
+      const lacksVotes = (['restore', 'extend'].includes(method) || call.names.length > 1) && isOnImpairedQuorum(history, call)
+      return isLimited && (isClosed || isBlocked || isSlow || hasFault || isStarting || lacksVotes)
     }
     default:
       return false

@@ -14,6 +14,7 @@ import {
   hasWorked,
   type Invariant,
   MIN_RATE,
+  isUndisturbed,
   mayBeRevoked,
   sharesName,
   TOLERANCE_MS,
@@ -136,7 +137,8 @@ function isOrderLostWithData(history: History, earlier: Hold, later: Hold): bool
   const requestedMs = getGrantRequestedMs(history, later)
   if (!hasLostData({ ...history, clockChanges: [] }, Math.min(requestedMs, getGrantRequestedMs(history, earlier)), later.startMs))
     return false
-  return history.clockChanges.length > 0 || requestedMs - earlier.startMs < 100 + getRoundTripMs(history.participants)
+  const isLate = !isUndisturbed(history, [later.request.caller], requestedMs, later.startMs)
+  return history.clockChanges.length > 0 || isLate || requestedMs - earlier.startMs < 100 + getRoundTripMs(history.participants)
 }
 
 /** If the clock was also set back, the spare tokens of a deleted grant are larger than the store's, and its process still uses them. */

@@ -10,6 +10,7 @@ import {
   getWaitEndMs,
   hasLostData,
   type Invariant,
+  isOnImpairedQuorum,
   isUndisturbed,
   MIN_RATE,
   mayBeRevoked,
@@ -80,6 +81,7 @@ export const TIME_LIMITS: Record<string, Invariant> = {
 
   *'notice of a forced release'(history) {
     for (const call of history.calls.filter(({ method, error }) => method === 'forceRelease' && error === undefined)) {
+      if (isOnImpairedQuorum(history, call)) continue
       for (const { request, startMs, endMs, origin } of history.holds) {
         const { caller, label } = request
         const lateMs = getRunningMs(caller, call.settledAtMs, endMs)

@@ -91,7 +91,6 @@ export class RedisServer {
   }
 
   private getReply(socket: SimulatedSocket, command: string, args: string[]): unknown {
-    socket.isProxyTest ||= command === 'GET'
     if (command === 'CLIENT') return 'OK'
     if (command === 'INFO') return this.getInfo()
     if (command === 'CONFIG') return ['appendfsync', this.settings.isDurable ? 'always' : 'everysec']

@@ -32,8 +32,6 @@ class Stream {
 
 export class SimulatedSocket extends EventEmitter {
   protocol = 2
-  /** The client tests whether a proxy closes the connection on `HELLO`. It would take a second reset for proof of that. */
-  isProxyTest = false
   readonly channels = new Set<string>()
   private readonly requests = new Stream()
   private readonly replies = new Stream()
@@ -121,7 +119,7 @@ export class SimulatedSocket extends EventEmitter {
   }
 
   private transmits(label: string): boolean {
-    if (this.silence === undefined && !this.isDestroyed && !this.isProxyTest)
+    if (this.silence === undefined && !this.isDestroyed)
       this.silence = this.link.transmit(`${label} (${this.server.name})`, this)
     return this.silence === undefined
   }

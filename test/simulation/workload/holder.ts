@@ -52,7 +52,7 @@ export class Holder {
     if (dice.chance(0.25)) return
     if (lock.extend !== undefined && application.uses('extend', 0.2)) await this.extend(Math.ceil(ttlMs * dice.between(0.5, 2)))
     if (reentrant && hold.request.share === 'exclusive' && /using/i.test(hold.request.method)) await this.nest()
-    if (application.uses('longWork', 0.15)) return this.workInSteps(8, Math.min(ttlMs / 2, 2_500))
+    if (application.uses('longWork')) return this.workInSteps(8, Math.min(ttlMs / 2, 2_500))
     const stepMs = dice.chance(0.6) ? dice.logUniform(0.1, 200) : dice.between(0, Math.min(ttlMs, 3_000))
     await this.workInSteps(dice.intInRange([1, 4]), stepMs)
   }

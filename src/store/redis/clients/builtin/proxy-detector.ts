@@ -9,15 +9,18 @@ import type { BuiltinTransport } from './transport.js'
 const CLOSED_BY_PEER = /closed unexpectedly|ECONNRESET|EPIPE/
 /** The commands that the store sends and that such a proxy forwards. */
 const FORWARDED_COMMANDS = new Set(['EVALSHA', 'EVAL', 'TYPE'])
+/** A connection can also break during a test. The result is never revised, and a false one would disable notifications and `query()`. */
+const TEST_COUNT = 4
 
 export class ProxyDetector {
   /**
    * - `unknown`: there is no sign of a proxy.
    * - `suspected`: the connection was closed on HELLO. Another command is tried next.
    * - `responded`: the other command got a reply, so HELLO is retried. A server that was merely starting up accepts it now.
-   * - `detected`: the connection was closed on HELLO again, so this is such a proxy.
+   * - `detected`: the connection was closed on HELLO in each of these tests, so this is such a proxy.
    */
   private state: 'unknown' | 'suspected' | 'responded' | 'detected' = 'unknown'
+  private failedTestCount = 0
 
   get isDetected(): boolean {
     return this.state === 'detected'
@@ -31,9 +34,9 @@ export class ProxyDetector {
   /** Records a failed connection attempt. Returns whether to retry immediately. */
   recordConnectFailure({ code, message }: ClientError): boolean {
     const wasClosedByPeer = code === 'CONNECTION' && CLOSED_BY_PEER.test(message)
-    if (wasClosedByPeer && this.state === 'unknown') this.state = 'suspected'
-    else if (wasClosedByPeer && this.state === 'responded') this.state = 'detected'
-    else this.state = 'unknown'
+    this.failedTestCount = wasClosedByPeer && this.state === 'responded' ? this.failedTestCount + 1 : 0
+    if (this.failedTestCount === TEST_COUNT) this.state = 'detected'
+    else this.state = this.failedTestCount > 0 || (wasClosedByPeer && this.state === 'unknown') ? 'suspected' : 'unknown'
     return this.isSuspected
   }
 
