@@ -54,7 +54,11 @@ const FAULTS: Record<string, Fault> = {
   ],
   'a shared lock ignores minHoldMs': [DATABASES, 'if (holder && keepMs > 0)', 'if (holder?.claim.mode === "exclusive" && keepMs > 0)'],
   'the Lua admits a holder if one permit is free': [REDIS, 'z.used + permits <= limit', 'z.used < limit'],
-  'a renewal accepts the grant of a late request': [{ ...REDIS, workloads: ['removedLocks'] }, '(reply.fencingToken ?? 0) <= Math.max(', '0 <= Math.max('],
+  'a renewal accepts the grant of a late request': [
+    { ...REDIS, workloads: ['removedLocks'] },
+    '(reply.fencingToken ?? 0) <= Math.max(',
+    '0 <= Math.max(',
+  ],
   'a late yield takes back a newer vote': [QUORUM, 'c.max_token and z.h.token <= c.max_token', 'c.max_token'],
   'a yielded vote counts if its reply is late': [
     QUORUM,

@@ -17,6 +17,8 @@ const CORE = [
   'src/locks/',
   'src/locksmith/',
   'src/store/engine/documents/',
+  'src/store/engine/optimistic/',
+  'src/store/engine/records/',
   'src/store/memory/',
   'src/store/redis/quorum/vote-tally.ts',
   'src/store/redis/protocol/replies.ts',

@@ -21,6 +21,7 @@ export default defineConfig({
       'test/unit/{acquire,fence,lease,locks,locksmith,options,util}/**/*.test.ts',
       'test/unit/store/**/*.test.ts',
       'test/stores/{documents,memory}/conformance.test.ts',
+      'test/stores/records/{conformance,engine,server-clock}.test.ts',
       'test/stores/sqlite/event-loop.test.ts',
       'test/api/{locksmith/{api,lead,once,once-keep-time,operators,printing,reentrant,using,web-locks/requests},locks/{downgrade,shared-modes},options/validation}.test.ts',
       'test/api/locksmith/{once-results,reentrant-concurrent,web-locks/*}.ci.test.ts',

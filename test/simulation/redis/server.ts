@@ -87,7 +87,8 @@ export class RedisServer {
       return
     }
     const reply = this.getReply(socket, command, args)
-    socket.reply(encode(reply), command.startsWith('EVAL') && !(reply instanceof Error) ? socket.onScriptReply : undefined)
+    const isLockReply = command.startsWith('EVAL') && args[2] !== VOTER_KEY && !(reply instanceof Error)
+    socket.reply(encode(reply), isLockReply ? socket.onScriptReply : undefined)
   }
 
   private getReply(socket: SimulatedSocket, command: string, args: string[]): unknown {

@@ -119,8 +119,7 @@ export class SimulatedSocket extends EventEmitter {
   }
 
   private transmits(label: string): boolean {
-    if (this.silence === undefined && !this.isDestroyed)
-      this.silence = this.link.transmit(`${label} (${this.server.name})`, this)
+    if (this.silence === undefined && !this.isDestroyed) this.silence = this.link.transmit(`${label} (${this.server.name})`, this)
     return this.silence === undefined
   }
 }

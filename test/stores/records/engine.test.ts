@@ -78,6 +78,39 @@ test.each([
   expect((await other.query()).held).toHaveLength(1)
 })
 
+test('does not repeat a forced release while its lost write may still be executed', async () => {
+  const { backend, locksmith: operator } = open()
+  await open().locksmith.acquire('k')
+  // The retry matches nothing, for example because the first attempt has locked the row.
+  backend.write.mockRejectedValueOnce(new Error('connection lost')).mockResolvedValueOnce(0)
+  expect(await getRejection(operator.forceRelease('k'))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+  expect(backend.write).toHaveBeenCalledTimes(2)
+})
+
+test.each([
+  ['with one request', true, 40],
+  ['eight at a time if each needs a request', false, 8],
+])('reserves the records of a batch that has lost %s', async (_, reservesBatches, maxInFlight) => {
+  const [{ backend }, other] = [open(), open().locksmith]
+  const names = Array.from({ length: 40 }, (_, i) => `${i}`)
+  await Promise.all(names.map((name) => other.using(name, () => {})))
+  const reserved: number[] = []
+  let inFlightCount = 0
+  const reserveAll = async ({ length }: readonly unknown[]) => {
+    reserved.push((inFlightCount += length))
+    await new Promise(setImmediate)
+    inFlightCount -= length
+    return length
+  }
+  const store = createRecordStore({ ...backend, reserve: async () => (await reserveAll([1])) > 0, ...(reservesBatches && { reserveAll }) })
+  onTestFinished(() => store.close())
+  const locksmith = createLocksmith({ store })
+  await locksmith.query()
+  backend.write.mockResolvedValueOnce(0).mockResolvedValueOnce(0)
+  await Promise.all(names.map((name) => locksmith.acquire(name)))
+  expect([Math.max(...reserved), reserved.length]).toEqual([maxInFlight, reservesBatches ? 1 : 8])
+})
+
 test('does not answer a request from a read that began before it', async () => {
   const [{ backend, locksmith }, lock] = [open(), await open().locksmith.acquire('k')]
   let later: Promise<unknown> | undefined

@@ -193,3 +193,21 @@ test('preparing a guard without a request does not count as a reply of the serve
   onTestFinished(() => store.close())
   expect([await store.guardRow?.('k')?.record?.prepare(), store.lastReplyAtMs]).toEqual([false, undefined])
 })
+
+test('the clock is read again after a request has failed, because another server may have taken over', async () => {
+  const [other, { store, backend }] = [await open(), await open()]
+  await expectGrant(store, 'a.1', { name: 'earlier' })
+  backend.write.mockRejectedValueOnce(new Error('connection lost'))
+  offsetMs += 60_000
+  await store.release('earlier', 'a.1')
+  await expectGrant(store, 'a.2', { ttlMs: TTL_MS })
+  expect(await other.request('b.1')).toBe('busy')
+})
+
+test('a renewal near the end of its lease reads the clock, and does not revive a lease that has expired', async () => {
+  const { store } = await open()
+  await expectGrant(store, 'a.1', { ttlMs: 500 })
+  localMs += 450
+  offsetMs += 200
+  expect(await store.renew('k', 'a.1', 500)).toEqual({ status: 'lost' })
+})

@@ -62,9 +62,9 @@ const LARGE = 'x'.repeat(1_000_000)
 
 /** Each case: the setup operations, the operations to run while memory is full, and their expected replies. */
 const CASES: Record<string, [before: string[], then: string[], replies: RegExp[]]> = {
-  'a renewal': [held, ['R h.1 90000'], [/^1$/]],
-  'a renewal after a local handoff': [held, ['R h.1 90000 later info2'], [/^1$/]],
-  'a renewal by one of several readers after a local handoff': [readers, ['R h.2 90000 later info2'], [/^1$/]],
+  'a renewal': [held, ['R h.1 90000'], [/^1 \d+$/]],
+  'a renewal after a local handoff': [held, ['R h.1 90000 later info2'], [/^1 \d+$/]],
+  'a renewal by one of several readers after a local handoff': [readers, ['R h.2 90000 later info2'], [/^1 \d+$/]],
   'a retried request of the holder': [held, [acquireOperation('h.1')], [/^1 /]],
   'a retried request of a waiter': [contended, [acquireOperation('w.1')], [/^0 \d+ \d+ 1$/]],
   'a retried request of one of several waiters': [
@@ -77,7 +77,7 @@ const CASES: Record<string, [before: string[], then: string[], replies: RegExp[]
   'a release of one of several readers, with a later token': [readers, ['L h.1 0 0 later'], [/^1$/]],
   'a release that grants the next waiter': [contended, ['L h.1 0 0 later', acquireOperation('w.1')], [/^1$/, /^1 /]],
   'a release with keepMs': [held, ['L h.1 60000 0 later', 'R h.1 90000'], [/^1$/, /^0$/]],
-  'a release with keepMs by one of several readers': [readers, ['L h.1 60000 0 later', 'R h.2 90000'], [/^1$/, /^1$/]],
+  'a release with keepMs by one of several readers': [readers, ['L h.1 60000 0 later', 'R h.2 90000'], [/^1$/, /^1 \d+$/]],
   'the cancellation of a waiter': [contended, ['L w.1 0 1 0', 'L h.1 0 0 0'], [/^0$/, /^1$/]],
   'the cancellation of an unknown claim': [held, ['L w.1 0 1 0', acquireOperation('w.1')], [/^0$/, /^4$/]],
   'the cancellation of a claim on an unknown name': [[], ['L w.1 0 1 0', acquireOperation('w.1')], [/^0$/, /^4$/]],
@@ -95,7 +95,7 @@ const CASES: Record<string, [before: string[], then: string[], replies: RegExp[]
     ['G =else', 'G =done'],
     [/^0$/, /^1$/],
   ],
-  'a downgrade': [held, ['W h.1 later', 'R h.1 90000'], [/^1$/, /^1$/]],
+  'a downgrade': [held, ['W h.1 later', 'R h.1 90000'], [/^1$/, /^1 \d+$/]],
   'a downgrade that admits a reader': [
     [...held, acquireOperation('w.1', reader)],
     ['W h.1 later', acquireOperation('w.1', reader)],

@@ -299,7 +299,7 @@ describe('the state outlives its longest lease by an hour', () => {
 
   test('when the lease is renewed for longer', async () => {
     await call(acquireOperation('h.1'))
-    expect(await call(`R h.1 ${2 * HOUR_MS}`)).toEqual(['1'])
+    expect(await call(`R h.1 ${2 * HOUR_MS}`)).toEqual([expect.stringMatching(/^1 /)])
     expect(await ttlHours()).toBeCloseTo(3, 1)
   })
 })

@@ -94,6 +94,15 @@ const SITUATIONS: readonly Situation[] = [
     },
   },
   {
+    title: 'a new process has a wait that is shorter than connecting',
+    async run({ proxy, name, create }) {
+      proxy.delayOpening(60_000)
+      const startMs = performance.now()
+      expect(await getRejection(create().acquire(name, { waitMs: 1 }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+      expect(performance.now() - startMs).toBeGreaterThan(240)
+    },
+  },
+  {
     title: 'all connections are dropped in silence',
     async run({ proxy, name, create, fillPools }) {
       const locksmith = create()

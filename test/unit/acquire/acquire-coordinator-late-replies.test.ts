@@ -27,6 +27,16 @@ async function enqueue(waitOptions: WaitOptions = WAIT_FOREVER) {
 }
 
 describe('a stale grant', () => {
+  test.each([
+    [0.45, 'undecided'],
+    [0.55, 'resolved'],
+  ])('in a notification with %d of the claim window left is %s', async (share, outcome) => {
+    const entry = await enqueue()
+    coordinator.onGranted(entry.id, { fencingToken: 9, ...validFor(share * store.claimWindowMs + safetyMarginMs(CLAIM.ttlMs)) })
+    await flushPromises()
+    expect([entry.outcome, store.pending.length]).toEqual([outcome, outcome === 'undecided' ? 1 : 0])
+  })
+
   test('in a notification is ignored, and the request is resent', async () => {
     const entry = await enqueue()
     coordinator.onGranted(entry.id, { fencingToken: 9, validUntilMs: clock.now() + 20 })

@@ -114,7 +114,7 @@ describe('a claim', () => {
     const entry = await enqueue()
     await clock.advance(500)
     expect(entry.outcome).toBe('undecided')
-    const validUntilMs = clock.now() + 500
+    const validUntilMs = clock.now() + store.claimWindowMs
     coordinator.onGranted(entry.id, { fencingToken: 9, validUntilMs })
     await flushPromises()
     expect([String(entry.value.claimId), entry.value.fencingToken]).toEqual([entry.id, 9])
@@ -139,7 +139,7 @@ describe('a claim', () => {
     subscribe('halocksmith:waiting', listener)
     const entry = acquire(FOREVER)
     const request = store.take('acquire')
-    coordinator.onGranted(request.args[0].id, { fencingToken: 9, validUntilMs: clock.now() + 500 })
+    coordinator.onGranted(request.args[0].id, { fencingToken: 9, validUntilMs: clock.now() + store.claimWindowMs })
     await request.reply(waiting())
     unsubscribe('halocksmith:waiting', listener)
     expect(entry.value).toMatchObject({ fencingToken: 9 })

@@ -245,6 +245,22 @@ test.concurrent.for(CLIENT_KINDS)('%s: late request of a claim that was resent, 
   expect(await fixture.holders()).toEqual([])
 })
 
+test.concurrent.for(['extend', 'restore'])('late request of a lock that was deleted: %s() reports the loss', async (method, context) => {
+  const fixture = await openFixture(context)
+  const [locksmith, other] = [await fixture.createLocksmith(), await fixture.createLocksmith({ direct: true })]
+  await fixture.warmUp(locksmith, other)
+  const lost = loseRequest(fixture)
+  const lock = await locksmith.acquire(fixture.name, { ttlMs: 600_000, autoExtend: false })
+  const serialized = method === 'restore' ? lock.serialize() : undefined
+  await fixture.redis.command('DEL', fixture.keys.stateKey(fixture.name))
+  await other.using(fixture.name, () => {})
+  expect((await deliverLate(fixture, lost))[0]).toMatch(/^1 /)
+  await expect(serialized === undefined ? lock.extend() : other.restore(serialized)).rejects.toMatchObject({ code: 'LOCK_LOST' })
+  // Only the process that sent the request cancels its grant.
+  if (serialized !== undefined) await other.forceRelease(fixture.name)
+  await fixture.eventually(async () => expect(await fixture.holders()).toEqual([]))
+})
+
 /** Sets up a waiting claim whose poll request the proxy holds back until the connection is cut. */
 async function holdBackPoll(fixture: FaultFixture, options: { signal?: AbortSignal } = {}) {
   const [locksmith, other] = [await fixture.createLocksmith(), await fixture.createLocksmith({ direct: true })]

@@ -1,7 +1,9 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import type { RedisServer } from '../../../../scripts/redis-server.mjs'
 import type { HeldLock, Locksmith } from '../../../../src/index.js'
+import { createBuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
 import type { QuorumNode } from '../../../../src/store/redis/quorum/quorum-node.js'
+import { QuorumStore } from '../../../../src/store/redis/quorum/quorum-store.js'
 import { VoterAdmission } from '../../../../src/store/redis/quorum/voter-admission.js'
 import { systemClock } from '../../../../src/util/time/clock.js'
 import { abortedBefore, getServerExpiryMs } from '../../../support/faults/event-log.js'
@@ -281,6 +283,25 @@ test.for([
   expect(await held.release()).toEqual({ released: true })
   expect(await Promise.all(waiters)).not.toContain('held')
   await takeTurns([locksmith], 'long', 1)
+})
+
+test('reports when a majority last replied, which the time limits depend on', async ({ skip }) => {
+  const { servers } = await startQuorumServers(3, skip)
+  const nodes = servers.map(({ host, port, url }) => ({
+    label: url,
+    client: createBuiltinClient({ options: { socket: { host, port } }, label: url }),
+  }))
+  const store = new QuorumStore({ nodes, prefix: 'p:' })
+  onTestFinished(() => store.close())
+  await store.query({ name: 'k' })
+  const { lastReplyAtMs = Number.NaN } = store
+  await at(servers, 0).kill()
+  await store.query({ name: 'k' })
+  expect(store.lastReplyAtMs).toBeGreaterThan(lastReplyAtMs)
+  await at(servers, 1).kill()
+  const killedAtMs = systemClock.now()
+  await expect(store.query({ name: 'k' })).rejects.toThrow('fewer than 2 of 3')
+  expect(store.lastReplyAtMs).toBeLessThan(killedAtMs)
 })
 
 test('releases what a hung server grants to an aborted claim', async ({ skip }) => {

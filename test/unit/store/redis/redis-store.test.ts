@@ -70,8 +70,8 @@ describe('an operation', () => {
 
   test('renew, release, forceRelease', async () => {
     const renewed = store.renew('k', 's.1', 500)
-    expect(await replyWith('1')).toEqual(['p:{k}', 'R s.1 500'])
-    await expect(renewed).resolves.toEqual({ status: 'held', validUntilMs: clock.now() + 499 })
+    expect(await replyWith('1 7')).toEqual(['p:{k}', 'R s.1 500'])
+    await expect(renewed).resolves.toEqual({ status: 'held', validUntilMs: clock.now() + 499, fencingToken: 7 })
     const released = store.release('k', 's.1')
     expect(await replyWith('1')).toEqual(['p:{k}', 'L s.1 0 0 0'])
     await expect(released).resolves.toEqual({ status: 'released' })
@@ -80,7 +80,7 @@ describe('an operation', () => {
     void store.release('k', 's.1', { fencingToken: 1_700_000_000_000_000 })
     expect((await replyWith('1'))[1]).toBe('L s.1 0 0 1700000000000000')
     void store.renew('k', 's.1', 500, { fencingToken: 1_700_000_000_000_000, info: '["a b",1]' })
-    expect((await replyWith('1'))[1]).toBe('R s.1 500 1700000000000000 ["a b",1]')
+    expect((await replyWith('1 7'))[1]).toBe('R s.1 500 1700000000000000 ["a b",1]')
     const removed = store.forceRelease('{')
     expect(await replyWith('3')).toEqual(['p:{%7B}', 'F'])
     await expect(removed).resolves.toBe(3)
@@ -234,7 +234,7 @@ describe('the connection', () => {
   test('sets hasAnswered after the first reply', async () => {
     expect(store.hasAnswered).toBe(false)
     void store.renew('k', 's.1', 500)
-    await replyWith('1')
+    await replyWith('1 7')
     expect(store.hasAnswered).toBe(true)
   })
 })

@@ -22,17 +22,25 @@ test('each update displaces exactly those of lower precedence', () => {
   for (const [i, a] of ascending.entries()) expect(ascending.map((b) => displaces(a, b))).toEqual(ascending.map((_, j) => i > j))
 })
 
+test('an overdue handoff does not displace a slow update for a second time', () => {
+  const [slow, handoff] = [createLoser('other', 10_000), createLoser('handoff', 1_000)]
+  slow.recordLoss(NOW_MS, 2_000, false)
+  expect(displaces(handoff, slow)).toBe(true)
+  slow.recordReservation()
+  expect(displaces(handoff, slow)).toBe(false)
+})
+
 test('a slightly older update does not displace another', () => {
   expect(displaces(createLoser('other', 30), createLoser('other', 0))).toBe(false)
 })
 
-test('a reservation outlasts the longest round, up to two seconds', () => {
+test('a reservation lasts for three of the longest rounds, but ends within the horizon', () => {
   const contender = createLoser('other', 0)
   const durationsMs = [300, 10, 60_000].map((roundMs) => {
     contender.recordLoss(NOW_MS, roundMs, false)
     return request(contender).durationMs
   })
-  expect(durationsMs).toEqual([650, 650, 2_000])
+  expect(durationsMs).toEqual([950, 950, 3_800])
 })
 
 test.each([

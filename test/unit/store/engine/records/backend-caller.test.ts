@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { BuiltInBackend } from '../../../../../src/store/engine/records/backend.js'
 import { BackendCaller } from '../../../../../src/store/engine/records/backend-caller.js'
+import { StoreFailure } from '../../../../../src/store/store.js'
 import { FakeClock } from '../../../../../src/testing/fake-clock.js'
 import { sleep } from '../../../../../src/util/async/timeout.js'
 import { systemClock } from '../../../../../src/util/time/clock.js'
@@ -16,7 +17,7 @@ function setUp() {
     vi.restoreAllMocks()
   })
   const call = (replyMs: number) => caller.call(() => sleep(clock, replyMs).then(() => 'reply')).catch(({ message }) => message)
-  return { clock, backend, call }
+  return { clock, backend, caller, call }
 }
 
 test('calls do not time out while those ahead of them get replies', async () => {
@@ -43,4 +44,21 @@ test.each([
   const calling = call(7_000)
   await clock.advance(7_000)
   expect(await calling).toBe(outcome)
+})
+
+test('a refused retry does not hide that the first attempt may have been executed', async () => {
+  const [lost, refusal] = [new StoreFailure('unreachable', 'connection lost'), new StoreFailure('refused', 'access denied')]
+  const task = vi.fn().mockRejectedValueOnce(lost).mockRejectedValueOnce(refusal)
+  await expect(setUp().caller.call(task)).rejects.toBe(lost)
+  expect(task).toHaveBeenCalledTimes(2)
+})
+
+test('a call does not time out if its reply arrived while the event loop was blocked', async () => {
+  const { clock, backend, call } = setUp()
+  // The reply is read just after the timers that were due meanwhile.
+  const calling = call(1_001)
+  vi.spyOn(systemClock, 'now').mockImplementation(() => clock.now() + 6_000)
+  await clock.advance(1_001)
+  expect(await calling).toBe('reply')
+  expect(backend.disconnect).not.toHaveBeenCalled()
 })

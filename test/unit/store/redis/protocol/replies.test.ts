@@ -100,9 +100,9 @@ describe('the reply to a claim', () => {
 })
 
 test('the reply to a renewal', () => {
-  expect(parseRenewReply(createReply(1), 300)).toEqual({ status: 'held', validUntilMs: 1_299 })
+  expect(parseRenewReply(createReply(1, 7), 300)).toEqual({ status: 'held', validUntilMs: 1_299, fencingToken: 7 })
   expect(parseRenewReply(createReply('0'), 300)).toEqual({ status: 'lost' })
-  expect(parseRenewReply(createReply(2), 300)).toEqual({ status: 'held', validUntilMs: 1_299, tokenRefused: true })
+  expect(parseRenewReply(createReply(2, 7), 300)).toEqual({ status: 'held', validUntilMs: 1_299, fencingToken: 7, tokenRefused: true })
   expect(catchFailure(() => parseRenewReply(createReply(3), 300)).kind).toBe('refused')
   expect(catchFailure(() => parseRenewReply(createReply(), 300)).kind).toBe('refused')
 })

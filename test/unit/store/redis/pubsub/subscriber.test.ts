@@ -130,6 +130,14 @@ describe('a session', () => {
     expect(listener.restored).toHaveBeenCalledExactlyOnceWith(true)
   })
 
+  test('stops retrying its subscription when the store is closed', async () => {
+    client.subscribeError = new ClientError('CONNECTION', 'max number of clients reached')
+    await subscriber.addSession(SESSION, createSpyListener())
+    subscriber.close()
+    await clock.advance(LINGER_MS)
+    expect(clock.pending).toBe(0)
+  })
+
   test('waits for the command connection, and fails if that connection fails', async () => {
     client.isUp = false
     const opening = expect(subscriber.addSession(SESSION, createSpyListener())).rejects.toMatchObject({
