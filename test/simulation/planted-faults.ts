@@ -9,6 +9,7 @@ const MAX_SEEDS = 5_000
 const DATABASES = { stores: ['mysql', 'mongodb', 'postgres'] }
 const REDIS = { stores: ['redis'] }
 const QUORUM = { stores: ['quorum'] }
+const LATE = { workloads: ['lateRequests'] }
 
 /** The seeds that can show the fault, the code in `dist/` that it replaces, and the replacement. */
 type Fault = readonly [filter: SeedFilter, code: string, replacement: string]
@@ -54,19 +55,20 @@ const FAULTS: Record<string, Fault> = {
   ],
   'a shared lock ignores minHoldMs': [DATABASES, 'if (holder && keepMs > 0)', 'if (holder?.claim.mode === "exclusive" && keepMs > 0)'],
   'the Lua admits a holder if one permit is free': [REDIS, 'z.used + permits <= limit', 'z.used < limit'],
-  'a renewal accepts the grant of a late request': [
-    { ...REDIS, workloads: ['removedLocks'] },
-    '(reply.fencingToken ?? 0) <= Math.max(',
-    '0 <= Math.max(',
+  'a renewal accepts the grant of a late request': [{ ...REDIS, ...LATE }, '(reply.fencingToken ?? 0) <= Math.max(', '0 <= Math.max('],
+  'a late yield takes back a newer vote': [{ ...QUORUM, ...LATE }, 'c.max_token and z.h.token <= c.max_token', 'c.max_token'],
+  'a vote still counts after it was yielded': [
+    { ...QUORUM, ...LATE },
+    'this.yieldedTokens[index] = vote.fencingToken;',
+    'return vote.fencingToken;',
   ],
-  'a late yield takes back a newer vote': [QUORUM, 'c.max_token and z.h.token <= c.max_token', 'c.max_token'],
-  'a yielded vote counts if its reply is late': [
-    QUORUM,
-    'reply.status === "granted" && reply.fencingToken <= this.yieldedTokens[index]',
-    'false',
-  ],
+  'a quorum counts the longest lease of any server': [QUORUM, 'validUntilMs: expiries[majority - 1],', 'validUntilMs: expiries[0],'],
   'a token is used before a majority has it': [QUORUM, 'isTokenConfirmed: confirmedToken !== void 0', 'isTokenConfirmed: true'],
-  'a server that has lost its data votes at once': [QUORUM, 'const quarantineMs = isNew ? 0 :', 'const quarantineMs = true ? 0 :'],
+  'a server that has lost its data votes at once': [
+    { ...QUORUM, ...LATE },
+    'const quarantineMs = isNew ? 0 :',
+    'const quarantineMs = true ? 0 :',
+  ],
 }
 
 function plant(name: string, code: string, replacement: string): Package {

@@ -6,7 +6,7 @@ import type { Dice } from './world/dice.js'
 export const STORES = ['mysql', 'mongodb', 'postgres', 'redis', 'quorum'] as const
 
 /** How many of 100 seeds run each workload of `workload/programs.ts`. The last four take about ten times as long as the others. */
-export const WORKLOADS = { mixed: 85, removedLocks: 5, occasional: 2, busyLock: 3, slowProcess: 3, manyNames: 1, longWait: 1 }
+export const WORKLOADS = { mixed: 80, lateRequests: 10, occasional: 2, busyLock: 3, slowProcess: 3, manyNames: 1, longWait: 1 }
 
 const PROCESS_FAULTS = ['pause', 'preempt', 'suspend', 'freeze', 'kill', 'close', 'partition', 'setProcessClock'] as const
 const SERVER_FAULTS = ['outage', 'setServerClockBack'] as const
@@ -141,18 +141,25 @@ function getOverrides(dice: Dice, mixed: Scenario): Partial<Scenario> {
   switch (mixed.workload) {
     case 'mixed':
       return {}
-    case 'removedLocks':
-      // A lock is taken from a holder that keeps working, while requests are late.
-      return {
-        names: ['a'],
-        taskCount: 1,
-        maxIdleMs: 2_000,
-        leasesMs: [8_000],
-        features: ['longWork', 'try'],
-        eventFaults: [mixed.store === 'quorum' ? 'forceRelease' : dice.pick(['deleteData', 'forceRelease'] as const)],
-        faultCorrelation: 0.8,
-        messageFaults: { delay: dice.between(0.05, 0.2), loss: 0, reset: dice.pick([0, 0.05]), lostNotification: 0.8 },
+    case 'lateRequests': {
+      const contended = { names: ['a'], taskCount: 1, leasesMs: [8_000], faultCorrelation: 0.8 }
+      const messageFaults = { delay: dice.between(0.05, 0.2), loss: 0, reset: dice.pick([0, 0.05]), lostNotification: 0.8 }
+      // The lock is taken from a holder that keeps working.
+      const removal = { maxIdleMs: 2_000, eventFaults: [dice.pick(['deleteData', 'forceRelease'] as const)] }
+      if (mixed.store !== 'quorum') return { ...contended, ...removal, messageFaults, features: ['longWork', 'try'] }
+      // The vote is often split, and many holders have a bare majority.
+      const redis = { ...mixed.redis, serverCount: 3, isNewQuorum: false, impairsMinority: false }
+      const load = {
+        processCount: 4,
+        maxIdleMs: 300,
+        durationMs: 40_000,
+        operations: ['mutex' as const],
+        handOverLimit: 0,
+        features: ['longWork' as const],
       }
+      const eventFaults = dice.subset(['outage', 'partitionServer'] as const, 0.6)
+      return { ...contended, ...load, redis, eventFaults, faultCorrelation: 0.02, messageFaults: { ...messageFaults, lostNotification: 0 } }
+    }
     case 'occasional':
       // Unused names are pruned, and their keys expire, after an hour.
       return { durationMs: 600 * MINUTE_MS, maxIdleMs: 150 * MINUTE_MS, meanFaultIntervalMs: 60 * MINUTE_MS }

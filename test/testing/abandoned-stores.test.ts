@@ -33,6 +33,7 @@ test('an abandoned waiter times out once real timers are back, so that the proce
   const locksmith = createLocksmith({ store: new TestStore() })
   await locksmith.acquire('report')
   const waiting = getRejection(locksmith.acquire('report', { waitMs: 50 }))
+  await vi.advanceTimersByTimeAsync(1)
   startNextTest()
   await runAllTimersOnNewStore()
   vi.useRealTimers()

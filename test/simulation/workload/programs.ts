@@ -37,7 +37,7 @@ const runRandomOperations: Program = (application) => {
 
 export const PROGRAMS: Record<Workload, Program> = {
   mixed: runRandomOperations,
-  removedLocks: runRandomOperations,
+  lateRequests: runRandomOperations,
   occasional: runRandomOperations,
 
   /** The first process requests a lock that the others keep handing off locally. */

@@ -198,7 +198,9 @@ describe('a renewal with a token from a local handoff', () => {
     await mayVoteIn(0)
     const token = await parseToken(call(proposing(PROPOSED_US, acquireOperation('h.1', reader))))
     await call(proposing(PROPOSED_US, acquireOperation('h.2', reader)))
-    expect(await call(proposing(PROPOSED_US, `R h.1 60000 ${token + offset} info`))).toEqual([`${reply} ${reply === '1' ? token + offset : token}`])
+    expect(await call(proposing(PROPOSED_US, `R h.1 60000 ${token + offset} info`))).toEqual([
+      `${reply} ${reply === '1' ? token + offset : token}`,
+    ])
   })
 
   test('reserves the following tokens for the holder, so that the next grant is above them', async () => {
