@@ -36,6 +36,8 @@ export type Share = number | 'exclusive'
 export interface LockRequest extends Call {
   readonly share: Share
   readonly options: OnceOptions & { readonly ttlMs: number; readonly waitMs: number }
+  /** When the store had last responded to the process. */
+  readonly lastReplyAtMs: number
   abortedAtMs: number
   /** When the store reported that the request is in its queue. Known only if the process had no other request for the name. */
   queuedAtMs: number

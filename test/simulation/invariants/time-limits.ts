@@ -60,7 +60,7 @@ export const TIME_LIMITS: Record<string, Invariant> = {
     for (const request of requests.filter(({ options, method }) => options.waitMs === 0 && method !== 'restore')) {
       const { caller, calledAtMs, label } = request
       const endMs = getWaitEndMs(request)
-      const wasInUse = caller.link.repliesMs.some((atMs) => atMs <= calledAtMs && atMs > calledAtMs - IN_USE_MS)
+      const wasInUse = request.lastReplyAtMs > calledAtMs - IN_USE_MS
       const decidedAtMs =
         calledAtMs + getRunningMs(caller, calledAtMs, endMs) - getRollbackMs(request) - HOLDER_LOOKUP_MS - getGraceMs(request, endMs)
       if (wasInUse && outlastsSilence(request, calledAtMs, decidedAtMs))

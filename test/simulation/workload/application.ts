@@ -90,7 +90,8 @@ export class Application implements Participant {
     options: LockRequest['options'],
     run: (request: LockRequest) => Promise<unknown>,
   ) {
-    const request: LockRequest = { ...this.createCall(method, names), share, options, abortedAtMs: NEVER, queuedAtMs: NEVER, holds: [] }
+    const times = { lastReplyAtMs: this.link.repliesMs.at(-1) ?? -NEVER, abortedAtMs: NEVER, queuedAtMs: NEVER }
+    const request: LockRequest = { ...this.createCall(method, names), ...times, share, options, holds: [] }
     options.signal?.addEventListener('abort', () => {
       request.abortedAtMs = this.process.nowMs
       if (request.settledAtMs === NEVER) this.log(request, 'is aborted')
