@@ -283,8 +283,8 @@ export class AcquireCoordinator {
     const { pending } = slot
     this.closeSlot(slot)
     pending.slot = undefined
-    // The request may still reach the store, so its id was canceled and cannot be reused.
-    if (slot.inDoubt) pending.replacementId = String(this.nextId())
+    // The id was canceled if the request may still reach the store, or a slow server of a quorum.
+    pending.replacementId = String(this.nextId())
     queue.isFull = true
     pending.reportWaiting()
     this.admit(pending, queue)

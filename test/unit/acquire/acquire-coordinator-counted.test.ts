@@ -38,13 +38,13 @@ describe('counted claims', () => {
     ])
   })
 
-  test('wait locally when a try-acquire finds no free permit, and are sent again at the head of the queue', async () => {
+  test('wait locally when a try-acquire finds no free permit, and are sent again with a new id at the head of the queue', async () => {
     const entries = Array.from({ length: 4 }, () => startClaim(permit))
     const [first, second, third] = takeRequests()
     await first?.reply(grantedReply())
     await second?.reply({ status: 'busy' })
     // The second claim is now at the head, so its request joins the store's queue.
-    expect(store.take('acquire').args[0]).toMatchObject({ id: 'session.2', queue: true })
+    expect(store.take('acquire').args[0]).toMatchObject({ id: 'session.5', queue: true })
     await third?.reply({ status: 'busy' })
     expect(getOutcomes(entries)).toEqual(['resolved', 'undecided', 'undecided', 'undecided'])
     expect(store.pending).toEqual([])
@@ -87,8 +87,8 @@ describe('counted claims', () => {
     await store.take('acquire').reply(grantedReply())
     expect(entries[0]?.outcome).toBe('resolved')
     expect(takeRequests().map(({ args: [{ id, queue }] }) => [id, queue])).toEqual([
-      ['session.2', true],
-      ['session.3', false],
+      ['session.6', true],
+      ['session.7', false],
       ['session.4', false],
     ])
   })
@@ -134,7 +134,7 @@ describe('counted claims', () => {
     // The server's clock has jumped forward by one minute.
     await second?.reply({ ...waitingReply(), newTicket: 61_005_000 })
     await third?.reply({ status: 'busy' })
-    coordinator.onGranted('session.2', createGrant())
+    coordinator.onGranted(`${second?.args[0].id}`, createGrant())
     await flushPromises()
     expect(store.take('acquire').args[0].ticket).toBe(60_025_000)
   })
@@ -153,7 +153,7 @@ describe('counted claims', () => {
     await second?.reply({ status: 'busy' })
     coordinator.onGranted('session.1', createGrant())
     await flushPromises()
-    expect(takeRequests().map(({ args: [{ id }] }) => id)).toEqual(['session.2'])
+    expect(takeRequests().map(({ args: [{ id }] }) => id)).toEqual(['session.5'])
   })
 
   test('reject immediately with LOCK_CONFLICT if their limit differs from that of earlier claims', async () => {
