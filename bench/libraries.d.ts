@@ -2,6 +2,7 @@
 declare module '@verrou/core'
 declare module '@verrou/core/drivers/redis'
 declare module '@verrou/core/drivers/knex'
+declare module 'bottleneck'
 declare module 'ioredis'
 declare module 'knex'
 declare module 'proper-lockfile'

@@ -37,6 +37,7 @@ const WORKLOADS = [
   'crowd',
   'statements',
   'killed',
+  'rate-limit',
   'capacity',
   'growth',
   'polling',

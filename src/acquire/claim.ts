@@ -9,6 +9,10 @@ import type { ClaimId } from '../util/claim-id.js'
 export type Claim = Omit<ClaimRequest, 'id' | 'ticket' | 'queue'> & {
   /** The lock is handed off neither to this claim nor from it. */
   readonly strictOrder?: boolean | undefined
+  /** Whatever is granted under this claim's info can be restored by its owner, so it shares a slot only with claims of that owner. */
+  readonly owner?: string | undefined
+  /** Its place among the waiters of other processes is that of its arrival, also if it has waited locally first. */
+  readonly keepsArrivalOrder?: boolean | undefined
 }
 
 export interface WaitOptions {
@@ -39,7 +43,7 @@ export interface CacheHit {
 
 /** Whether a lock granted to claim `a` can be handed off to claim `b`: both must request the same permits with the same lease. */
 export function isHandoffCompatible(a: Omit<Claim, 'name' | 'info' | 'priority'>, b: Claim): boolean {
-  if (a.strictOrder || b.strictOrder) return false
+  if (a.strictOrder || b.strictOrder || a.owner !== b.owner) return false
   const hasSameOptions =
     (a.minReplicas ?? 0) === (b.minReplicas ?? 0) &&
     (a.acceptCachedResult === true) === (b.acceptCachedResult === true) &&

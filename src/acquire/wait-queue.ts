@@ -116,7 +116,8 @@ export class WaitQueue {
    * locally behind another reader are thus granted together with it, and not after a remote writer that arrived later.
    */
   estimateTicket({ claim, startedAtMs, isWaitReported }: PendingClaim): number {
-    if (this.ticketBaseline === undefined || !isWaitReported || claim.mode !== 'counted' || claim.limit !== 0) return 0
+    const isReader = claim.mode === 'counted' && claim.limit === 0
+    if (this.ticketBaseline === undefined || !isWaitReported || !(isReader || claim.keepsArrivalOrder)) return 0
     const { newTicket, atMs } = this.ticketBaseline
     return newTicket + Math.ceil((startedAtMs - atMs) * 1_000)
   }
@@ -260,7 +261,7 @@ type SlotState = 'idle' | 'submitted' | 'probing' | 'inFlight' | 'closing' | 'cl
  */
 export class QueueSlot {
   /** Reused for every request. */
-  readonly request: Mutable<ClaimRequest>
+  readonly request: Mutable<ClaimRequest> & Pick<Claim, 'owner'>
   private state: SlotState = 'idle'
   /** Something changed while a request was outstanding, so its reply may be stale. Survives a failure. */
   private needsResend = false
@@ -302,6 +303,7 @@ export class QueueSlot {
       steal,
       keepForMs,
     }
+    if (pending.claim.owner !== undefined) this.request = { ...this.request, owner: pending.claim.owner }
   }
 
   get id(): string {

@@ -2,7 +2,7 @@
 
 import type { LockInfo } from '../index.js'
 import { forEachYielding, mapYielding } from '../util/async/yielding.js'
-import { getUsageLabel } from '../util/labels.js'
+import { getUsageLabel, selectListedHolders } from '../util/labels.js'
 import type { ListReply, LockListRow, NameReply } from './reply.js'
 
 /** One lock with its holders, oldest first, and its queue. */
@@ -49,7 +49,7 @@ const COMPARATORS: ReadonlyMap<string, Comparator> = new Map<string, Comparator>
   ['waited', (a, b) => b.waitedMs - a.waitedMs || byName(a, b)],
 ])
 
-/** Returns the first rows of the locks that match `search` by name, or by the label, host, PID or metadata of a holder or waiter. */
+/** Returns the first rows of the locks that match `search` by name, or by the label, host, PID, owner or metadata of a holder or waiter. */
 export async function searchLocks(locks: readonly LockSummary[], search: string, sort: string): Promise<Pick<ListReply, 'found' | 'rows'>> {
   const term = search.trim().toLowerCase()
   const compare = COMPARATORS.get(sort) ?? COMPARATORS.get('waiting')
@@ -71,8 +71,11 @@ const toRow = ({ name, held, waiting, waitedMs }: LockSummary): LockListRow => {
 
 function matches({ name, held, pending }: LockSummary, term: string): boolean {
   const contains = (text: string) => text.toLowerCase().includes(term)
-  const claimMatches = ({ label = '', host = '', pid, metadata = {} }: LockInfo) =>
-    contains(label) || contains(`${host}:${pid}`) || Object.entries(metadata).some(([key, value]) => contains(`${key}=${value}`))
+  const claimMatches = ({ label = '', host = '', pid, owner = '', metadata = {} }: LockInfo) =>
+    contains(label) ||
+    contains(owner) ||
+    contains(`${host}:${pid}`) ||
+    Object.entries(metadata).some(([key, value]) => contains(`${key}=${value}`))
   return contains(name) || held.some(claimMatches) || pending.some(claimMatches)
 }
 
@@ -88,7 +91,7 @@ export function getLockDetails(
     usage: getUsageLabel(held),
     waiting,
     newestToken: getNewestToken(held),
-    held: held.slice(0, MAX_CLAIMS),
+    held: selectListedHolders(held).slice(0, MAX_CLAIMS),
     pending: pending.slice(0, MAX_CLAIMS),
   }
 }

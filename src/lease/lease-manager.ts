@@ -125,7 +125,7 @@ export class LeaseManager {
   detach(lease: Lease): void {
     lease.detach()
     this.worker?.track(lease)
-    if (!lease.willRenew && this.context.store.detectsProcessExit !== true) return
+    if (lease.terms.owner !== undefined || (!lease.willRenew && this.context.store.detectsProcessExit !== true)) return
     const ttlMs = lease.renewalTtlMs()
     const renewOnce = () => void this.renew(lease, ttlMs)
     // A renewal in flight still binds the lock to this process, so the last renewal must follow it.
@@ -164,12 +164,12 @@ export class LeaseManager {
   /** Verifies all leases, because the store may have lost data, or a notification of a forced release may have been missed. */
   verifyAll(): void {
     // A detached lock belongs to another process, and only its last renewal may have to be repeated.
-    for (const lease of this.byId.values()) if (!lease.isDetached || lease.state === 'unknown') this.verify(lease.id)
+    for (const lease of this.byId.values()) if (lease.isMonitored || lease.state === 'unknown') this.verify(lease.id)
   }
 
   /** Verifies the leases that conflict with a new one, so that their holders learn of a loss first. */
   verifyConflicting(lease: Lease): void {
-    const conflicting = this.byName.getConflicting(lease)?.filter(({ isDetached }) => !isDetached)
+    const conflicting = this.byName.getConflicting(lease)?.filter(({ isMonitored }) => isMonitored)
     if (conflicting === undefined) return
     const checks = conflicting.map((other) => Promise.resolve(other.pendingRenewal).then(() => this.verifyNow(other)))
     lease.conflictCheck = Promise.all(checks).then(() => (lease.conflictCheck = undefined))
@@ -181,7 +181,9 @@ export class LeaseManager {
     this.pollTimer ??= this.clock.after(this.context.store.checkEveryMs, () => {
       this.pollTimer = undefined
       for (const polled of this.polled) {
-        if (!polled.isDetached) this.verify(polled.id)
+        if (polled.isMonitored) this.verify(polled.id)
+        // An owner's lock is never renewed, and its handle is often dropped.
+        polled.registerFinalizer()
         this.poll(polled)
       }
     })
@@ -251,7 +253,7 @@ export class LeaseManager {
    */
   checkRenewal(lease: Lease, reply: RenewReply, sentToken = 0): reply is Extract<RenewReply, { status: 'held' }> {
     if (reply.status === 'held') {
-      if (lease.isDetached || (reply.fencingToken ?? 0) <= Math.max(lease.sharedGrant.lastToken, sentToken)) return true
+      if (!lease.isMonitored || (reply.fencingToken ?? 0) <= Math.max(lease.sharedGrant.lastToken, sentToken)) return true
       lease.sharedGrant.inDoubt = true
     }
     this.handleLost(lease)

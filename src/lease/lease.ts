@@ -33,6 +33,8 @@ export interface LeaseTerms {
   readonly minHoldMs: number
   /** The number of replicas that must acknowledge each renewal. Default: 0. */
   readonly minReplicas?: number | undefined
+  /** The lock belongs to this ID. It is never bound to a process, and is detached when its holder starts. */
+  readonly owner?: string | undefined
   /** Whether the lock is scoped to a callback, as with `using`. */
   readonly isSection?: boolean | undefined
   /** Whether a loss is an error at the end of the callback or block. Default: false. */
@@ -119,6 +121,11 @@ export class Lease implements HeapEntry {
     return this.renewalsLeft > 0
   }
 
+  /** Whether this process should learn of a loss. A transferred lock is another process's concern, but that of an owner is everyone's. */
+  get isMonitored(): boolean {
+    return !this.isDetached || this.terms.owner !== undefined
+  }
+
   /** Allows one last renewal, so that the process that restores the lock gets a full lease. */
   detach(): void {
     this.isDetached = true
@@ -129,7 +136,7 @@ export class Lease implements HeapEntry {
 
   /** For stores that detect process exit: returns the session that the lock is bound to. */
   getOwnerBinding(session: string): OwnerBinding {
-    if (this.isDetached) return { session: undefined }
+    if (this.isDetached || this.terms.owner !== undefined) return { session: undefined }
     return { session, keepForMs: this.willRenew ? this.clampTtlMs(Number.POSITIVE_INFINITY) : undefined }
   }
 
@@ -177,6 +184,8 @@ export class Lease implements HeapEntry {
     if (!this.isActive || this.sharedGrant.isTokenUnconfirmed || this.conflictCheck !== undefined) return false
     // Other processes would see the metadata of the previous holder.
     if (this.sharedGrant.info === undefined) return false
+    // The process may exit at once, so the store must have the whole lease.
+    if (this.needsConfirmation && this.terms.owner !== undefined) return false
     return this.deadlineMs - this.getLatestPossibleNowMs(this.clock.now()) >= minStartingLeaseMs(this.terms.ttlMs)
   }
 
@@ -286,7 +295,9 @@ export class Lease implements HeapEntry {
   requestStop(reason: string, cause: unknown): void {
     if (!this.isActive) return
     const { name } = this.terms
-    const status = this.isDetached ? 'was transferred by serialize() and is no longer monitored here' : 'is about to be released'
+    const status = this.isDetached
+      ? `${this.isMonitored ? 'stays with its owner' : 'was transferred by serialize()'} and is no longer monitored here`
+      : 'is about to be released'
     this.stopReason = new LockLostError(`Lock ${JSON.stringify(name)} ${status}: ${reason}`, { key: name, cause })
     runInContext(this.context, () => this.controller?.abort(this.stopReason))
   }
@@ -321,7 +332,7 @@ export class Lease implements HeapEntry {
     this.renewalSupport?.applyWorkerReports?.()
     if (!this.isActive || this.getLatestPossibleNowMs(nowMs) < this.deadlineMs) return
     if (nowMs < this.deadlineMs) return this.setUnknown(new Error('The machine may have been suspended: the wall clock jumped ahead'))
-    if (this.isDetached) return this.setLost('it was transferred by serialize(). Use the lock that restore() returned')
+    if (!this.isMonitored) return this.setLost('it was transferred by serialize(). Use the lock that restore() returned')
     const cause = this.currentState === 'unknown' ? ' because no renewal succeeded' : this.explainMissedRenewal(nowMs)
     this.setLost(`its lease of ${this.terms.ttlMs} ms expired${cause}`)
   }

@@ -26,6 +26,8 @@ export interface LockInfo {
   pid?: number
   /** The `metadata` option of the lock request, if set. */
   metadata?: Record<string, string>
+  /** The `owner` option of the lock request, if set. */
+  owner?: string
   /** The holder's fencing token. Absent for a waiter. */
   fencingToken?: number
   /** How long the lock has been held, in ms. Absent for a waiter. */
@@ -91,13 +93,37 @@ export interface ClientIdentity {
   readonly pid: number
 }
 
+/** What `restore({ name, owner })` needs to know about a lock. */
+export type Ownership = readonly [owner: string, ttlMs: number, minReplicas: number]
+
 /**
- * Encodes the claim info as the JSON array `[host, pid, label, metadata]`, omitting missing trailing elements. It is compact because Redis
- * needs half the memory for strings of up to 63 bytes.
+ * Encodes the claim info as the JSON array `[host, pid, label, metadata, nested wait, claim count, ownership]`, omitting missing trailing
+ * elements. It is compact because Redis needs half the memory for strings of up to 63 bytes.
  */
-export function encodeClaimInfo({ host, pid, label }: ClientIdentity, metadata?: Readonly<Record<string, string>>): string {
+export function encodeClaimInfo(
+  { host, pid, label }: ClientIdentity,
+  metadata?: Readonly<Record<string, string>>,
+  ownership?: Ownership,
+): string {
+  if (ownership !== undefined) return JSON.stringify([host, pid, label, metadata, null, null, ownership])
   if (metadata !== undefined) return JSON.stringify([host, pid, label ?? null, metadata])
   return JSON.stringify(label === undefined ? [host, pid] : [host, pid, label])
+}
+
+export function parseOwnership(info: string): Ownership | undefined {
+  return toOwnership(parseInfoFields(info)[6])
+}
+
+function toOwnership(field: unknown): Ownership | undefined {
+  const [owner, ttlMs, minReplicas] = Array.isArray(field) ? field : []
+  return typeof owner === 'string' && Number.isSafeInteger(ttlMs) && ttlMs > 0 && Number.isSafeInteger(minReplicas)
+    ? [owner, ttlMs, minReplicas]
+    : undefined
+}
+
+/** The gaps before the element become null. */
+function setInfoField(info: string, index: number, value: unknown): string {
+  return JSON.stringify(Object.assign(JSON.parse(info), { [index]: value }))
 }
 
 /** Added to the info of a claim that has waited for a while inside a critical section. Used for deadlock detection. */
@@ -110,14 +136,12 @@ export interface NestedWait {
 
 /** Appends a nested wait to the claim info. Older versions ignore it. */
 export function appendNestedWait(info: string, { sinceMs, heldLocks }: NestedWait): string {
-  const [host, pid, label = null, metadata = null] = JSON.parse(info)
-  return JSON.stringify([host, pid, label, metadata, [sinceMs, ...heldLocks.flatMap(({ name, id }) => [name, id])]])
+  return setInfoField(info, 4, [sinceMs, ...heldLocks.flatMap(({ name, id }) => [name, id])])
 }
 
 /** Appends the number of claims that share a queue slot. */
 export function appendClaimCount(info: string, claims: number): string {
-  const [host, pid, label = null, metadata = null, wait = null] = JSON.parse(info)
-  return JSON.stringify([host, pid, label, metadata, wait, claims])
+  return setInfoField(info, 5, claims)
 }
 
 export function parseNestedWait(info: string): NestedWait | undefined {
@@ -164,13 +188,15 @@ function parseInfoFields(info: string): unknown[] {
   }
 }
 
-function parseInfo(info: string): Pick<LockInfo, 'label' | 'host' | 'pid' | 'metadata'> {
-  const [host, pid, label, metadata] = parseInfoFields(info)
+function parseInfo(info: string): Pick<LockInfo, 'label' | 'host' | 'pid' | 'metadata' | 'owner'> {
+  const [host, pid, label, metadata, , , ownership] = parseInfoFields(info)
+  const [owner] = toOwnership(ownership) ?? []
   return {
     ...(typeof label === 'string' && { label }),
     ...(typeof host === 'string' && { host }),
     ...(typeof pid === 'number' && { pid }),
     ...(isStringRecord(metadata) && { metadata }),
+    ...(owner !== undefined && { owner }),
   }
 }
 

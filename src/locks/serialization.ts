@@ -3,20 +3,20 @@
 import { checkInteger, MAX_DURATION_MS } from '../checks.js'
 import { LockOptionError, REDACTED } from '../errors.js'
 import type { LeaseTerms } from '../lease/lease.js'
-import { checkLimit, checkMinReplicas, checkPermits, checkTtlMs } from '../options/acquire.js'
+import { checkLimit, checkMinReplicas, checkOwner, checkPermits, checkTtlMs } from '../options/acquire.js'
 import { checkName } from '../options/names.js'
 import type { ClaimRequest } from '../store/store.js'
 
 type LockMode = Pick<ClaimRequest, 'mode' | 'permits' | 'limit'>
 
-export interface SerializedLock extends Pick<LeaseTerms, 'name' | 'ttlMs' | 'autoExtend' | 'minReplicas'> {
+export interface SerializedLock extends Pick<LeaseTerms, 'name' | 'ttlMs' | 'autoExtend' | 'minReplicas' | 'owner'> {
   readonly id: string
   readonly fencingToken: number
   /** The remainder of `maxHoldMs`. Absent if there is no limit. */
   readonly maxHoldMs?: number
   /** The remainder of `minHoldMs`. Absent if it has elapsed. */
   readonly minHoldMs?: number
-  /** Present for a semaphore, and for a read lock, whose limit is 0. Released versions neither write nor read it. */
+  /** Present for a semaphore, and for a read lock, whose limit is 0. Versions before 3.1.0 neither write nor read it. */
   readonly shared?: Pick<LockMode, 'permits' | 'limit'>
 }
 
@@ -31,13 +31,13 @@ export function serializeLock(
   heldMs: number,
   { mode, permits, limit }: LockMode,
 ): string {
-  const { name, ttlMs, autoExtend, minReplicas = 0, maxHoldMs, minHoldMs } = terms
+  const { name, ttlMs, autoExtend, minReplicas = 0, maxHoldMs, minHoldMs, owner } = terms
   const limits = {
     ...(minReplicas > 0 && { minReplicas }),
     ...(maxHoldMs < Number.POSITIVE_INFINITY && { maxHoldMs: Math.max(1, Math.floor(maxHoldMs - heldMs)) }),
     ...(minHoldMs > heldMs && { minHoldMs: Math.ceil(minHoldMs - heldMs) }),
   }
-  const lock = { name, id, ttlMs, autoExtend, fencingToken, ...limits, ...(mode === 'counted' && { shared: { permits, limit } }) }
+  const lock = { name, id, ttlMs, autoExtend, fencingToken, owner, ...limits, ...(mode === 'counted' && { shared: { permits, limit } }) }
   return JSON.stringify({ version: VERSION, locks: [lock] })
 }
 
@@ -49,7 +49,7 @@ export function mergeSerializedLocks(serializedLocks: readonly string[]): string
 export function parseSerializedLocks(serialized: unknown): SerializedLock[] {
   // The string gives full control of the lock, so errors must not include it.
   const createError = (reason: string) => new LockOptionError('serialized', typeof serialized === 'string' ? REDACTED : serialized, reason)
-  if (typeof serialized !== 'string') throw createError('must be a string returned by serialize()')
+  if (typeof serialized !== 'string') throw createError('must be a string returned by serialize(), or { name, owner }')
   let parsed: { version?: unknown; locks?: unknown }
   try {
     parsed = JSON.parse(serialized) ?? {}
@@ -59,7 +59,7 @@ export function parseSerializedLocks(serialized: unknown): SerializedLock[] {
   if (parsed.version !== VERSION) throw createError(`must have format version ${VERSION}`)
   if (!Array.isArray(parsed.locks) || parsed.locks.length === 0) throw createError('must contain at least one lock')
   return parsed.locks.map((lock: Record<string, unknown>) => {
-    const { name, id, ttlMs, autoExtend, fencingToken, minReplicas, maxHoldMs, minHoldMs, shared } = lock ?? {}
+    const { name, id, ttlMs, autoExtend, fencingToken, minReplicas, maxHoldMs, minHoldMs, shared, owner } = lock ?? {}
     if (typeof id !== 'string' || !/^[\w-]{22}\.[0-9a-z]{1,16}$/.test(id)) throw createError('must contain a valid id for each lock')
     if (typeof autoExtend !== 'boolean' || !Number.isSafeInteger(fencingToken))
       throw createError('must contain autoExtend and fencingToken for each lock')
@@ -72,6 +72,7 @@ export function parseSerializedLocks(serialized: unknown): SerializedLock[] {
       ...(minReplicas !== undefined && { minReplicas: checkMinReplicas(minReplicas) }),
       ...(maxHoldMs !== undefined && { maxHoldMs: checkInteger('maxHoldMs', maxHoldMs, 1, MAX_DURATION_MS) }),
       ...(minHoldMs !== undefined && { minHoldMs: checkInteger('minHoldMs', minHoldMs, 0, MAX_DURATION_MS) }),
+      ...(owner !== undefined && { owner: checkOwner(owner) }),
       ...(shared !== undefined && { shared: checkShared(Object(shared)) }),
     }
   })

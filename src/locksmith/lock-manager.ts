@@ -23,6 +23,7 @@ import {
   toHolderInfo,
 } from '../locks/lock-info.js'
 import { combineLocks } from '../locks/multi-held-lock.js'
+import { parseSerializedLocks, type SerializedLock } from '../locks/serialization.js'
 import { type AcquireOptions, type ResolvedAcquireOptions, resolveAcquireOptions } from '../options/acquire.js'
 import { checkCallback, warnIfWaitIgnored } from '../options/call-styles.js'
 import type { HandoffLimits } from '../options/locksmith.js'
@@ -41,7 +42,7 @@ import { WaitMonitor } from './diagnostics/wait-monitor.js'
 import { untrackWhenCollected } from './finalizers.js'
 import { HolderStarter } from './holder-starter.js'
 import { queryLocks } from './query.js'
-import { restoreGrants } from './restore.js'
+import { checkOwnedLock, type OwnedLock, restoreGrants } from './restore.js'
 import { getLockParts, runWithHeldLocks } from './section/lock-context.js'
 import { getLinkedLocks, runReentrantSection, shareEnclosingLock } from './section/reentrant.js'
 import { runSection } from './section/run-section.js'
@@ -70,6 +71,11 @@ interface HoldHooks<Result, Skipped> {
 const returnNull = () => null
 const SINGLE_ATTEMPT = { onSkip: returnNull }
 const returnLock = <Lock>(lock: Lock) => lock
+/** The lock of an owner is serialized from the start. */
+const detachLock = <Lock extends HeldLock | null>(lock: Lock) => {
+  lock?.serialize()
+  return lock
+}
 const SIBLING_REASON = ': a concurrent reentrant call inside the same callback is using it'
 
 interface LockManagerOptions extends Pick<LockServices, 'assertSameRequest'> {
@@ -131,11 +137,12 @@ export class LockManager implements ClaimRunner {
   acquire(names: Names, lockMode: LockMode, options: AcquireOptions | undefined, isTry = false): Promise<HeldLock | null> {
     try {
       if (isTry) warnIfWaitIgnored('tryAcquire', options, this.warnings)
+      const resolved = resolveAcquireOptions(options, this.options.defaults)
       return this.hold(
         names,
         lockMode,
-        resolveAcquireOptions(options, this.options.defaults),
-        returnLock,
+        resolved,
+        resolved.owner === undefined ? returnLock : detachLock,
         isTry ? SINGLE_ATTEMPT : undefined,
       )
     } catch (error) {
@@ -189,14 +196,16 @@ export class LockManager implements ClaimRunner {
     return undefined
   }
 
-  restore(serialized: string): Promise<HeldLock> {
-    return this.starter.run({ waitMs: 0 }, () => this.restoreLock(serialized), returnLock)
+  restore(source: string | OwnedLock): Promise<HeldLock> {
+    const parts = typeof source === 'object' && source !== null ? checkOwnedLock(source) : parseSerializedLocks(source)
+    const hasOwner = [parts].flat()[0]?.owner !== undefined
+    return this.starter.run({ waitMs: 0 }, () => this.restoreLock(parts), hasOwner ? detachLock : returnLock)
   }
 
-  private async restoreLock(serialized: string): Promise<HeldLock> {
+  private async restoreLock(source: SerializedLock[] | OwnedLock): Promise<HeldLock> {
     this.services.assertSameRequest?.()
     const { services, defaultInfo: info, subscription } = this
-    const grants = await restoreGrants(serialized, { ...services, info, subscription, isClosed: () => this.isClosed })
+    const grants = await restoreGrants(source, { ...services, info, subscription, isClosed: () => this.isClosed })
     if (this.isClosed) throw new LockClosedError('Failed to restore the lock: the locksmith was closed')
     const leases = grants.map(([terms, grant]) => new Lease(terms, grant, this.clock))
     for (const lease of leases) this.leaseManager.poll(lease)
@@ -314,10 +323,11 @@ export class LockManager implements ClaimRunner {
     waitOptions: WaitOptions,
     onBusy: BusyHandler,
   ): Promise<Acquired<Mode> | null> {
-    const { priority, maxHoldMs, minReplicas, metadata, autoExtend } = options
+    const { priority, maxHoldMs, minReplicas, metadata, autoExtend, owner } = options
     const { mode, permits, limit, acceptCachedResult, strictOrder, steal } = lockMode
-    const info = metadata === undefined ? this.defaultInfo : encodeClaimInfo(this.options.identity, metadata)
     const ttlMs = Math.min(options.ttlMs, maxHoldMs)
+    const ownership = owner === undefined ? undefined : ([owner, ttlMs, minReplicas] as const)
+    const info = (metadata ?? ownership) === undefined ? this.defaultInfo : encodeClaimInfo(this.options.identity, metadata, ownership)
     const keepForMs = this.store.detectsProcessExit === true && autoExtend ? maxHoldMs : undefined
     const claim: Claim = {
       name,
@@ -332,6 +342,8 @@ export class LockManager implements ClaimRunner {
       strictOrder,
       steal,
       keepForMs,
+      owner,
+      keepsArrivalOrder: owner !== undefined || options.isLongWaitExpected,
     }
     return this.coordinator.acquire(claim, waitOptions).then<Acquired<Mode> | null>((result) => {
       if (result === null) return onBusy(name, options, undefined, this.deadlockDetector.getTimeoutReason(claim))
@@ -342,14 +354,16 @@ export class LockManager implements ClaimRunner {
   private handleGrant(
     granted: GrantedClaim,
     { name, info, ttlMs }: Claim,
-    { autoExtend, maxHoldMs, minHoldMs, minReplicas, isSection, throwIfLost }: ResolvedAcquireOptions,
+    { autoExtend, maxHoldMs, minHoldMs, minReplicas, isSection, throwIfLost, owner }: ResolvedAcquireOptions,
   ): SingleHeldLock | Promise<SingleHeldLock> {
     const { claimId, fencingToken, startedAtMs } = granted
     if (hasSubscribers('halocksmith:granted')) {
       publish('halocksmith:granted', { name, id: String(claimId), fencingToken, waitedMs: this.clock.now() - startedAtMs })
     }
-    const terms = { name, claimId, info, ttlMs, autoExtend, maxHoldMs, minHoldMs, minReplicas, isSection, throwIfLost }
+    const terms = { name, claimId, info, ttlMs, autoExtend, maxHoldMs, minHoldMs, minReplicas, isSection, throwIfLost, owner }
     const lease = new Lease(terms, granted, this.clock)
+    // Such a store has bound the grant to this process.
+    if (owner !== undefined && this.store.detectsProcessExit === true) lease.needsConfirmation = true
     const lock = this.createLock(lease)
     this.subscription.scheduleSubscribe()
     this.leaseManager.verifyConflicting(lease)

@@ -30,6 +30,7 @@ import { closeWhenCollected, type FinalizerState } from './finalizers.js'
 import { LockManager } from './lock-manager.js'
 import { getEncodedResult, once, tryOnce } from './once/once.js'
 import { createRequestCheck } from './request-scope.js'
+import type { OwnedLock } from './restore.js'
 
 const renewalWorker = lazy((): typeof import('../lease/renewal-worker-client.js') => require('../lease/renewal-worker-client.js'))
 
@@ -177,11 +178,14 @@ export interface Locksmith extends AsyncDisposable {
   forceRelease(name: string, holder?: LockInfo): Promise<number>
   /**
    * Takes over a lock that another process transferred with `serialize()`, including the remainder of its `maxHoldMs` and `minHoldMs`. The
-   * other process should stop using the lock; this is not enforced.
+   * other process should stop using the lock; this is not enforced. With `{ name, owner }`, returns the lock that was acquired with that
+   * `owner`. In both cases, the lease starts again.
    *
-   * @throws LockLostError if the lock is no longer held
+   * @throws LockLostError if the lock is no longer held, or not by that owner
+   * @example
+   * const lock = await locksmith.restore({ name: 'cart:7', owner: runId })
    */
-  restore(serialized: string): Promise<HeldLock>
+  restore(serialized: string | OwnedLock): Promise<HeldLock>
   /**
    * Shuts down gracefully: rejects new and pending requests, aborts the signals of all held locks, and releases the locks from `acquire()`.
    * Running callbacks keep their locks and have two seconds to finish. Finally, it closes the connections that the locksmith opened.
@@ -384,7 +388,7 @@ class StoreLocksmith implements Locksmith {
     return record === undefined ? 0 : this.callStore(() => store.forceRelease(name, record.id), name)
   }
 
-  async restore(serialized: string): Promise<HeldLock> {
+  async restore(serialized: string | OwnedLock): Promise<HeldLock> {
     return this.#manager.restore(serialized)
   }
 

@@ -5,6 +5,7 @@ import { LockOptionError } from '../errors.js'
 import { safetyMarginMs } from '../util/time/lease-timing.js'
 import type { Warnings } from '../warnings.js'
 import { checkRequestOptions, REQUEST_REPLACEMENTS } from './call-styles.js'
+import { checkName } from './names.js'
 import { warnIfShortLease } from './unit-warning.js'
 
 const DEFAULT_TTL_MS = 30_000
@@ -59,6 +60,11 @@ export interface AcquireOptions {
   throwIfLost?: boolean | undefined
   /** String key-value pairs that `query()` returns with the request. At most 4,096 bytes as JSON. */
   metadata?: Record<string, string> | undefined
+  /**
+   * Makes the lock belong to this ID instead of the process: it is not renewed, and lasts until `release()` or the end of its lease. Any
+   * process can get it with `restore({ name, owner })`. Only for `acquire()` and `tryAcquire()`. At most 512 bytes, and not a secret.
+   */
+  owner?: string | undefined
 }
 
 export interface ResolvedAcquireOptions {
@@ -74,6 +80,9 @@ export interface ResolvedAcquireOptions {
   readonly reentrant: boolean
   readonly throwIfLost: boolean
   readonly metadata: Readonly<Record<string, string>> | undefined
+  readonly owner: string | undefined
+  /** Internal: the request gets no slow-wait warning, and is served in the order of its arrival. */
+  readonly isLongWaitExpected?: boolean | undefined
   /** Internal: a callback runs under the lock, and `close()` waits for it to finish. */
   readonly isSection?: boolean | undefined
   readonly policies?: ClaimPolicies | undefined
@@ -102,7 +111,11 @@ export const ACQUIRE_DEFAULTS: Omit<ResolvedAcquireOptions, 'warnings'> = Object
   reentrant: false,
   throwIfLost: false,
   metadata: undefined,
+  owner: undefined,
 })
+
+/** The option by which `halocksmith/rate-limit` sets `isLongWaitExpected`. */
+const LONG_WAIT = Symbol.for('halocksmith.longWait')
 
 const ACQUIRE_KEYS = new Set(Object.keys(ACQUIRE_DEFAULTS))
 
@@ -118,18 +131,22 @@ function mergeOptions(options: AcquireOptions, base: ResolvedAcquireOptions): Re
   if ('permits' in options) throw new LockOptionError('permits', options.permits, 'applies only to semaphores')
   rejectUnknownOptions(options, ACQUIRE_KEYS, 'a lock request', REQUEST_REPLACEMENTS)
   const ttlMs = options.ttlMs === undefined ? base.ttlMs : checkTtlMs(options.ttlMs, policies?.skipUnitWarning ? undefined : warnings)
+  const owner = options.owner === undefined ? undefined : checkOwner(options.owner)
+  if (owner !== undefined) checkOwnerConflicts(options, isSection)
   const resolved: ResolvedAcquireOptions = Object.freeze({
     ttlMs,
     waitMs: options.waitMs === undefined ? base.waitMs : checkWaitMs(options.waitMs),
     signal: options.signal === undefined ? base.signal : checkSignal(options.signal),
     priority: options.priority === undefined ? base.priority : checkInteger('priority', options.priority, -1_000_000, 1_000_000),
-    autoExtend: options.autoExtend === undefined ? base.autoExtend : checkBoolean('autoExtend', options.autoExtend),
+    autoExtend: options.autoExtend === undefined ? base.autoExtend && owner === undefined : checkBoolean('autoExtend', options.autoExtend),
     maxHoldMs: options.maxHoldMs === undefined ? base.maxHoldMs : checkMaxHoldMs(options.maxHoldMs),
     minHoldMs: options.minHoldMs === undefined ? base.minHoldMs : checkDuration('minHoldMs', options.minHoldMs, 0, Math.ceil),
     minReplicas: options.minReplicas === undefined ? base.minReplicas : checkMinReplicas(options.minReplicas),
     reentrant: options.reentrant === undefined ? base.reentrant : checkBoolean('reentrant', options.reentrant),
     throwIfLost: options.throwIfLost === undefined ? base.throwIfLost : checkBoolean('throwIfLost', options.throwIfLost),
     metadata: options.metadata === undefined ? base.metadata : checkMetadata(options.metadata),
+    owner,
+    isLongWaitExpected: LONG_WAIT in options,
     isSection,
     policies,
     warnings,
@@ -139,6 +156,26 @@ function mergeOptions(options: AcquireOptions, base: ResolvedAcquireOptions): Re
     throw new LockOptionError('minHoldMs', resolved.minHoldMs, `must not exceed maxHoldMs (${resolved.maxHoldMs})`)
   }
   return resolved
+}
+
+export function checkOwner(owner: unknown): string {
+  if (owner === '') throw new LockOptionError('owner', owner, 'must not be empty')
+  return checkName(owner, 'owner')
+}
+
+/** The lock of an owner has no state besides its lease, and no process that could renew it. */
+function checkOwnerConflicts(options: AcquireOptions, isSection: boolean | undefined): void {
+  if (isSection)
+    throw new LockOptionError(
+      'owner',
+      options.owner,
+      'applies only to acquire() and tryAcquire(): a callback releases its lock when it ends',
+    )
+  const conflicts = { autoExtend: false, reentrant: false, maxHoldMs: Number.POSITIVE_INFINITY, minHoldMs: 0 }
+  for (const [option, allowed] of Object.entries(conflicts)) {
+    const value = options[option as keyof typeof conflicts] ?? allowed
+    if (value !== allowed) throw new LockOptionError(option, value, 'cannot be combined with owner. Use ttlMs and extend()')
+  }
 }
 
 export function checkLimit(limit: unknown): number {

@@ -21,6 +21,7 @@ export const REQUEST_REPLACEMENTS = {
   ...replaceWith('lock.signal, or throwIfLost', ['onLockLost', 'onCompromised']),
   ...replaceWith('ttlMs: the lease is renewed after a third of it', ['refreshInterval', 'automaticExtensionThreshold', 'update']),
   ...replaceWith('once() or tryOnce(), which cache a result', ['keepMs', 'everyMs']),
+  identifier: 'owner',
   ifAvailable: 'tryUsing() or tryAcquire()',
   mode: 'readWriteLock(name).read for a shared lock',
   skipQueue: 'priority',

@@ -26,3 +26,14 @@ export function getUsageLabel(held: readonly { mode: string; permits: number; li
   if (limit === 0) return held[0]?.mode === 'shared' ? 'read lock' : undefined
   return `${used} of ${limit} ${limit === 1 ? 'permit' : 'permits'}`
 }
+
+/** The owner of the permits of `halocksmith/rate-limit`. */
+export const RATE_LIMIT_OWNER = 'rate-limit'
+
+const MAX_LISTED_CALLS = 10
+
+/** Returns the holders to list. A rate limiter has one for each call of its window, which would hide the waiters. */
+export function selectListedHolders<Holder extends { owner?: string }>(held: readonly Holder[]): Holder[] {
+  let count = 0
+  return held.filter(({ owner }) => owner !== RATE_LIMIT_OWNER || ++count <= MAX_LISTED_CALLS)
+}

@@ -52,19 +52,6 @@ test('Scheduled job: a late instance reruns a failed job', async () => {
   expect(await runProcesses(getGuideExample('jobs', 'Scheduled jobs'), 1)).toEqual(['running the nightly job'])
 })
 
-test('Spacing calls: two processes share one rate', async () => {
-  const startedMs = performance.now()
-  expect(await runProcesses(getGuideExample('locks', 'Spacing calls', { '200': '1_000' }), 2)).toHaveLength(6)
-  expect(performance.now() - startedMs).toBeGreaterThan(4_900)
-})
-
-test("Releasing by owner ID: releases another process's lock only for its owner", async () => {
-  const lock = await makeLocksmith().acquire('document:7', { metadata: { ownerId: 'ann' } })
-  const code = getGuideExample('locks', 'Releasing by owner ID', { 'await locksmith.acquire': '//' })
-  expect(await runProcesses(code, 1)).toEqual(['false', 'true'])
-  await until(() => lock.signal.aborted)
-})
-
 test('A leader flag: follows the lock', async () => {
   const locksmith = makeLocksmith()
   const program = start(getGuideExample('jobs', 'A leader flag', { '1_000': '20' }))

@@ -96,7 +96,7 @@ export const DEPLOYMENTS: Readonly<Record<string, (dir: string) => Promise<Deplo
   },
 
   'mongodb-standalone': (dir) =>
-    deployMongodb(dir, 'mongodb-standalone', ['crontab', 'webhooks', 'slow-leader', 'shutdown', 'express-5', 'queue']),
+    deployMongodb(dir, 'mongodb-standalone', ['crontab', 'webhooks', 'slow-leader', 'shutdown', 'express-5', 'queue', 'rate-limit']),
 
   async 'postgres-pgbouncer'() {
     const server = await PostgresServer.startNew({ settings: { max_connections: 200 } })

@@ -6,6 +6,7 @@
 
 import { subscribe } from 'node:diagnostics_channel'
 import { appendFileSync, existsSync } from 'node:fs'
+import { get } from 'node:http'
 import { setTimeout as delay } from 'node:timers/promises'
 import { Random } from '../support/util/random.mjs'
 
@@ -88,6 +89,12 @@ async function repeat(intervalMs, task) {
   }
 }
 
+/** Calls the server of provider.ts, which starts after the fleet and stops before it. @param {number} weight */
+function callProvider(weight) {
+  const options = { socketPath: `${settings.dir}/provider.sock`, headers: { id: settings.id, started: Date.now(), weight } }
+  return new Promise((resolve) => get(options, (response) => response.resume().on('close', resolve)).on('error', resolve))
+}
+
 function* countForever() {
   for (let count = 0; ; count++) yield count
 }
@@ -103,4 +110,4 @@ const readiness = setInterval(() => {
   record('ready')
 }, 20).unref()
 
-Object.assign(globalThis, { fleet: { ...settings, record, recordError, work, repeat, countForever } })
+Object.assign(globalThis, { fleet: { ...settings, record, recordError, work, repeat, callProvider, countForever } })

@@ -4,6 +4,7 @@ import type { Checks } from './checks.js'
 import type { Fleet } from './fleet.js'
 import type { Entry } from './journal.js'
 import { sendRequests } from './load-balancer.js'
+import { serveAsProvider } from './provider.js'
 
 /** Returns a code block of the manual, with its placeholders replaced. A JavaScript example also gets the fleet's store. */
 export type GetExample = (page: string, heading: string, replacements?: Record<string, string>, language?: string, index?: number) => string
@@ -20,6 +21,8 @@ export interface Recipe {
   readonly packages?: readonly string[]
   /** The `Locksmith` instances in one process, including that of `renewInThread`. Default: 1. */
   readonly locksmithCount?: number
+  /** The previous release lacks its API, so its fleet is not upgraded. */
+  readonly isNew?: true
   /** The page limits the time of a shutdown, also in an outage. */
   readonly limitsShutdown?: true
   sendTraffic?(fleet: Fleet, signal: AbortSignal): Promise<void>
@@ -32,6 +35,7 @@ export interface Recipe {
 const INTERVAL_MS = 4_000
 export const CRON_INTERVAL_MS = 15_000
 const TOKEN_KEEP_MS = 4_000
+const RATE = { windowMs: 3_000, maxCalls: 4, maxWeight: 5_000 }
 /** A failure ends these processes, and starting one costs more than anything else here. */
 const RARE_FAILURES = 'locksmith, failureRate: 0.015'
 
@@ -177,6 +181,29 @@ export const RECIPES: readonly Recipe[] = [
       const [change] = checks.select('limit')
       checks.neverMoreThan(({ atMs }) => (change !== undefined && atMs > change.atMs ? 3 : 2))
       checks.noJobCutOff()
+    },
+  },
+  {
+    name: 'rate-limit',
+    isNew: true,
+    getFiles: (getExample) => ({
+      'main.mjs': getExample('locks', 'Rate limits', {
+        'windowMs: 1_000, maxCalls: 2': `windowMs: ${RATE.windowMs}, maxCalls: ${RATE.maxCalls}`,
+        "console.log('calling the provider', tokens)": "fleet.callProvider(tokens).then(() => fleet.work('model', { locksmith }))",
+        'await Promise.all([1_200, 300, 4_000].map(ask))':
+          'await fleet.repeat(500, (tick) => ask([1_200, 300, 4_000, 300, 300][tick % 5]))',
+      }),
+    }),
+    sendTraffic: serveAsProvider,
+    check(checks) {
+      checks.noJobCutOff()
+      const calls = checks.select('call')
+      if (calls.length === 0) checks.fail('the provider was never called')
+      for (const first of calls) {
+        const inWindow = calls.filter(({ atMs }) => atMs >= first.atMs && atMs < first.atMs + RATE.windowMs)
+        const weight = inWindow.reduce((sum, { note }) => sum + Number(note), 0)
+        if (inWindow.length > RATE.maxCalls || weight > RATE.maxWeight) checks.fail('the rate limit was exceeded', ...inWindow)
+      }
     },
   },
   {

@@ -89,6 +89,8 @@ export class History {
   readonly requests: LockRequest[] = []
   readonly holds: Hold[] = []
   readonly transactions: GuardedTransaction[] = []
+  /** The callbacks of the rate limiter that have started. */
+  readonly limitedCalls: { readonly atMs: number; readonly weight: number; readonly caller: Participant }[] = []
   readonly outages: Period[] = []
   /** Faults of a server that are less than an outage, and those that affect only a minority of a quorum. */
   readonly serverFaults: Period[] = []

@@ -54,6 +54,7 @@ const FAULTS: Record<string, Fault> = {
     'if (waitMs === 0) return claim.mode === "counted" ? resolve(null) : this.tryAcquire(pending)',
   ],
   'a shared lock ignores minHoldMs': [DATABASES, 'if (holder && keepMs > 0)', 'if (holder?.claim.mode === "exclusive" && keepMs > 0)'],
+  'a rate limiter does not check its permits': [DATABASES, 'permit.remainingMs >= this.windowMs', 'true'],
   'the Lua admits a holder if one permit is free': [REDIS, 'z.used + permits <= limit', 'z.used < limit'],
   'a renewal accepts the grant of a late request': [{ ...REDIS, ...LATE }, '(reply.fencingToken ?? 0) <= Math.max(', '0 <= Math.max('],
   'a late yield takes back a newer vote': [{ ...QUORUM, ...LATE }, 'c.max_token and z.h.token <= c.max_token', 'c.max_token'],

@@ -1,5 +1,6 @@
 /** What a seed decides in advance. Each seed enables only some faults and features, because frequent faults hide rare ones. */
 
+import type { RateLimiterOptions } from '../../src/rate-limit/index.js'
 import { QUARANTINE_MS } from './redis/deployment.js'
 import type { Dice } from './world/dice.js'
 
@@ -22,12 +23,14 @@ const OPERATIONS = [
   'lead',
   'webLock',
   'transfer',
+  'owner',
+  'rateLimit',
   'transaction',
   'query',
 ] as const
 const UNSUPPORTED: Partial<Record<StoreName, readonly Operation[]>> = {
   redis: ['transaction'],
-  quorum: ['transaction', 'semaphore', 'once', 'steal'],
+  quorum: ['transaction', 'semaphore', 'rateLimit', 'once', 'steal'],
 }
 const FEATURES = [
   'try',
@@ -104,6 +107,11 @@ function createMixedScenario(dice: Dice, store: StoreName, workload: Workload) {
     /** How far the clock of a process is from the true time. A quorum orders its waiters by these clocks. */
     maxSkewMs: store === 'quorum' ? dice.pick([1, 1, 100_000]) : 100_000,
     handOverLimit: dice.pick([0, 2, undefined, undefined]),
+    rateLimit: {
+      windowMs: dice.pick([1, 3]) * Math.max(500, Math.min(3_000, ...leasesMs)),
+      ...dice.pick([{ maxCalls: 3 }, { maxWeight: 5 }, { maxCalls: 3, maxWeight: 7 }]),
+      concurrency: dice.pick([undefined, undefined, 2]),
+    } as RateLimiterOptions,
     /** The connections of a store that has a pool, and the time that a database takes for each record of a write. */
     poolSize: dice.pick([3, 10, 100]),
     recordMs: 0.05,

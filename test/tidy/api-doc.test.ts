@@ -8,6 +8,7 @@ import * as nestjs from '../../src/nestjs/index.js'
 import * as opentelemetry from '../../src/opentelemetry/index.js'
 import { ACQUIRE_DEFAULTS } from '../../src/options/acquire.js'
 import { LOCKSMITH_OPTION_NAMES } from '../../src/options/locksmith.js'
+import * as rateLimit from '../../src/rate-limit/index.js'
 import * as store from '../../src/store/index.js'
 import * as clients from '../../src/store/redis/clients/index.js'
 import * as testing from '../../src/testing/index.js'
@@ -129,6 +130,7 @@ const CHECKS: Record<string, Check[]> = {
     ['exports of halocksmith/testing', getExports('src/testing/index.ts', testing), exported('halocksmith/testing')],
     ['exports of halocksmith/dashboard', getExports('src/dashboard/index.ts', dashboard), exported('halocksmith/dashboard')],
     ['exports of halocksmith/fence', getExports('src/fence/index.ts', fence), exported('halocksmith/fence')],
+    ['exports of halocksmith/rate-limit', getExports('src/rate-limit/index.ts', rateLimit), exported('halocksmith/rate-limit')],
     ['exports of halocksmith/nestjs', getExports('src/nestjs/index.ts', nestjs), exported('halocksmith/nestjs')],
     [
       'exports of halocksmith/opentelemetry',
@@ -138,7 +140,7 @@ const CHECKS: Record<string, Check[]> = {
     ['exports of halocksmith/clients', getExports('src/store/redis/clients/index.ts', clients), exported('halocksmith/clients')],
     [
       'functions and classes',
-      Object.entries({ ...main, ...memory, ...testing, ...fence }).flatMap(([name, value]) =>
+      Object.entries({ ...main, ...memory, ...testing, ...fence, ...rateLimit }).flatMap(([name, value]) =>
         typeof value === 'function' && !(value.prototype instanceof Error) && !V2_EXPORTS.includes(name) ? [value.name] : [],
       ),
       (page) => captureAll(page, /^### (?:new )?(\w+)\(\)$/gm),
@@ -165,6 +167,9 @@ const CHECKS: Record<string, Check[]> = {
       Object.entries(ACQUIRE_DEFAULTS).map(([option, value]) => `${option}: ${formatDefault(value)}`),
       (page) => getRows(page, 'Acquire options', 'Option').map(([option, , value]) => `${getCodeSpans(option)}: ${value}`),
     ],
+    ['members of a RateLimiter', getMembers('rate-limit/rate-limiter', 'RateLimiter'), signatures('RateLimiter')],
+    ['options of a rate limiter', getMembers('rate-limit/options', 'RateLimiterOptions'), cells('createRateLimiter()', 'Option')],
+    ['options of its calls', getMembers('rate-limit/options', 'RateLimitCallOptions'), cells('RateLimiter', 'Option')],
     ['options of once()', getMembers('options/once', 'OnceOptions'), cells('locksmith.once()', 'Option')],
     ['options of query()', getMembers('locksmith/locksmith', 'QueryFilter'), cells('locksmith.query()', 'Option')],
     ['options of close()', getMembers('locksmith/locksmith', 'CloseOptions'), cells('locksmith.close()', 'Option')],

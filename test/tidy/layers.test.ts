@@ -46,7 +46,7 @@ const LAYERS: readonly (readonly string[])[] = [
 ]
 
 /** The outer ring: integrations that use only the public API, like any application. */
-const OUTER_RING = ['dashboard/', 'fence/', 'nestjs/', 'opentelemetry/', 'testing/']
+const OUTER_RING = ['dashboard/', 'fence/', 'nestjs/', 'opentelemetry/', 'rate-limit/', 'testing/']
 /** The only import of the outer ring: the CLI serves the dashboard. */
 const CLI_EXCEPTIONS = ['dashboard/index.ts']
 const PUBLIC_API = ['index.ts', 'memory.ts', 'store/index.ts', 'store/redis/clients/index.ts']
@@ -54,6 +54,7 @@ const PUBLIC_API = ['index.ts', 'memory.ts', 'store/index.ts', 'store/redis/clie
 const SHARED_INTERNALS = [
   'util/time/native-timers.ts',
   'util/time/clock.ts',
+  'util/time/lease-timing.ts',
   'util/async/timeout.ts',
   'util/process/keep-alive.ts',
   'util/async/yielding.ts',

@@ -13,7 +13,7 @@ const REDIS_MODULES = ['/clients/builtin/', '/options/addresses/', '/topology/']
 const CORE_MODULES = ['/acquire/', '/lease/', '/locks/', '/options/', '/store/', 'store/factory.ts', 'lock-manager.ts']
 /** Modules that only some applications need. */
 const LAZY_MODULES = [
-  ...['@redis/client', '/dashboard/', '/fence/', '/nestjs/', '/opentelemetry/', '@opentelemetry', '/cli/', '/testing/'],
+  ...['@redis/client', '/dashboard/', '/fence/', '/nestjs/', '/opentelemetry/', '/rate-limit/', '@opentelemetry', '/cli/', '/testing/'],
   ...['/clients/glide/', '/clients/ioredis/', '/clients/legacy/', 'cluster.ts', 'sentinel.ts', '/redis/quorum/'],
   ...['promoter.ts', 'setnx-store.ts', 'sqlite-backend.ts', 'postgres-backend.ts', 'lease/renewal-worker-client.ts'],
   'path-names.ts',

@@ -3,7 +3,7 @@
 import type { LockInfo } from '../../locks/lock-info.js'
 import { getResultTtlMs, type Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
-import { getUsageLabel } from '../../util/labels.js'
+import { getUsageLabel, selectListedHolders } from '../../util/labels.js'
 import { escapeControls } from '../../util/quote.js'
 import { formatDuration, formatPastTime } from '../args/duration.js'
 import type { ParsedArgs } from '../args/options.js'
@@ -58,7 +58,14 @@ export function formatLockTable(groups: readonly LockGroup[], stream: TerminalIn
     const waiting = String(countWaitingClaims(pending))
     if (first === undefined) return [escapeControls(name), 'none', '', '', waiting]
     const { heldMs = 0 } = first
-    return [escapeControls(name), formatOwner(first) + others, formatDuration(heldMs), formatLease(first), waiting, formatPastTime(heldMs)]
+    return [
+      escapeControls(name),
+      formatRequester(first) + others,
+      formatDuration(heldMs),
+      formatLease(first),
+      waiting,
+      formatPastTime(heldMs),
+    ]
   })
   const [header = '', ...lines] = formatTable([['NAME', 'HOLDER', 'AGE', 'LEASE', 'WAITERS', 'SINCE'], ...rows], stream.columns)
   return [createStyler(stream)('bold', header), ...lines]
@@ -87,9 +94,10 @@ export function describeSkippedJob(name: string, skippedForMs: number): string {
 
 export function formatLockDetails({ name, held, pending }: LockGroup, stream: TerminalInfo): string[] {
   const style = createStyler(stream)
-  const rows = [...held, ...pending].map((info) => [
+  const listed = selectListedHolders(held)
+  const rows = [...listed, ...pending].map((info) => [
     info.position === undefined ? 'holds' : `waits ${info.position}${info.claims === undefined ? '' : ` (${info.claims} requests)`}`,
-    formatOwner(info),
+    formatRequester(info),
     formatDuration(info.heldMs ?? info.waitingMs ?? 0),
     info.position === undefined ? formatLease(info) : '',
     info.mode === 'exclusive' ? 'exclusive' : `${info.permits} of ${info.limit ?? 'any'}`,
@@ -101,6 +109,8 @@ export function formatLockDetails({ name, held, pending }: LockGroup, stream: Te
     [['STATE', 'PROCESS', 'AGE', 'LEASE', 'PERMITS', 'TOKEN', 'SINCE', 'METADATA'], ...rows],
     stream.columns,
   )
+  if (listed.length < held.length)
+    lines.splice(listed.length, 0, `… and ${held.length - listed.length} more holders: ${getUsageLabel(held)} in use`)
   return [style('bold', escapeControls(name)), style('dim', header), ...lines]
 }
 
@@ -108,7 +118,11 @@ export function formatLockDetails({ name, held, pending }: LockGroup, stream: Te
 const formatLease = ({ expiresInMs = 0 }: LockInfo): string =>
   expiresInMs === Number.POSITIVE_INFINITY ? 'until exit' : formatDuration(expiresInMs)
 
-export function formatOwner({ label, host, pid }: LockInfo): string {
+/** Names the process, and the owner for which it has requested the lock. */
+export const formatRequester = (info: LockInfo): string =>
+  formatProcess(info) + (info.owner === undefined ? '' : ` for ${escapeControls(info.owner)}`)
+
+export function formatProcess({ label, host, pid }: LockInfo): string {
   const processId = host === undefined ? 'unknown' : `${host}:${pid ?? '?'}`
   return escapeControls(label === undefined ? processId : `${label} (${processId})`)
 }

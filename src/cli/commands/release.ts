@@ -9,7 +9,7 @@ import type { ParsedArgs } from '../args/options.js'
 import { requireNonEmptyName, requireSingleName, UsageError } from '../args/usage.js'
 import { type CliResult, EXIT } from '../output/cli-result.js'
 import { isTerminal } from '../output/terminal.js'
-import { formatLockDetails, formatOwner, groupByName, type LockGroup } from './list.js'
+import { formatLockDetails, formatProcess, groupByName, type LockGroup } from './list.js'
 import { queryOrReport } from './missing-store.js'
 
 export function validateReleaseArgs({ values, positionals }: ParsedArgs): void {
@@ -53,8 +53,14 @@ const joinTokens = ({ held }: LockGroup): string => held.map(({ fencingToken }) 
 
 /** Returns the values of `--holder` that match a holder. Only the fencing token is guaranteed to be unique. */
 function getSelectors(holder: LockInfo): string[] {
-  const { fencingToken, host, pid, label } = holder
-  return [String(fencingToken), String(pid), `${host}:${pid}`, formatOwner(holder), ...(label === undefined ? [] : [label])]
+  const { fencingToken, host, pid, label, owner } = holder
+  return [
+    String(fencingToken),
+    String(pid),
+    `${host}:${pid}`,
+    formatProcess(holder),
+    ...[label, owner].filter((text) => text !== undefined),
+  ]
 }
 
 function formatSelectorError(name: string, selector: string, held: readonly LockInfo[]): string {

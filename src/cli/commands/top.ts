@@ -10,7 +10,15 @@ import type { ParsedArgs } from '../args/options.js'
 import { type CliResult, EXIT } from '../output/cli-result.js'
 import { createStyler, getDisplayWidth, truncate } from '../output/table.js'
 import { getTerminalInfo, isTerminal } from '../output/terminal.js'
-import { countWaitingClaims, formatLockDetails, formatLockTable, formatOwner, groupByName, type LockGroup, toQueryFilter } from './list.js'
+import {
+  countWaitingClaims,
+  formatLockDetails,
+  formatLockTable,
+  formatRequester,
+  groupByName,
+  type LockGroup,
+  toQueryFilter,
+} from './list.js'
 import { describeMissingStore, queryExisting, queryOrReport } from './missing-store.js'
 
 const REFRESH_INTERVAL_MS = 1_000
@@ -152,7 +160,7 @@ class TopScreen {
     const needle = this.search.toLowerCase()
     if (needle === '') return this.allGroups
     return this.allGroups.filter(({ name, held, pending }) =>
-      [name, ...[...held, ...pending].map(formatOwner)].some((text) => text.toLowerCase().includes(needle)),
+      [name, ...[...held, ...pending].map(formatRequester)].some((text) => text.toLowerCase().includes(needle)),
     )
   }
 

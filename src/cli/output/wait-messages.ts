@@ -6,7 +6,7 @@ import type { LockInfo } from '../../locks/lock-info.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import { formatDuration, formatPastTime } from '../args/duration.js'
 import type { LockArgs } from '../args/run-args.js'
-import { formatOwner } from '../commands/list.js'
+import { formatRequester } from '../commands/list.js'
 import type { CliResult } from './cli-result.js'
 import { isTerminal, printMessage } from './terminal.js'
 
@@ -46,5 +46,5 @@ function describeHolders(holders: readonly LockInfo[]): string {
   const [oldest, ...others] = [...holders].sort((a, b) => (b.heldMs ?? 0) - (a.heldMs ?? 0)) as [LockInfo, ...LockInfo[]]
   const { heldMs = 0 } = oldest
   const count = others.length === 0 ? '' : ` (oldest of ${holders.length} holders)`
-  return `${formatOwner(oldest)} has held it for ${formatDuration(heldMs)}, since ${formatPastTime(heldMs)}${count}`
+  return `${formatRequester(oldest)} has held it for ${formatDuration(heldMs)}, since ${formatPastTime(heldMs)}${count}`
 }

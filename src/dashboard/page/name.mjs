@@ -8,7 +8,8 @@ export function showDetails({ name, holders, usage, waiting, held, pending, allo
   byId('release').hidden = !allowRelease || holders === 0
   setText(byId('release'), holders > 1 ? `Force release all ${holders.toLocaleString('en')}` : 'Force release')
   const inUse = usage === undefined ? '' : `, ${usage} in use`
-  setText(byId('holders'), holders === 0 ? 'No holders' : pluralize(holders, 'holder', 'holders') + inUse)
+  const listed = held.length < holders ? ` (the oldest ${held.length} are shown)` : ''
+  setText(byId('holders'), holders === 0 ? 'No holders' : pluralize(holders, 'holder', 'holders') + inUse + listed)
   setText(byId('waiters'), waiting === 0 ? 'No waiters' : pluralize(waiting, 'waiter', 'waiters'))
   updateList(byId('holding'), held, allowRelease && holders > 1)
   updateList(byId('queue'), pending, false)
@@ -56,6 +57,7 @@ function createCard(claim, canRelease) {
     expiresInMs,
     fencingToken,
     priority = 0,
+    owner,
     metadata = {},
   } = claim
   const isWaiter = position !== undefined
@@ -66,6 +68,7 @@ function createCard(claim, canRelease) {
   if (canRelease) head.append(element('button', 'danger', 'Release'))
   const fields = element('dl', 'fields')
   if (label && host !== undefined) fields.append(field('host', sanitize(host)), field('PID', String(pid ?? 'unknown')))
+  if (owner !== undefined) fields.append(field('owner', sanitize(owner)))
   fields.append(field('mode', formatMode(claim)))
   if (!isWaiter) fields.append(field('fencing token', String(fencingToken ?? 'none')), field('lease', formatLease(expiresInMs)))
   if (claims > 1) fields.append(field('lock requests', claims.toLocaleString('en')))

@@ -121,7 +121,8 @@ export const ORDER: Record<string, Invariant> = {
 
 /** Until when a hold can keep its lock, if its process does not crash. */
 function getHoldEndMs({ request, startMs, releasedAtMs, isTransferred, longestLeaseMs }: Hold): number {
-  const endMs = Math.min(releasedAtMs, request.caller.process.killedAtMs) + (isTransferred ? longestLeaseMs : 0)
+  // close() does not release the lock of an owner.
+  const endMs = Math.min(releasedAtMs, request.caller.process.killedAtMs) + (isTransferred || request.options.owner ? longestLeaseMs : 0)
   return Math.max(endMs, startMs + (request.options.minHoldMs ?? 0))
 }
 

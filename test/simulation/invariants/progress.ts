@@ -85,7 +85,7 @@ function mayLackVotes(history: History, hold: Hold): boolean {
 function isErrorExpected(history: History, call: Call & Partial<LockRequest>): boolean {
   const { error, caller, calledAtMs, settledAtMs, method, options, holds = [] } = call
   const isClosed = caller.closedAtMs <= settledAtMs
-  const isLimited = options?.waitMs !== NEVER
+  const isLimited = options?.waitMs !== NEVER && method !== 'patientCall'
   // guard() passes on the errors of the transaction, and has an invariant of its own.
   if (error === APPLICATION_ERROR || (method === 'guard' && !(error instanceof TypeError))) return true
   if (holds.length > 0 && method !== 'lead') {

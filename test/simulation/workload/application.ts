@@ -1,6 +1,7 @@
 /** The program of a simulated process: it owns a locksmith, and records each call in the history. */
 
 import type { Locksmith } from '../../../src/index.js'
+import type { RateLimiter } from '../../../src/rate-limit/index.js'
 import type { LockStore } from '../../../src/store/store.js'
 import { type Call, type History, type Hold, type LockRequest, NEVER, type Participant, type Share } from '../history.js'
 import type { Feature, Scenario } from '../scenario.js'
@@ -28,6 +29,7 @@ export class Application implements Participant {
   readonly scenario: Scenario
   readonly dice: Dice
   readonly locksmith: Locksmith
+  readonly rateLimiter: RateLimiter | undefined
   readonly warnings: { code: string; atMs: number }[] = []
   closedAtMs = NEVER
   /** Tasks that have not finished. */
@@ -56,6 +58,7 @@ export class Application implements Participant {
         this.warnings.push({ code, atMs: this.process.nowMs })
       },
     })
+    this.rateLimiter = halocksmith.createRateLimiter?.(this.locksmith, 'api', this.scenario.rateLimit)
     history.participants.push(this)
     applications.push(this)
   }

@@ -59,6 +59,20 @@ export const OPERATIONS: Record<Operation, (application: Application) => Promise
     hold(application, application.dice.pick([selectMutex, selectNames])(application), (holder) =>
       holder.work().then(() => transfer(application, holder)),
     ),
+  async owner(application) {
+    const { dice, deployment } = application
+    if (deployment.halocksmith.createRateLimiter === undefined) return
+    const { ttlMs, waitMs, signal, priority, metadata } = createOptions(application, application.uses('try'))
+    const options = { ttlMs, waitMs, signal, priority, metadata, autoExtend: false, owner: `run ${deployment.history.calls.length}` }
+    const target = dice.chance(0.3) ? selectReadWrite(application, 'read') : selectMutex(application)
+    await hold(
+      application,
+      target,
+      (holder) => holder.work().then(() => (dice.chance(0.7) ? transfer(application, holder) : undefined)),
+      options,
+    )
+  },
+  rateLimit: callInRateLimit,
   async transaction(application) {
     const { dice } = application
     const transaction = new ApplicationTransaction(application)
@@ -152,7 +166,7 @@ export async function hold(
   const { names, share, lock, extraOptions } = target
   const isTry = options.waitMs === 0 && application.dice.chance(0.8)
   const allOptions = { ...options, ...extraOptions }
-  if (application.dice.chance(0.5)) {
+  if (options.owner === undefined && application.dice.chance(0.5)) {
     const method = isTry ? 'tryUsing' : 'using'
     return runSection(application, method, names, share, options, doWork, (section) => lock[method as 'using'](allOptions, section))
   }
@@ -192,6 +206,25 @@ function runSection(
   })
 }
 
+function callInRateLimit(application: Application): Promise<unknown> {
+  const { dice, process, deployment, rateLimiter } = application
+  const callOnce = () => {
+    const { waitMs, signal, priority } = createOptions(application, application.uses('try'))
+    const weight = dice.pick([1, 1, 2, 5])
+    const method = waitMs === 0 ? 'tryUsing' : 'using'
+    const start = async () => {
+      // A pause between the limiter's check and the first statement is beyond any library.
+      const preemption = process.preemptions.find(({ fromMs }) => fromMs >= process.turnStartMs)
+      if (preemption === undefined) deployment.history.limitedCalls.push({ atMs: process.nowMs, weight, caller: application })
+      if (application.uses('block', 0.1)) process.stall('pause', dice.logUniform(1, 3_000))
+      await process.sleep(dice.logUniform(1, 2_000))
+    }
+    const run = async () => rateLimiter?.[method as 'using']({ weight, priority, signal, waitMs }, start)
+    return application.call(waitMs < NEVER ? 'limitedCall' : 'patientCall', ['api'], run)
+  }
+  return Promise.all(Array.from({ length: dice.intInRange([1, 3]) }, callOnce))
+}
+
 function requestWebLock(application: Application, steal: boolean): Promise<unknown> {
   const { dice, scenario, locksmith } = application
   const name = selectName(application)
@@ -209,9 +242,10 @@ export async function transfer(application: Application, holder: Holder, doWork 
   const { dice, deployment, process } = application
   const { names, share, options } = holder.hold.request
   const serialize = async () => {
-    const text = holder.lock.serialize()
+    const { owner } = options
+    const source = owner === undefined ? holder.lock.serialize() : { name: holder.lock.name, owner }
     holder.hold.isTransferred = true
-    return text
+    return source
   }
   const serialized = holder.isWorking ? await application.call('serialize', names, serialize) : undefined
   if (serialized === undefined) return

@@ -1,6 +1,6 @@
 /** Loads the built package with the clocks, timers and random numbers of the simulated process whose turn it is. */
 
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { compileFunction } from 'node:vm'
 import type { Clock } from '../../../src/util/time/clock.js'
@@ -11,7 +11,9 @@ import { World } from './world.js'
 export type Package = Pick<typeof import('../../../src/index.js'), 'createLocksmith'> &
   Pick<typeof import('../../../src/fence/index.js'), 'guard'> &
   Pick<typeof import('../../../src/store/index.js'), 'createRecordStore'> &
-  typeof import('../../../src/store/postgres/open.js')
+  typeof import('../../../src/store/postgres/open.js') &
+  // Builds before 3.3.0 have neither rate limits nor owners.
+  Partial<typeof import('../../../src/rate-limit/index.js')>
 
 const random = (): number => World.current.world.dice.next()
 const clear = (timer: SimulatedTimer | undefined): void => timer?.clear()
@@ -27,10 +29,12 @@ const TIMERS = {
   clearImmediate: clear,
 }
 
+const PERFORMANCE = { now: () => World.current.monotonicMs() }
+
 const MODULES: Record<string, object> = {
   'node:timers': TIMERS,
   'node:net': { connect: (options: { host: string }) => World.current.connect?.(options) },
-  'node:perf_hooks': { performance: { now: () => World.current.monotonicMs() } },
+  'node:perf_hooks': { performance: PERFORMANCE },
   'node:os': { uptime: () => World.current.uptimeMs() / 1_000, hostname: () => 'host' },
   'node:crypto': {
     randomBytes: (length: number) => Buffer.from(Array.from({ length }, () => random() * 256)),
@@ -49,7 +53,7 @@ const PATCHES: readonly (readonly [RegExp, string])[] = [
 const GLOBALS = {
   World,
   // `withNativeTimers()` would otherwise install the simulated timers as the real ones.
-  globalThis: Object.assign(Object.create(globalThis, { performance: { value: performance } }), TIMERS),
+  globalThis: Object.assign(Object.create(globalThis, { performance: { value: PERFORMANCE } }), TIMERS),
   Math: extend(Math, { random }),
   Date: class extends Date {
     static override now = (): number => World.current.wallMs()
@@ -96,6 +100,7 @@ export function loadPackage(dist: string, transform = (code: string) => code): P
   }
   World.current = new SimulatedProcess(new World(new Dice(0), false), 0, 1)
   const files = ['index.js', 'fence/index.js', 'store/index.js', 'store/postgres/open.js', 'store/engine/records/record-engine.js']
+  if (existsSync(resolve(dist, 'rate-limit'))) files.push('rate-limit/index.js')
   const loaded = Object.assign({}, ...files.map((file) => load(resolve(dist, file))))
   // These are loaded on demand, but a fault must be planted now.
   for (const file of ['store/redis/open.js', 'store/redis/quorum/quorum-store.js']) load(resolve(dist, file))

@@ -1,6 +1,7 @@
 /** Merges the holders and waiters that the nodes of a quorum report into one snapshot. */
 
 import type { HolderRecord, StoreSnapshot, WaiterRecord } from '../../store.js'
+import { findSharedToken } from './vote-tally.js'
 
 /** A claim is a holder if a majority lists it as one, and otherwise a waiter if a majority knows it. The longest queue sets the order. */
 export function mergeSnapshots(snapshots: readonly StoreSnapshot[], majority: number): StoreSnapshot {
@@ -18,10 +19,11 @@ export function mergeSnapshots(snapshots: readonly StoreSnapshot[], majority: nu
   return { held, pending: renumber(pending) }
 }
 
-/** Merges the records of one holder: the expiry that a majority guarantees, and the largest token. */
+/** Merges the records of one holder: the expiry that a majority guarantees, and the token that a majority has, or else the largest. */
 function mergeHolder(records: readonly HolderRecord[], majority: number): HolderRecord {
   const expiries = records.map(({ expiresInMs }) => expiresInMs).sort((a, b) => b - a)
-  const fencingToken = Math.max(...records.map((record) => record.fencingToken))
+  const tokens = records.map((record) => record.fencingToken).sort((a, b) => a - b)
+  const fencingToken = findSharedToken(tokens, majority) ?? (tokens.at(-1) as number)
   return { ...(records[0] as HolderRecord), fencingToken, expiresInMs: expiries[majority - 1] as number }
 }
 

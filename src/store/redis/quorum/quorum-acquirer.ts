@@ -115,8 +115,9 @@ export class QuorumAcquirer {
     }
     const { tally } = attempt
     if (attempt.round !== undefined) return attempt.round.result
-    // The first request has no ticket, because the script is faster without one.
-    tally.request = tally.sent.includes(true) ? { ...request, ticket: tally.ticket } : request
+    const withTicket = { ...request, ticket: tally.ticket }
+    // The first request has no ticket, because the script is faster without one. Its proposed time is the ticket.
+    tally.request = tally.sent.includes(true) ? withTicket : request
     attempt.reportedGrant = undefined
     attempt.splitVoteCount = 0
     attempt.hints.clear()
@@ -125,6 +126,8 @@ export class QuorumAcquirer {
     const round = createRound(this.nodes.length, this.clock.now())
     attempt.round = round
     for (const index of this.nodes.keys()) this.sendClaim(attempt, index, proposedUs, round)
+    // Nodes whose queues differ would split the vote forever.
+    tally.request = withTicket
     this.outageTimer ??= this.clock.after(OUTAGE_THRESHOLD_MS, () => this.checkForOutage())
     return round.result
   }
@@ -330,7 +333,6 @@ export class QuorumAcquirer {
     if (attempt.hasEnded || attempt.reportedGrant !== undefined || attempt.round !== undefined || attempt.isRaisingToken) return
     if (tally.getValidGrants(this.clock.now()).length === 0) return
     attempt.splitVoteCount += 1
-    tally.request = { ...tally.request, ticket: tally.ticket }
     const proposedUs = this.hybridClock.next()
     const { request } = tally
     const shouldLeave = attempt.splitVoteCount > MAX_SPLIT_VOTES

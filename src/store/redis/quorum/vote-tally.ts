@@ -170,6 +170,6 @@ function findExclusiveToken(tokens: readonly number[], majority: number): number
 }
 
 /** Returns the token that a majority has issued. @param tokens in ascending order */
-function findSharedToken(tokens: readonly number[], majority: number): number | undefined {
+export function findSharedToken(tokens: readonly number[], majority: number): number | undefined {
   return tokens.find((token, i) => tokens[i + majority - 1] === token)
 }

@@ -89,3 +89,15 @@ test('reports unresponsive servers 500 ms after each claim starts', async () => 
   expect(warnings[0]?.message).toContain('a: no response')
   acquirer.close()
 })
+
+test('a claim that is resent to a server has the ticket of its first request', () => {
+  const sent: { proposedUs: number; ticket: number }[] = []
+  const request = (proposedUs: number, send: (store: object) => unknown) =>
+    new Promise(() => send({ acquire: ({ ticket }: ClaimRequest) => sent.push({ proposedUs, ticket }) }))
+  const nodes = ['a', 'b', 'c'].map((label) => ({ label, request })) as unknown as QuorumNode[]
+  const ignore = async () => {}
+  const acquirer = new QuorumAcquirer(nodes, new FakeClock(), new HybridClock(), ignore, ignore, ignore)
+  void acquirer.acquire({ ...REQUEST, queue: true })
+  acquirer.resendWaitingClaims(2)
+  expect(sent.map(({ ticket }) => ticket)).toEqual([0, 0, 0, sent[0]?.proposedUs])
+})
