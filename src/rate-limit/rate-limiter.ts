@@ -149,7 +149,9 @@ class Limiter {
       throw error
     } finally {
       // After the start of the callback, because a release can block. The turn decides only the order, so its loss does not matter.
-      if (turn !== undefined) queueMicrotask(() => void turn.release().catch(() => undefined))
+      Promise.resolve(turn)
+        .then((lock) => lock?.release())
+        .catch(() => undefined)
     }
     return { ran: true, value: await call.fn() }
   }
