@@ -14,17 +14,26 @@ import { parseArgs } from 'node:util'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
-const ALL_FILES = ['commonjs.cts', 'javascript.cjs', 'esm.mts', 'syntax.ts', 'api.ts', 'narrowing.ts', 'deprecated-names.ts']
+const ALL_FILES = [
+  'commonjs.cts',
+  'javascript.cjs',
+  'esm.mts',
+  'syntax.ts',
+  'api.ts',
+  'narrowing.ts',
+  'deprecated-names.ts',
+  'rate-limit.ts',
+]
 const CONFIGS = [
   { module: 'node16', moduleResolution: 'node16', files: ALL_FILES },
   // Compiled separately because it pulls in the DOM types, which the other files must not depend on.
   { module: 'node16', moduleResolution: 'node16', files: ['web-locks.ts'] },
   { module: 'nodenext', moduleResolution: 'nodenext', files: ALL_FILES },
-  { module: 'esnext', moduleResolution: 'bundler', files: ['esm.mts', 'syntax.ts', 'api.ts'] },
+  { module: 'esnext', moduleResolution: 'bundler', files: ['esm.mts', 'syntax.ts', 'api.ts', 'rate-limit.ts'] },
   // The oldest library that @types/node allows.
   { module: 'node16', moduleResolution: 'node16', files: ['entry-points.ts'], lib: ['es2020'] },
   // Removed in TypeScript 7.0; 6.0 requires `ignoreDeprecations`.
-  { module: 'commonjs', moduleResolution: 'node10', files: ['commonjs.cts', 'syntax.ts', 'api.ts'], before: 7 },
+  { module: 'commonjs', moduleResolution: 'node10', files: ['commonjs.cts', 'syntax.ts', 'api.ts', 'rate-limit.ts'], before: 7 },
 ]
 
 const { values, positionals } = parseArgs({ options: { package: { type: 'string', default: root } }, allowPositionals: true })

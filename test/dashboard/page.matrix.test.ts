@@ -2,6 +2,7 @@ import type { Page } from 'playwright-core'
 import { describe, expect, test } from 'vitest'
 import { createDashboard } from '../../src/dashboard/index.js'
 import type { Locksmith } from '../../src/index.js'
+import { createRateLimiter } from '../../src/rate-limit/index.js'
 import { findLowContrastText, useBrowser } from '../support/dashboard/browser.js'
 import { exampleReply } from '../support/dashboard/example.js'
 import { proxyTo, useHttpServer } from '../support/dashboard/http.js'
@@ -62,6 +63,16 @@ test('shows the store, and how much of a semaphore is in use', async () => {
   await page.getByRole('link', { name: 'encoders' }).click()
   await waitForText(page, '2 holders, 5 of 5 permits in use')
   await Promise.all(locks.map((lock) => lock.release()))
+})
+
+test('shows an owner, and only the oldest calls of a rate limiter', async () => {
+  const { locksmith, url } = await serveLocks()
+  const limiter = createRateLimiter(locksmith, 'provider', { windowMs: 600_000, maxCalls: 40 })
+  for (let i = 0; i < 40; i++) await limiter.using(() => {})
+  const page = await open(url + linkTo('provider:calls'))
+  await waitForText(page, '40 holders, 40 of 40 permits in use (the oldest 10 are shown)')
+  expect((await page.locator('#holding').innerText()).match(/owner\s+rate-limit/g)).toHaveLength(10)
+  await locksmith.forceRelease('provider:calls')
 })
 
 describe('a lock in the SQLite store', () => {

@@ -9,7 +9,7 @@ beforeEach(() => {
   process.env.REDIS_URL = redis.url
 })
 
-test.each(['commonjs.cjs', 'module.mjs', 'exports.mjs'])('%s runs', async (program) => {
+test.each(['commonjs.cjs', 'module.mjs', 'exports.mjs', 'rate-limit.mjs'])('%s runs', async (program) => {
   expect(await runNode(inject('app'), program)).toBe('done\n')
 })
 

@@ -84,6 +84,7 @@ export const acquireOptions: Required<AcquireOptions> = {
   throwIfLost: true,
   reentrant: true,
   metadata: { who: 'me' },
+  owner: 'run-42',
 }
 export const compatOptions: HalocksmithOptions = {
   nodes,

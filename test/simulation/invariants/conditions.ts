@@ -24,7 +24,7 @@ const MAX_ORDERLY_ROUND_TRIP_MS = 700
 const REVOKING_METHODS = new Set(['forceRelease', 'forceReleaseHolder', 'steal'])
 
 export const sharesName = (a: Call, b: Call): boolean => a.names.some((name) => b.names.includes(name))
-export const isSameLock = (a: Hold, b: Hold): boolean => (a.origin ?? a) === (b.origin ?? b)
+const isSameLock = (a: Hold, b: Hold): boolean => (a.origin ?? a) === (b.origin ?? b)
 export const hasWorked = ({ startMs, endMs }: Hold): boolean => endMs > startMs
 export const formatMs = (durationMs: number): string => `${durationMs.toFixed(0)} ms`
 
