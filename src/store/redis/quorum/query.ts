@@ -19,6 +19,14 @@ export function mergeSnapshots(snapshots: readonly StoreSnapshot[], majority: nu
   return { held, pending: renumber(pending) }
 }
 
+/** Whether the holders and their tokens are the same, whatever the remaining nodes reply. */
+export function areHoldersDecided(snapshots: readonly StoreSnapshot[], pendingCount: number, majority: number): boolean {
+  const tokensById = new Map<string, number[]>()
+  for (const { id, fencingToken } of snapshots.flatMap(({ held }) => held).sort((a, b) => a.fencingToken - b.fencingToken))
+    tokensById.set(id, [...(tokensById.get(id) ?? []), fencingToken])
+  return [...tokensById.values()].every((tokens) => tokens.length + pendingCount < majority || findSharedToken(tokens, majority))
+}
+
 /** Merges the records of one holder: the expiry that a majority guarantees, and the token that a majority has, or else the largest. */
 function mergeHolder(records: readonly HolderRecord[], majority: number): HolderRecord {
   const expiries = records.map(({ expiresInMs }) => expiresInMs).sort((a, b) => b - a)

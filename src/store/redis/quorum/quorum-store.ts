@@ -34,7 +34,7 @@ import type { RedisClient } from '../clients/client.js'
 import { voterKey } from '../protocol/keys.js'
 import { HybridClock } from './hybrid-clock.js'
 import { pollQuorum } from './poll.js'
-import { mergeSnapshots } from './query.js'
+import { areHoldersDecided, mergeSnapshots } from './query.js'
 import { QuorumAcquirer } from './quorum-acquirer.js'
 import { QuorumNode, type QuorumNodeOptions } from './quorum-node.js'
 import { type RenewedLock, VoteRestorer } from './vote-restorer.js'
@@ -225,6 +225,8 @@ export class QuorumStore implements LockStore {
     return this.pollAll(
       (node) => node.request(proposedUs, (store) => store.query(filter)),
       (snapshots) => mergeSnapshots(snapshots, this.majority),
+      // `restore()` looks up an owner in this way, and its lease must not run out because of a slow node.
+      (snapshots, pendingCount) => filter.holdersOnly === true && areHoldersDecided(snapshots, pendingCount, this.majority),
     )
   }
 
@@ -244,11 +246,16 @@ export class QuorumStore implements LockStore {
     await Promise.all(this.nodes.map((node) => node.close()))
   }
 
-  /** Waits for every node that may still reply. For administrative requests, which need a complete result. */
-  private pollAll<T, R>(request: (node: QuorumNode) => Promise<T>, merge: (values: T[]) => R): Promise<R> {
-    return pollQuorum(this.nodes, request, (replies) => {
-      if (replies.pendingCount > 0 || replies.countReplies() < this.majority) return undefined
-      return merge(replies.values.filter((value) => value !== undefined))
+  /** Waits for every node that may still reply, unless `isDecided` is true. For administrative requests, which need a complete result. */
+  private pollAll<T, R>(
+    request: (node: QuorumNode) => Promise<T>,
+    merge: (values: T[]) => R,
+    isDecided?: (values: T[], pendingCount: number) => boolean,
+  ): Promise<R> {
+    return pollQuorum(this.nodes, request, ({ values, pendingCount }) => {
+      const received = values.filter((value) => value !== undefined)
+      const isComplete = received.length >= this.majority && (pendingCount === 0 || isDecided?.(received, pendingCount))
+      return isComplete ? merge(received) : undefined
     })
   }
 

@@ -62,6 +62,16 @@ test('keeps locking with two of five servers down, and stops with three down unt
   await takeTurns([locksmithA, locksmithB], 'after', 3)
 })
 
+test('restores the lock of an owner without waiting for a server that hangs', async ({ skip }) => {
+  const { servers, createLocksmith } = await startQuorumServers(3, skip)
+  // Shorter than the timeout of a new connection.
+  const lock = await createLocksmith().acquire('cart', { owner: 'run', ttlMs: 4_000 })
+  await lock.extend()
+  await at(servers, 2).pause()
+  expect(await settles(createLocksmith().restore({ name: 'cart', owner: 'run' }))).toMatchObject({ fencingToken: lock.fencingToken })
+  at(servers, 2).resume()
+})
+
 test('requires more than half of an even number of servers', async ({ skip }) => {
   const { servers, createLocksmith } = await startQuorumServers(4, skip)
   const [locksmithA, locksmithB] = [createLocksmith(), createLocksmith()]
