@@ -70,7 +70,7 @@ async function work(name, { locksmith, signal, maxBlockMs = 500, failureRate = 0
  * The application around a recipe: calls `task` at each multiple of `intervalMs`. After SIGTERM, resolves when all calls have settled.
  *
  * @param {number} intervalMs
- * @param {(tick: number) => Promise<unknown>} task
+ * @param {(tick: number, shutdown: AbortSignal) => Promise<unknown>} task
  */
 async function repeat(intervalMs, task) {
   const shutdown = new AbortController()
@@ -82,8 +82,8 @@ async function repeat(intervalMs, task) {
     if (shutdown.signal.aborted) return Promise.all(calls)
     // Like a server with limited concurrency, so that an outage leaves a backlog that ends.
     if (calls.size >= 3) continue
-    const call = task(Math.floor(Date.now() / intervalMs))
-      .catch(recordError)
+    const call = task(Math.floor(Date.now() / intervalMs), shutdown.signal)
+      .catch((error) => error === shutdown.signal.reason || recordError(error))
       .finally(() => calls.delete(call))
     calls.add(call)
   }

@@ -189,9 +189,12 @@ export const RECIPES: readonly Recipe[] = [
     getFiles: (getExample) => ({
       'main.mjs': getExample('locks', 'Rate limits', {
         'windowMs: 1_000, maxCalls: 2': `windowMs: ${RATE.windowMs}, maxCalls: ${RATE.maxCalls}`,
+        // The queue can be longer than the time that a process has to exit.
+        'ask(tokens)': 'ask(tokens, signal)',
+        '{ weight: tokens }': '{ weight: tokens, signal }',
         "console.log('calling the provider', tokens)": "fleet.callProvider(tokens).then(() => fleet.work('model', { locksmith }))",
         'await Promise.all([1_200, 300, 4_000].map(ask))':
-          'await fleet.repeat(500, (tick) => ask([1_200, 300, 4_000, 300, 300][tick % 5]))',
+          'await fleet.repeat(500, (tick, signal) => ask([1_200, 300, 4_000, 300, 300][tick % 5], signal))',
       }),
     }),
     sendTraffic: serveAsProvider,

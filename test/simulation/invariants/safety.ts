@@ -13,6 +13,7 @@ import {
   hasLostData,
   hasWorked,
   type Invariant,
+  isOnImpairedQuorum,
   isUndisturbed,
   MIN_RATE,
   mayBeRevoked,
@@ -44,12 +45,15 @@ function* findExcess(history: History, isCounted: (hold: Hold, atMs: number) => 
 const isRelying = (hold: Hold, atMs: number): boolean => hold.endMs > atMs && getRelianceEndMs(hold) > atMs
 
 /** Whether a released lock must still be kept for its `minHoldMs`. */
-function isRetained({ request, origin, isTransferred, lostAtMs, startMs, endMs, releasedAtMs, initialMs }: Hold, atMs: number): boolean {
+function isRetained(history: History, hold: Hold, atMs: number): boolean {
+  const { request, origin, isTransferred, lostAtMs, startMs, endMs, releasedAtMs, initialMs } = hold
   const { options, calledAtMs, names, caller } = request
   if (options.minHoldMs === undefined || origin || isTransferred || lostAtMs < NEVER || releasedAtMs === NEVER) return false
   // The store grants the lock before the holder starts, by at most what is missing from the initial lease.
   const stalledMs = getOverlapMs(caller.process.stalls, calledAtMs, endMs)
-  const grantedAtMs = names.length > 1 ? calledAtMs : Math.max(calledAtMs, startMs - options.ttlMs + Number(initialMs) - stalledMs)
+  // A grant is renewed while it waits for other names, or for the verification of an earlier holder in its process.
+  const mayBeRenewed = names.length > 1 || isOnImpairedQuorum(history, request)
+  const grantedAtMs = mayBeRenewed ? calledAtMs : Math.max(calledAtMs, startMs - options.ttlMs + Number(initialMs) - stalledMs)
   return atMs < grantedAtMs + MIN_RATE * options.minHoldMs - TOLERANCE_MS
 }
 
@@ -104,7 +108,7 @@ export const SAFETY: Record<string, Invariant> = {
     }
   },
 
-  minHoldMs: (history) => findExcess(history, (hold, atMs) => isRetained(hold, atMs) || isRelying(hold, atMs)),
+  minHoldMs: (history) => findExcess(history, (hold, atMs) => isRetained(history, hold, atMs) || isRelying(hold, atMs)),
 
   *maxHoldMs({ holds }) {
     for (const hold of holds) {
