@@ -44,6 +44,10 @@ export async function runFleets(store: string, projects: Projects, options: RunO
       const settings = { dir: join(dir, recipe.name), random: new Random(random.intInRange([0, 2 ** 31])), store: deployment.store, env }
       return new Fleet(recipe, projects.current, settings)
     })
+  if (fleets.length === 0) {
+    await Promise.all([deployment.close(), queueServer.stop()])
+    return { summary: `${store}: runs none of these recipes`, violations: [] }
+  }
   const cost = new CostMonitor(deployment, fleets)
   const scene: Scene = {
     ...projects,
