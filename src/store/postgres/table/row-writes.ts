@@ -68,8 +68,13 @@ export function encodeWrites(writes: readonly RowWrite[], versionStep: number): 
     }
     if (newToken === undefined && !isNew) return ['update', [...common, `${expectedVersion}`]]
   }
-  return ['batch', [JSON.stringify(writes.map(toRecord)), `${versionStep}`]]
+  // The longest queue is a parameter of its own. Inside JSON, the client escapes it and the server parses it twice.
+  const longest = writes.reduce((a, b) => (getQueueLength(b) > getQueueLength(a) ? b : a), write)
+  const records = writes.map((one) => toRecord(one, one === longest && getQueueLength(one) > 0))
+  return ['batch', [JSON.stringify(records), `${versionStep}`, longest?.document.queue ?? '']]
 }
+
+const getQueueLength = (write: RowWrite | undefined): number => write?.document.queue?.length ?? 0
 
 /** @param row the statement's only row. The small statements return none if they had no effect */
 export function decodeWriteResult([write]: readonly RowWrite[], row: PostgresRow | undefined): WriteResult {
@@ -87,14 +92,15 @@ export function decodeWriteResult([write]: readonly RowWrite[], row: PostgresRow
 }
 
 /** A missing member is NULL for the server. JSON cannot represent Infinity as a number. */
-function toRecord(write: RowWrite): object {
+function toRecord(write: RowWrite, isQueueSeparate: boolean): object {
   const { state, queue = QUEUE_UNCHANGED } = write.document
   const { expiresAtMs, writeDeadlineMs, messages } = write
   return {
     name: write.key,
     number: write.expectedVersion,
     state,
-    queue: queue ?? undefined,
+    queue: isQueueSeparate ? undefined : (queue ?? undefined),
+    is_separate: isQueueSeparate || undefined,
     ends_ms: Number.isFinite(expiresAtMs) ? expiresAtMs : 'Infinity',
     until_ms: Number.isFinite(writeDeadlineMs) ? writeDeadlineMs : 'Infinity',
     is_new: write.isNew || undefined,
@@ -115,11 +121,13 @@ function toRecord(write: RowWrite): object {
 function buildBatchSql(table: string, isUnchanged: string): string {
   const guardRow = `SELECT FROM ${table} WHERE name = g.name AND part = 1`
   return `WITH given AS MATERIALIZED (
-    SELECT g.name, coalesce(s.number, g.number) AS number, state, queue, g.ends_ms, token, messages,
+    SELECT g.name, coalesce(s.number, g.number) AS number, state, g.ends_ms, token, messages,
+      CASE WHEN is_separate THEN $3::text ELSE queue END AS queue,
       CASE WHEN ${NOW} < until_ms AND (free_ms IS NULL OR free_ms <= ${NOW}) AND coalesce(s.number = g.number OR s.ends_ms < free_ms, s.number IS NULL AND is_new)
         THEN token IS NOT NULL AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED) AND EXISTS (${guardRow} OFFSET 0) END AS is_guarded
     FROM json_to_recordset($1::text::json)
-      AS g (name text, number bigint, state text, queue text, ends_ms float8, until_ms float8, is_new boolean, free_ms float8, token bigint, messages json)
+      AS g (name text, number bigint, state text, queue text, is_separate boolean, ends_ms float8, until_ms float8,
+        is_new boolean, free_ms float8, token bigint, messages json)
     LEFT JOIN LATERAL (SELECT number, ends_ms FROM ${table} WHERE name = g.name AND part = 0 OFFSET 0) AS s ON true),
   put AS (
     INSERT INTO ${table} AS t (name, part, number, state, queue, ends_ms)
