@@ -37,6 +37,9 @@ import { buildScriptCommand, flushReleasesOnExit, groupByKey, type ScriptBatch, 
 /** The maximum number of operations per script call, so that no call blocks the server for long. */
 const DEFAULT_BATCH_LIMIT = 128
 
+/** After this many consecutive operations that were alone on the connection, the next one does not wait for others to join it. */
+const MIN_LONE_OPERATIONS = 16
+
 /** The connection is replaced after this many consecutive timeouts. */
 const MAX_CONSECUTIVE_TIMEOUTS = 2
 
@@ -63,6 +66,7 @@ export class ScriptPipeline {
   /** Oldest first. */
   private readonly inFlight = new LinkedList<ScriptBatch>()
   private isFlushScheduled = false
+  private loneCount = 0
   /** When the first operation of this tick was submitted. */
   private tickStartMs = 0
   private timer: Timer | undefined
@@ -131,9 +135,12 @@ export class ScriptPipeline {
       const operation: ScriptOperation = { key, kind, retryable, text, replicaAck, parse, startedAtMs: this.tickStartMs, resolve, reject }
       if (this.ackQueue.accepts(operation)) this.ackQueue.add(operation)
       else this.pending.push(operation)
+      this.loneCount = this.isFlushScheduled || this.inFlight.first !== undefined ? 0 : this.loneCount + 1
       if (this.isFlushScheduled) return
-      this.isFlushScheduled = true
       this.armTimer()
+      // A quorum relies on the operations of one tick being sent together.
+      if (this.loneCount > MIN_LONE_OPERATIONS && this.script.voterKey === undefined) return this.flush()
+      this.isFlushScheduled = true
       this.updateKeepAlive()
       // Flush after the pending microtasks, so that their operations join the batch. This costs no event loop iteration.
       nextTick(this.flush)

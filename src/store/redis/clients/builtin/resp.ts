@@ -43,7 +43,10 @@ export class RespDecoder {
   /** @param onReply called with each reply. `isPush` is true for a push message, which the server sends without a request */
   constructor(private readonly onReply: (reply: unknown, isPush: boolean) => void) {}
 
-  /** @throws {Error} if the data is not RESP or `onReply` throws. The connection is unusable afterward */
+  /**
+   * @param chunk the caller can reuse it afterward
+   * @throws {Error} if the data is not RESP or `onReply` throws. The connection is unusable afterward
+   */
   write(chunk: Buffer): void {
     const bytes = this.chunks.length === 0 ? chunk : this.concatChunks(chunk)
     this.offset = 0
@@ -51,7 +54,7 @@ export class RespDecoder {
       const start = this.offset
       const value = this.readValue(bytes, start)
       if (value === INCOMPLETE) {
-        this.chunks = [bytes.subarray(start)]
+        this.chunks = [Buffer.from(bytes.subarray(start))]
         this.bufferedBytes = bytes.length - start
         return
       }
@@ -66,7 +69,7 @@ export class RespDecoder {
   /** Concatenates a chunk with the buffered ones. Returns an empty buffer as long as the value cannot be complete. */
   private concatChunks(chunk: Buffer): Buffer {
     const { chunks, neededBytes } = this
-    chunks.push(chunk)
+    chunks.push(Buffer.from(chunk))
     this.bufferedBytes += chunk.length
     if (neededBytes === 0 ? !chunk.includes(LF) : this.bufferedBytes < neededBytes) {
       if (neededBytes === 0 && this.bufferedBytes > MAX_LINE_BYTES) throw createProtocolError()

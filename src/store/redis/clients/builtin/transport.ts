@@ -2,6 +2,7 @@
 
 import { connect, type Socket, type TcpNetConnectOpts } from 'node:net'
 import type { ConnectionOptions } from 'node:tls'
+import { IS_NODE } from '../../../../util/runtime.js'
 import { nextTick } from '../../../../util/time/native-timers.js'
 import { withNativeTimers } from '../../../../util/time/with-native-timers.js'
 import { LIBRARY } from '../../../../version.js'
@@ -10,6 +11,9 @@ import { type NodeRedisOptions, TCP_KEEP_ALIVE_OPTIONS } from '../node-redis/tra
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { type Credentials, getProvidedCredentials, type ProvidedCredentials } from './credentials.js'
 import { encodeCommand, RespDecoder } from './resp.js'
+
+/** Each chunk is decoded before the next one is read, so all connections share this buffer. */
+const READ_BUFFER = Buffer.allocUnsafeSlow(65_536)
 
 /** A transport that can still write while the process exits. */
 export type BuiltinTransport = Transport & Required<Pick<Transport, 'writeOnExit'>>
@@ -138,7 +142,9 @@ export class RespTransport implements BuiltinTransport {
     // Override user options that would stop this transport from reading the socket.
     const overrides = { timeout: undefined, onread: undefined, readable: true, writable: true, allowHalfOpen: false }
     const options = { noDelay: true, ...TCP_KEEP_ALIVE_OPTIONS, ...socket, port: socket.port ?? 6379, ...overrides }
-    const tcp = this.adoptSocket(connect(options as unknown as TcpNetConnectOpts))
+    // This bypasses the stream, which allocates a buffer for each read. Other runtimes ignore the option, or fail on it.
+    const onread = { buffer: READ_BUFFER, callback: (size: number) => this.onData(READ_BUFFER.subarray(0, size)) }
+    const tcp = this.adoptSocket(connect((IS_NODE && !socket.tls ? { ...options, onread } : options) as unknown as TcpNetConnectOpts))
     // Node.js loses the effect of unref() when it tries a host's next address.
     tcp.on('connectionAttempt', () => this.keepProcessAlive(this.keepsAlive))
     if (!socket.tls) return this.startIo(tcp, 'connect')
@@ -162,7 +168,11 @@ export class RespTransport implements BuiltinTransport {
       this.isOpen = true
       this.flush()
     })
-    socket.on('data', (chunk) => this.runOrFail(() => this.decoder.write(chunk)))
+    socket.on('data', (chunk) => this.onData(chunk))
+  }
+
+  private onData(chunk: Buffer): void {
+    this.runOrFail(() => this.decoder.write(chunk))
   }
 
   /** Fails the connection if `action` throws, which happens on invalid socket options and on data that is not RESP. */
@@ -180,7 +190,8 @@ export class RespTransport implements BuiltinTransport {
     else this.tail.next = request
     this.tail = request
     this.pendingCount += 1
-    // Batch all commands of this tick into one write, because a write costs more than a command.
+    if (this.pendingCount === 1 && this.isOpen) return void this.socket?.write(encoded)
+    // Batch the further commands of this tick into one write, because a write costs more than a command.
     if (this.writeBuffer === '' && this.isOpen) nextTick(this.flush)
     this.writeBuffer += encoded
   }

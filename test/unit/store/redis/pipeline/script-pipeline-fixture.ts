@@ -20,8 +20,8 @@ export class ScriptPipelineFixture {
   readonly client = new FakeClient()
   readonly pipeline: ScriptPipeline
 
-  constructor(explain?: ConstructorParameters<typeof ScriptPipeline>[4]) {
-    this.pipeline = new ScriptPipeline(this.client, this.clock, SCRIPT, undefined, explain)
+  constructor(explain?: ConstructorParameters<typeof ScriptPipeline>[4], script = SCRIPT) {
+    this.pipeline = new ScriptPipeline(this.client, this.clock, script, undefined, explain)
   }
 
   /** Sends an operation and returns an object that receives its reply or error. */

@@ -39,6 +39,23 @@ describe('an operation', () => {
     expect(results.map(({ reply }) => reply?.fields)).toEqual([['1', 'a'], ['2'], ['3', '']])
   })
 
+  test.each([
+    ['is sent at once', SCRIPT, [1, 2]],
+    ['is still batched on a quorum', { ...SCRIPT, voterKey: 'voter' }, [3]],
+  ])('%s after a series of lone operations, until others join it', async (_, script, batchSizes) => {
+    ;({ client, send, completeFirstRequest } = new ScriptPipelineFixture(undefined, script))
+    for (let i = 0; i < 20; i++) await completeFirstRequest()
+    for (const expected of [batchSizes, [3]]) {
+      for (const text of ['Q1', 'Q2', 'Q3']) send('k', text)
+      expect(client.pending).toHaveLength(expected.length - 1)
+      await flushPromises()
+      const calls = client.pending.map(() => client.take('EVALSHA'))
+      const sizes = calls.map(({ args }) => args.filter((arg) => /^Q\d/.test(arg)).length)
+      expect(sizes).toEqual(expected)
+      for (const [i, call] of calls.entries()) await call.reply(`777000${'\n1'.repeat(Number(sizes[i]))}`)
+    }
+  })
+
   test('is sent in a batch of at most 128', async () => {
     for (let i = 0; i < 300; i++) send(`k${i}`)
     await flushPromises()

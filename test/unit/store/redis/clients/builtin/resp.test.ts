@@ -8,7 +8,12 @@ import { fuzzParams } from '../../../../../support/util/fuzz.js'
 function decode(chunks: readonly (string | Buffer)[]): unknown[] {
   const replies: unknown[] = []
   const decoder = new RespDecoder((reply, isPush) => replies.push(isPush ? { push: reply } : reply))
-  for (const chunk of chunks) decoder.write(Buffer.from(chunk))
+  for (const chunk of chunks) {
+    const buffer = Buffer.from(chunk)
+    decoder.write(buffer)
+    // The transport reuses its buffer.
+    buffer.fill(0)
+  }
   return replies
 }
 
