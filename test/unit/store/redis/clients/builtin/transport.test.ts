@@ -132,7 +132,7 @@ describe('the handshake', () => {
   })
 })
 
-test('sends the commands of one event loop tick in one write, before the next tick', async () => {
+test('writes a lone command at once, and further commands of that event loop tick together', async () => {
   const peer = await listen(([, text]) => `+${text}\r\n`)
   const { transport } = createTransport(peer.port)
   let connected: Promise<void> | undefined
@@ -144,12 +144,14 @@ test('sends the commands of one event loop tick in one write, before the next ti
   const written: unknown[] = []
   const write = socket.write.bind(socket) as (text: string) => boolean
   socket.write = (text: unknown) => written.push(text) > 0 && write(text as string)
-  const replies = [transport.send(['ECHO', 'a']), Promise.resolve().then(() => transport.send(['ECHO', 'b']))]
+  const lone = transport.send(['ECHO', 'lone'])
+  expect(written.splice(0)).toHaveLength(1)
+  const replies = [lone, transport.send(['ECHO', 'a']), Promise.resolve().then(() => transport.send(['ECHO', 'b']))]
   await new Promise((resolve) => process.nextTick(resolve))
   replies.push(transport.send(['ECHO', 'c']))
   await new Promise(setImmediate)
   expect(written).toHaveLength(2)
-  expect(await Promise.all(replies)).toEqual(['a', 'b', 'c'])
+  expect(await Promise.all(replies)).toEqual(['lone', 'a', 'b', 'c'])
   transport.writeOnExit(['ECHO', 'd'])
   expect(written).toHaveLength(3)
 })
