@@ -1,8 +1,9 @@
 // @ts-check
-/** Compares `halocksmith/lockfile` with proper-lockfile: the first lock of a process, uncontended cycles, and the takeover of a stale lock. */
+/** Compares `halocksmith/lockfile` with proper-lockfile: the first lock of a process, cycles, concurrent calls, and stale locks. */
 import { mkdirSync, utimesSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { entryPoint } from '../harness/packages.mjs'
 import { compare, interleave } from '../harness/rounds.mjs'
@@ -12,17 +13,18 @@ import { callAll, stopAll } from '../harness/workers.mjs'
 export const stores = ['sqlite']
 
 const PARAMS = {
-  full: { starts: 21, rounds: 31, cycles: 100, takeovers: 600, processes: 6 },
-  tiny: { starts: 1, rounds: 1, cycles: 2, takeovers: 2, processes: 2 },
+  full: { starts: 21, rounds: 31, cycles: 100, takeovers: 600, processes: 6, burst: 200, crowd: 300 },
+  tiny: { starts: 1, rounds: 1, cycles: 2, takeovers: 2, processes: 2, burst: 2, crowd: 2 },
 }
 const OPTIONS = { realpath: false, onCompromised() {} }
+const RETRIES = { forever: true, minTimeout: 5, maxTimeout: 100, randomize: true }
 const require = createRequire(import.meta.url)
 
 /** @typedef {{ title: string, path: string, file: string }} Library */
 
 /** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
-  const { starts, rounds, cycles, takeovers, processes } = PARAMS[bench.scale]
+  const { starts, rounds, cycles, takeovers, processes, burst, crowd } = PARAMS[bench.scale]
   const libraries = bench.contenders.map(({ id, url }) => {
     const dir = url.slice('file:'.length)
     mkdirSync(dir)
@@ -42,6 +44,15 @@ export async function run(bench) {
     const cycleUs = await interleave(rounds, workers, (worker) => worker.call('cycle', { method, cycles }))
     tables.push(compare(`An uncontended cycle of \`${method}()\`.`, libraries, cycleUs, { 'p50 µs': (us) => us }))
   }
+  const burstMs = await interleave(rounds, workers, (worker) => worker.call('callTogether', { count: burst }))
+  tables.push(
+    compare(`${burst} concurrent calls in one process, which do not wait.`, libraries, burstMs, { 'CPU ms': ({ cpuMs }) => cpuMs }),
+  )
+  const crowdMs = await interleave(Math.min(rounds, 5), workers, (worker) =>
+    worker.call('callTogether', { count: crowd, retries: RETRIES }),
+  )
+  const columns = { ms: (/** @type {any} */ { ms }) => ms, 'CPU ms': (/** @type {any} */ { cpuMs }) => cpuMs }
+  tables.push(compare(`${crowd} waiters in one process, until each has held the lock for 1 ms.`, libraries, crowdMs, columns))
   const rows = []
   for (const library of libraries) rows.push([library.title, await countFailedTakeovers(bench, library)])
   if (rows[0]?.[1] !== 0) throw new Error('halocksmith violated mutual exclusion')
@@ -88,6 +99,18 @@ export function createWorker({ path, file }) {
         samplesUs.push((performance.now() - startedMs) * 1_000)
       }
       return median(samplesUs)
+    },
+    /** @param {{ count: number, retries?: object }} task */
+    async callTogether({ count, retries }) {
+      const call = async () => {
+        const end = await require(path).lock(file, { ...OPTIONS, retries })
+        await delay(1)
+        await end()
+      }
+      const [startedMs, before] = [performance.now(), process.cpuUsage()]
+      await Promise.all(Array.from({ length: count }, () => call().catch((error) => error.code === 'ELOCKED' || Promise.reject(error))))
+      const { user, system } = process.cpuUsage(before)
+      return { ms: performance.now() - startedMs, cpuMs: (user + system) / 1_000 }
     },
     async tryLock() {
       release = await require(path)

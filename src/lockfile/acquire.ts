@@ -9,6 +9,14 @@ import { createError, type Settings } from './options.js'
 import { call, hasCode, retryOnce, type Steps } from './steps.js'
 import type { Holder } from './types.js'
 
+/** An asynchronous attempt in progress. It ends with the holder, or without one after an error. */
+interface Attempt {
+  readonly fs: Settings['fs']
+  readonly ended: Promise<[holder?: Holder, isGranted?: boolean]>
+}
+
+const attempts = new Map<string, Attempt>()
+
 export function* resolveFile(file: string, { realpath }: Settings): Steps<string> {
   return realpath ? yield* call<string>('realpath', file) : resolve(file)
 }
@@ -20,7 +28,7 @@ export function* acquire(path: string, settings: Settings, isSync: boolean): Ste
   for (let index = 0; ; index++) {
     throwIfAborted(signal)
     try {
-      return yield* acquireOnce(file, settings, isSync)
+      return yield* isSync ? acquireOnce(file, settings, true) : acquireTogether(file, settings)
     } catch (error) {
       throwIfAborted(signal)
       const delayMs = getDelayMs(index, hasCode(error, 'ELOCKED'))
@@ -30,14 +38,38 @@ export function* acquire(path: string, settings: Settings, isSync: boolean): Ste
   }
 }
 
+/** The calls of this thread share one attempt at a time. Otherwise, they would defeat each other on the disk. */
+function* acquireTogether(file: string, settings: Settings): Steps<HeldLock> {
+  const { fs, staleMs } = settings
+  const key = `${staleMs} ${getDirectory(file, settings).path}`
+  for (let isLater = false, other = attempts.get(key); other && other.fs === fs; isLater = true, other = attempts.get(key)) {
+    const [holder, isGranted] = (yield other.ended) as Awaited<Attempt['ended']>
+    // An attempt that began before this call may have seen a holder that had ended by then.
+    if (holder && (isGranted || isLater)) throw createLockedError(file, { ...holder })
+    if (!holder) break
+  }
+  let end: (outcome: Awaited<Attempt['ended']>) => void = () => {}
+  const attempt: Attempt = { fs, ended: new Promise((resolve) => (end = resolve)) }
+  attempts.set(key, attempt)
+  try {
+    const held = yield* acquireOnce(file, settings, false)
+    end([held.holder, true])
+    return held
+  } catch (error) {
+    end(hasCode(error, 'ELOCKED') ? [(error as { holder: Holder }).holder] : [])
+    throw error
+  } finally {
+    if (attempts.get(key) === attempt) attempts.delete(key)
+  }
+}
+
 function* acquireOnce(file: string, settings: Settings, isSync: boolean): Steps<HeldLock> {
   const directory = getDirectory(file, settings)
   const claim = new Claim(directory)
-  const createLockedError = (holder: Holder) => createError('ELOCKED', 'Lock file is already being held', { file, holder })
   try {
     const holder = yield* claim.tryPublish(settings.metadata)
-    if (holder) throw createLockedError(holder)
-    if (!(yield* directory.tryCreate(claim))) throw createLockedError({})
+    if (holder) throw createLockedError(file, holder)
+    if (!(yield* directory.tryCreate(claim))) throw createLockedError(file, {})
     if (settings.signal?.aborted) yield* directory.remove()
     throwIfAborted(settings.signal)
   } catch (error) {
@@ -54,6 +86,10 @@ export function* findHolder(path: string, settings: Settings): Steps<Holder | nu
 
 function getDirectory(file: string, { lockfilePath = `${file}.lock`, staleMs }: Settings): LockDirectory {
   return new LockDirectory(lockfilePath, staleMs)
+}
+
+function createLockedError(file: string, holder: Holder): Error {
+  return createError('ELOCKED', 'Lock file is already being held', { file, holder })
 }
 
 function throwIfAborted(signal: AbortSignal | undefined): void {

@@ -7,14 +7,17 @@
 
 import fs, { type Stats } from 'node:fs'
 import { dirname, join, sep } from 'node:path'
-import { CLAIM_SUFFIX, type ClaimRecord, FORMAT, inspect, OWNER_SUFFIX } from './inspect.js'
-import { getIdentity, type Handle, OPEN_SUFFIX, openHandle } from './liveness.js'
+import { CLAIM_SUFFIX, type ClaimRecord, FORMAT, inspect, OWNER_SUFFIX, toHolder } from './inspect.js'
+import { getIdentity, type Handle, openHandle } from './liveness.js'
 import { createPermissionError, type LockDirectory, readStats } from './lock-directory.js'
 import { call, hasCode, orNull, retryOnce, type Steps } from './steps.js'
 import type { Holder } from './types.js'
 
 /** A round is repeated if another process has both published and withdrawn a claim meanwhile, and after an error. */
 const MAX_ROUNDS = 10
+
+/** Claims, what an NFS client keeps of a deleted file until its last reader has closed it, and what file managers leave behind. */
+const REMOVABLE = /\.claim(\.open)?$|^\.nfs|^(\.DS_Store|Thumbs\.db|desktop\.ini)$/
 
 export class Claim {
   /** Otherwise, the holder has only the lease of the lock directory. */
@@ -42,8 +45,8 @@ export class Claim {
 
   /** Returns the holder, or null if the claim was published or cannot be. Call it only once: others may have condemned the ID since. */
   *tryPublish(metadata: unknown): Steps<Holder | null> {
-    // The directory is usually missing, and an error takes longer to create than this call.
-    const seemsFree = !(yield* orNull(call<Stats | undefined>('lstat', this.#ownerDir, { throwIfNoEntry: false })))
+    // A claim beside the lock directory of proper-lockfile would name this process as the holder.
+    const seemsFree = (yield* isMissing(this.#ownerDir)) && (yield* isMissing(this.#directory.path))
     for (let round = 1; round <= MAX_ROUNDS; round++) {
       const { holder, entries, move } = round === 1 && seemsFree ? {} : yield* retryOnce(() => inspect(this.#directory))
       if (holder) return holder
@@ -68,6 +71,11 @@ export class Claim {
     }
     yield* this.withdraw()
     return null
+  }
+
+  /** What others read in this claim. */
+  getHolder(metadata: unknown): Holder {
+    return this.isPublished ? toHolder(JSON.parse(this.#toLine(metadata))) : {}
   }
 
   /** Whether another claim has joined or replaced this one. On mounts of object storage, a rename merges directories. */
@@ -109,10 +117,7 @@ export class Claim {
     const ownerDir = this.#ownerDir
     if ((yield* orNull(call<Stats>('lstat', ownerDir), 'ENOENT'))?.isSymbolicLink()) return false
     if (move) yield* orNull(call('rename', ...move))
-    // An NFS client renames a deleted file until its last reader has closed it.
-    const names = entries.filter(
-      (name) => name.endsWith(CLAIM_SUFFIX) || name.endsWith(CLAIM_SUFFIX + OPEN_SUFFIX) || name.startsWith('.nfs'),
-    )
+    const names = entries.filter((name) => REMOVABLE.test(name))
     this.#removed.push(...names)
     for (const name of names) yield* orNull(call('unlink', join(ownerDir, name)), 'ENOENT', 'EBUSY')
     // Windows cannot rename onto an empty directory.
@@ -154,6 +159,11 @@ export class Claim {
     }
     return `${JSON.stringify(record)}\n`
   }
+}
+
+/** The path is usually missing, and an error takes longer to create than this call. */
+function* isMissing(path: string): Steps<boolean> {
+  return !(yield* orNull(call<Stats | undefined>('lstat', path, { throwIfNoEntry: false })))
 }
 
 /** Lets all users who may write to the parent directory read the claim and remove it after a crash, whatever the umask. */

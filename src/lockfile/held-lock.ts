@@ -5,6 +5,7 @@ import type { Claim } from './claim.js'
 import type { LockDirectory } from './lock-directory.js'
 import { copyMetadata, createError, MIN_UPDATE_MS, type Settings } from './options.js'
 import { hasCode, orNull, runAsync, runSync, type Steps, startTimer } from './steps.js'
+import type { Holder } from './types.js'
 
 /** After this many renewals, one is scheduled on the timers that this module was loaded with, so that a test's `runAllTimers()` ends. */
 const MAX_FAKE_RENEWALS = 500
@@ -51,6 +52,11 @@ export class HeldLock {
 
   get isHeld(): boolean {
     return heldLocks.has(this)
+  }
+
+  /** As it was at the acquisition. */
+  get holder(): Holder {
+    return this.#claim.getHolder(this.settings.metadata)
   }
 
   get signal(): AbortSignal {

@@ -38,9 +38,9 @@ export function* inspect(directory: LockDirectory): Steps<Inspection> {
     const path = join(dir, entry)
     const record = parseClaim((yield* orNull(call<string>('readFile', path, 'utf8'), ...NO_CLAIM)) ?? '')
     if (!record) continue
-    const verdict = yield* judge(record, path)
-    if (verdict === 'dead') dead.push([path, record])
     const staleMs = Math.max(directory.staleMs, Number(record.stale) || 0)
+    const verdict = yield* judge(record, path, staleMs)
+    if (verdict === 'dead') dead.push([path, record])
     if (verdict === 'alive' || (verdict === 'unknown' && (yield* readLease(path, staleMs)).isFresh)) return { holder: toHolder(record) }
   }
   const { stats, isFresh } = yield* directory.read()
@@ -60,6 +60,6 @@ function parseClaim(text: string): ClaimRecord | undefined {
   return undefined
 }
 
-function toHolder({ pid, hostname, acquiredAt, metadata }: ClaimRecord): Holder {
+export function toHolder({ pid, hostname, acquiredAt, metadata }: ClaimRecord): Holder {
   return Object.fromEntries(Object.entries({ pid, hostname, acquiredAt, metadata }).filter(([, value]) => value !== undefined))
 }

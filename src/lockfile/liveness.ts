@@ -1,9 +1,9 @@
 /** Finds direct evidence that the hold behind a claim continues or has ended. These system calls bypass the `fs` option. */
 
-import fs, { type Stats } from 'node:fs'
-import { hostname, tmpdir } from 'node:os'
+import fs, { type Stats, type StatsFs } from 'node:fs'
+import { hostname, tmpdir, uptime } from 'node:os'
 import { basename, dirname, join } from 'node:path'
-import { call, hasCode, orNull, retryOnce, type Steps } from './steps.js'
+import { call, hasCode, NATIVE, orNull, retryOnce, type Steps } from './steps.js'
 
 interface Identity {
   readonly pid: number
@@ -37,7 +37,9 @@ type Verdict = 'alive' | 'dead' | 'void' | 'unknown'
  * `UV_FS_O_EXLOCK` on Windows, and `O_EXLOCK` and `O_SHLOCK`, each with `O_NONBLOCK`, on macOS.
  */
 const FLAGS = ({ win32: [0x40, 0x10000000], darwin: [0x24, 0x14] } as Record<string, [hold: number, probe: number]>)[process.platform]
-export const OPEN_SUFFIX = '.open'
+const OPEN_SUFFIX = '.open'
+/** The types of ext4, XFS, Btrfs, F2FS, ZFS and OverlayFS. See statfs(2). */
+const LOCAL_FILE_SYSTEMS = [0xef53, 0x58465342, 0x9123683e, 0xf2f52010, 0x2fc12fc1, 0x794c7630]
 
 let identity: Identity | undefined
 /** The last file descriptor that was found in `/proc`. Consecutive locks usually get the same one. */
@@ -65,17 +67,46 @@ function readIdentity(): Identity {
   }
 }
 
-export function* judge({ scope, pid, tid, start, dir, handle }: Evidence, claimPath: string): Steps<Verdict> {
-  if (!scope || scope !== getIdentity().scope || !isId(pid)) return 'unknown'
+export function* judge(evidence: Evidence, claimPath: string, staleMs: number): Steps<Verdict> {
+  const own = getIdentity()
+  if (typeof evidence.scope !== 'string' || !own.scope) return 'unknown'
+  if (evidence.scope === own.scope) return yield* judgeProcess(evidence, claimPath)
+  // On Linux, the boot ID follows the host name. Elsewhere, the platform precedes it.
+  const [theirs, ours] = [evidence.scope.split(' '), own.scope.split(' ')]
+  const differs = (index: number): boolean => theirs[index] !== ours[index]
+  // The host name may have changed. Or this is a clone of that machine, so a missing process proves nothing.
+  if (ours.every((_, index) => index === (FLAGS ? 1 : 0) || !differs(index)))
+    return (yield* judgeProcess(evidence, claimPath)) === 'alive' ? 'alive' : 'unknown'
+  return !FLAGS && !differs(0) && differs(1) && (yield* orNull(isFromEarlierBoot(claimPath, staleMs))) ? 'dead' : 'unknown'
+}
+
+/** For a claim with this host name and another boot ID, which a running machine with the same name could have written too. */
+function* isFromEarlierBoot(claimPath: string, staleMs: number): Steps<boolean> {
+  const { mtimeMs } = yield* call<Stats>('stat', claimPath)
+  // The clock has come back earlier.
+  if (mtimeMs > Date.now() + staleMs) return true
+  // On a shared file system, that machine may have renewed its claim just before this one started.
+  return mtimeMs < Date.now() - uptime() * 1_000 && LOCAL_FILE_SYSTEMS.includes((yield* call<StatsFs>('statfs', claimPath)).type)
+}
+
+function* judgeProcess({ pid, tid, start, dir, handle }: Evidence, claimPath: string): Steps<Verdict> {
+  if (!isId(pid)) return 'unknown'
   if (hasCode(attempt(() => process.kill(pid, 0)).error, 'ESRCH')) return 'dead'
-  const verdict = FLAGS ? judgeOpenFile(claimPath, handle, FLAGS[1]) : judgeThread(pid, tid, start)
+  const verdict = FLAGS ? yield* judgeOpenFile(claimPath, handle, FLAGS[1]) : judgeThread(pid, tid, start)
   if (verdict !== 'alive' || typeof dir !== 'string') return verdict
   const found = yield* orNull(call<Stats>('stat', dirname(claimPath)), 'ENOENT')
   const isFound = (stats: Stats | null): boolean => found !== null && stats?.ino === found.ino && stats.dev === found.dev
   if (isId(handle)) {
     // A copy has another inode, and a renamed directory is no longer at the holder's path.
-    const { result, error } = retry(() => [`fd/${handle}`, `root${dir}`].every((path) => isFound(fs.statSync(`/proc/${pid}/${path}`))))
-    if (!error || hasCode(error, 'ENOENT')) return result ? 'alive' : 'void'
+    const leadsHere = function* (link: string): Steps<boolean> {
+      return isFound(yield* orNull(call<Stats>(`${NATIVE}stat`, `/proc/${pid}/${link}`), 'ENOENT'))
+    }
+    const isHeld = yield* orNull(
+      retryOnce(function* () {
+        return (yield* leadsHere(`fd/${handle}`)) && (yield* leadsHere(`root${dir}`))
+      }),
+    )
+    if (isHeld !== null) return isHeld ? 'alive' : 'void'
   }
   // Those entries are hidden from other users. A path that leads elsewhere proves nothing, because the holder may have other mounts.
   return isFound(yield* orNull(call<Stats>('stat', dir), 'ENOENT', 'ENOTDIR', 'EACCES')) ? 'alive' : 'unknown'
@@ -90,15 +121,20 @@ function judgeThread(pid: number, tid: unknown, start: unknown): Verdict {
   return hasCode(error, 'ENOENT', 'ESRCH') && retry(() => readThread(`${pid}`)).result ? 'dead' : 'unknown'
 }
 
-function judgeOpenFile(claimPath: string, handle: unknown, flags: number): Verdict {
-  const { error } = attempt(() => fs.closeSync(fs.openSync(getOpenPath(claimPath, handle), flags)))
-  if (hasCode(error, 'EBUSY', 'EAGAIN')) return 'alive'
-  return handle !== undefined && hasCode(error, 'ENOENT') ? 'void' : 'unknown'
+function* judgeOpenFile(claimPath: string, handle: unknown, flags: number): Steps<Verdict> {
+  try {
+    // Not through `call`, which would retry on Windows.
+    yield [`${NATIVE}close`, yield [`${NATIVE}open`, getOpenPath(claimPath, handle), flags]]
+  } catch (error) {
+    if (hasCode(error, 'EBUSY', 'EAGAIN')) return 'alive'
+    if (handle !== undefined && hasCode(error, 'ENOENT')) return 'void'
+  }
+  return 'unknown'
 }
 
 /** Returns undefined if the system does not support it. */
 export function* openHandle(claimPath: string): Steps<Handle | undefined> {
-  if (FLAGS) return attempt(() => createOpenFile(claimPath, FLAGS[0])).result
+  if (FLAGS) return (yield* orNull(createOpenFile(claimPath, FLAGS[0]))) ?? undefined
   const dir = dirname(claimPath)
   const fd = getIdentity().scope ? yield* orNull(retryOnce(() => call<number>('open', dir, 'r'))) : null
   if (fd === null) return undefined
@@ -107,14 +143,14 @@ export function* openHandle(claimPath: string): Steps<Handle | undefined> {
   return { name: fd === verifiedFd ? fd : undefined, close: () => call('close', fd) }
 }
 
-function createOpenFile(claimPath: string, flags: number): Handle {
+function* createOpenFile(claimPath: string, flags: number): Steps<Handle> {
   // Windows can neither rename nor delete a directory that contains an open file.
   const name = process.platform === 'win32' ? tmpdir() : undefined
-  const fd = fs.openSync(getOpenPath(claimPath, name), fs.constants.O_CREAT | flags)
+  const fd = yield* call<number>(`${NATIVE}open`, getOpenPath(claimPath, name), fs.constants.O_CREAT | flags)
   return {
     name,
     *close(path) {
-      fs.closeSync(fd)
+      yield* call(`${NATIVE}close`, fd)
       yield* call('unlink', getOpenPath(path, name))
     },
   }

@@ -5,8 +5,11 @@ import nodeFs from 'node:fs'
 type Methods = Record<string, (...args: unknown[]) => unknown>
 type Call = readonly [method: string, ...args: unknown[]]
 
-/** A number is a delay in milliseconds. */
-export type Steps<Result> = Generator<Call | number, Result, unknown>
+/** A number is a delay in milliseconds. Only {@link runAsync} can wait for a promise. */
+export type Steps<Result> = Generator<Call | number | Promise<unknown>, Result, unknown>
+
+/** A method with this prefix bypasses the `fs` option. */
+export const NATIVE = 'node:'
 
 /**
  * On a local disk, a call takes less time than its trip through the thread pool. Asynchronous functions therefore call `node:fs`
@@ -60,7 +63,7 @@ export function runSync<Result>(steps: Steps<Result>, fs: object | undefined): R
   while (!next.done) {
     let result: unknown
     try {
-      const step = next.value
+      const step = next.value as Call | number
       result = typeof step === 'number' ? Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, step) : callSync(fs, step)
     } catch (error) {
       next = steps.throw(error)
@@ -90,6 +93,7 @@ export async function runAsync<Result>(steps: Steps<Result>, options: AsyncOptio
     try {
       const step = next.value
       if (typeof step === 'number') await sleep(step, options)
+      else if ('then' in step) result = await step
       else if (!fs && monotonicMs() < Math.max(syncUntilMs, ownUntilMs)) result = callSync(fs, step)
       else {
         const untilMs = monotonicMs() + SYNC_BUDGET_MS
@@ -120,8 +124,9 @@ function callAsync(fs: object | undefined, [method, ...args]: Call): Promise<unk
 }
 
 function invoke(fs: object | undefined, method: string, args: readonly unknown[]): unknown {
-  const target = ((fs as Methods | undefined)?.[method] ? fs : nodeFs) as Methods
-  return (target[method] as Methods[string])(...args)
+  const name = method.replace(NATIVE, '')
+  const target = (name === method && (fs as Methods | undefined)?.[name] ? fs : nodeFs) as Methods
+  return (target[name] as Methods[string])(...args)
 }
 
 function sleep(delayMs: number, { signal, unref }: AsyncOptions): Promise<void> {

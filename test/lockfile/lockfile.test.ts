@@ -1,9 +1,10 @@
 import fs from 'node:fs'
-import { hostname } from 'node:os'
+import { hostname, uptime } from 'node:os'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import * as entry from '../../src/lockfile/index.js'
+import { getIdentity } from '../../src/lockfile/liveness.js'
 import { resolveOptions } from '../../src/lockfile/options.js'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { until } from '../support/util/until.js'
@@ -313,6 +314,34 @@ test.runIf(process.platform === 'linux').each<[string, object | string, number, 
   expect([lockfile.checkSync(file), list()]).toEqual([isValid, ['data', 'data.lock.owner']])
 })
 
+describe.runIf(process.platform === 'linux')('a claim with another boot ID or host name', () => {
+  const [host, boot, ...namespaces] = `${getIdentity().scope}`.split(' ')
+  const toScope = (...start: unknown[]) => [...start, ...namespaces].join(' ')
+  const [EXT4, NFS] = [0xef53, 0x6969]
+  const beforeBootSeconds = Math.ceil(uptime()) + 60
+
+  test.each([
+    ['from before this boot', host, beforeBootSeconds, EXT4, 1e12, false],
+    ['from before this boot, on a shared file system', host, beforeBootSeconds, NFS, 1e12, true],
+    ['from before this boot, of another host', 'other', beforeBootSeconds, EXT4, 1e12, true],
+    ['that was renewed during this boot', host, 0, EXT4, 10_000, true],
+    ['from the future', host, -3_600, NFS, 10_000, false],
+    ['from less than stale in the future', host, -5, EXT4, 10_000, true],
+  ])('%s', (_, name, ageSeconds, type, stale, isValid) => {
+    plantClaim({ scope: toScope(name, 'earlier'), stale }, ageSeconds)
+    expect(lockfile.checkSync(file, { fs: { statfsSync: () => ({ type }) } })).toBe(isValid)
+  })
+
+  test.each([
+    ['stays valid while its thread lives', {}, 3_600, true],
+    ['is a lease if its process is missing, because the machine may be a clone', { pid: 2 ** 22 + 1 }, 0, true],
+    ['becomes stale if its process is missing', { pid: 2 ** 22 + 1 }, 60, false],
+  ])('of a renamed host %s', (_, changes, ageSeconds, isValid) => {
+    plantClaim({ scope: toScope('renamed', boot), ...changes }, ageSeconds)
+    expect(lockfile.checkSync(file)).toBe(isValid)
+  })
+})
+
 describe.runIf(process.platform === 'linux')('the claim of a living holder', () => {
   test('does not lock the directory under a new name', () => {
     using _ = lockfile.lockSync(file)
@@ -408,6 +437,60 @@ test.each([{ waitMs: Number.POSITIVE_INFINITY }, { retries: { forever: true, min
     expect([fs.statSync(file).size, list()]).toEqual([12, ['data']])
   },
 )
+
+test('concurrent calls share an attempt, and each learns the holder', async () => {
+  const mkdir = vi.fn(fs.mkdir)
+  const options = { fs: { mkdir }, realpath: false }
+  const [first, ...others] = [1, 2, 3].map((metadata) => lockfile.lock(file, { ...options, metadata }).catch((error) => error))
+  await using _ = await first
+  const refusal = expect.objectContaining({ code: 'ELOCKED', file, holder: await lockfile.getHolder(file) })
+  expect([await Promise.all(others), mkdir.mock.calls.length]).toEqual([[refusal, refusal], 2])
+})
+
+test('a call does not share the refusal of an attempt that began before it', async () => {
+  fs.mkdirSync(`${file}.lock`)
+  let resume: (() => void) | undefined
+  const fstat = vi.fn((...args: any[]) => (fs.fstat as any)(...args))
+  fstat.mockImplementationOnce((fd, callback) => fs.fstat(fd, (...result) => (resume = () => callback(...result))))
+  const options = { fs: { fstat }, realpath: false }
+  const early = lockfile.lock(file, options).catch(({ code }) => code)
+  await until(() => resume !== undefined)
+  fs.rmdirSync(`${file}.lock`)
+  const late = lockfile.lock(file, options)
+  resume?.()
+  await using _ = await late
+  expect(await early).toBe('ELOCKED')
+})
+
+test('a call does not share the abort of another', async () => {
+  const [controller, options] = [new AbortController(), { fs, realpath: false }]
+  const [aborted, other] = [lockfile.lock(file, { ...options, signal: controller.signal }), lockfile.lock(file, options)]
+  controller.abort('enough')
+  await expect(aborted).rejects.toBe('enough')
+  await (await other)()
+})
+
+test('publishes no claim beside the lock of proper-lockfile', () => {
+  fs.mkdirSync(`${file}.lock`)
+  const renameSync = vi.fn(fs.renameSync)
+  expect(() => lockfile.lockSync(file, { fs: { renameSync } })).toThrow(expect.objectContaining({ code: 'ELOCKED', holder: {} }))
+  expect(renameSync).not.toHaveBeenCalled()
+})
+
+test('removes what a file manager has left in the directory of the claim', () => {
+  fs.mkdirSync(`${file}.lock.owner`)
+  fs.writeFileSync(`${file}.lock.owner/.DS_Store`, '')
+  using _ = lockfile.lockSync(file)
+  expect(lockfile.getHolderSync(file)).toMatchObject({ pid: process.pid })
+})
+
+test('with the fs option, waits for a holder without a synchronous call that leads to the lock', async () => {
+  using _ = lockfile.lockSync(file)
+  using stat = vi.spyOn(fs, 'statSync')
+  using open = vi.spyOn(fs, 'openSync')
+  await expect(lockfile.lock(file, { fs })).rejects.toMatchObject({ code: 'ELOCKED', holder: { pid: process.pid } })
+  expect([...stat.mock.calls, ...open.mock.calls].filter(([path]) => !`${path}`.endsWith('/stat'))).toEqual([])
+})
 
 test('a signal ends a long delay, and lockSync rejects retries', async () => {
   using _ = lockfile.lockSync(file)
