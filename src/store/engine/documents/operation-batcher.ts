@@ -63,7 +63,9 @@ export class OperationBatcher<Operation> {
 
   private async run(name: string): Promise<void> {
     const jobs: Job<Operation>[] = []
-    let hasBacklog: boolean | undefined
+    let hasCollected = false
+    /** The first collection has left jobs in the queue, which need another update. */
+    let hasBacklog = false
     const collect: OperationBatch['collect'] = () => {
       const queue = this.queues.get(name) ?? []
       const isAlone = jobs[0]?.isAlone || queue[0]?.isAlone
@@ -71,12 +73,14 @@ export class OperationBatcher<Operation> {
         batch.size = jobs.push(job)
         if (job.holdersOnly) batch.renewalCount += 1
       }
-      if (hasBacklog === undefined && queue.length === 0) this.queues.delete(name)
-      hasBacklog ??= queue.length > 0
+      if (hasCollected) return
+      hasCollected = true
+      hasBacklog = queue.length > 0
+      if (!hasBacklog) this.queues.delete(name)
     }
     const batch = { size: 0, renewalCount: 0, collect }
     const apply = (snapshot: DocumentSnapshot) => {
-      if (hasBacklog === undefined) collect()
+      if (!hasCollected) collect()
       const operations = jobs.map(({ operation }) => operation)
       return this.apply(name, operations, snapshot)
     }
@@ -84,7 +88,7 @@ export class OperationBatcher<Operation> {
       const results = await this.backend.update(name, apply, batch)
       jobs.forEach(({ resolve, reject }, i) => void (results[i] instanceof StoreFailure ? reject : resolve)(results[i]))
     } catch (error) {
-      if (hasBacklog === undefined) collect()
+      if (!hasCollected) collect()
       for (const job of jobs) job.isAlone = true
       if (jobs.length > 1 && this.backend.isValueError?.(error)) this.prepend(name, jobs)
       else for (const { reject } of jobs) reject(error)

@@ -4,6 +4,7 @@ import { systemClock } from '../../../util/time/clock.js'
 import { StoreFailure } from '../../store.js'
 import type { Apply, LockDocument, OperationBatch } from '../documents/backend.js'
 import { Contender } from './contention.js'
+import { GuardDetector } from './guard-detector.js'
 
 /** An insert that loses a race leaves a row. Several processes' inserts can also fail each other, but not this often. */
 const MAX_LOST_INSERTS = 8
@@ -22,7 +23,7 @@ export interface BatchEntry {
   readonly job: UpdateJob
   /** The lock's queue is neither read nor written. */
   holdersOnly: boolean
-  isGuarded: boolean
+  readonly guard: GuardDetector
   /** A write that was based on a known row has lost to another process. */
   hasLostWrite?: true
   /** How many consecutive inserts had no effect, although the row was missing before each of them. */
@@ -38,11 +39,6 @@ export interface BatchEntry {
   obstacle?: 'reservation refused' | 'guard' | 'clock' | undefined
   /** The job has been resolved or rejected, and must not be applied again. */
   isSettled: boolean
-  /**
-   * The row version at which the write last found the guard row locked. If the next attempt finds it locked at the same version, the cause
-   * was not a concurrent update: a user's transaction is guarding the lock.
-   */
-  guardedAtVersion?: number | undefined
   /** The state that the last round read, and since when it is known. The cache may have evicted it. */
   lastRead?: { readonly document: LockDocument | undefined; readonly seenAtMs: number }
   /** What the last read found out about the waiters' connections. It is not cached, because no write verifies it. */
@@ -56,7 +52,7 @@ export function createEntry(job: UpdateJob): BatchEntry {
     key: job.key,
     job,
     holdersOnly: false,
-    isGuarded: false,
+    guard: new GuardDetector(),
     lostInsertCount: 0,
     needsTime: true,
     contender: new Contender(systemClock.now()),

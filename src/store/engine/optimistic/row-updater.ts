@@ -137,7 +137,7 @@ export class RowUpdater {
       const { operations } = entry.job
       const { size, renewalCount } = operations
       // The transaction may have ended before the later operations were submitted.
-      if (!entry.isGuarded) operations.collect()
+      if (!entry.guard.isGuarded) operations.collect()
       if (operations.size === 0) resolveEntry(entry, undefined)
       entry.holdersOnly = this.storage.storesQueueSeparately === true && operations.renewalCount === operations.size
       if (size > 0 && operations.renewalCount > renewalCount)
@@ -249,8 +249,7 @@ export class RowUpdater {
         const { version, document, history, isReserved, checkedKeys } = row
         entry.checkedKeys = checkedKeys
         if (reserves) entry.contender.recordReservation()
-        // Nothing but this reservation has changed the row.
-        if (reserves && entry.guardedAtVersion === version - 1) entry.guardedAtVersion = version
+        if (reserves) entry.guard.recordReservation(version)
         const previous = this.cache.get(entry.key)
         const [known, nowMs] = [entry.lastRead ?? previous, systemClock.now()]
         const seenAtMs = known !== undefined && known.document?.state === document?.state ? known.seenAtMs : nowMs
@@ -280,7 +279,7 @@ export class RowUpdater {
       interval,
       minTokenMs,
       isListening: () => true,
-      isGuarded: entry.isGuarded,
+      isGuarded: entry.guard.isGuarded,
       isContended: entry.hasLostWrite === true,
       connections,
     }
@@ -324,11 +323,8 @@ export class RowUpdater {
       }
       this.invalidate(key)
       if (failures?.has(key)) rejectEntry(entry, failures.get(key))
-      // A separate check cannot mistake a concurrent write for a guard.
-      if (!this.storage.checksGuard) entry.guardedAtVersion = base.version
-      if (guarded.has(key) && !entry.isGuarded && (entry.guardedAtVersion ?? base.version) === base.version) entry.obstacle = 'guard'
-      entry.isGuarded = guarded.has(key) && entry.guardedAtVersion === base.version
-      entry.guardedAtVersion = guarded.has(key) ? base.version : undefined
+      if (!guarded.has(key)) entry.guard.recordUnlocked()
+      else if (entry.guard.recordLocked(base.version, !this.storage.checksGuard)) entry.obstacle = 'guard'
       const isLost = write.freeAtMs === undefined && !guarded.has(key)
       if (isLost) entry.hasLostWrite = true
       entry.lostInsertCount = isLost && write.isNew && !hadConflict ? entry.lostInsertCount + 1 : 0

@@ -234,7 +234,11 @@ class RecordEngine implements DocumentBackend, RowStorage {
   }
 
   private async revokeGuard({ key, guardMark }: RowWrite, { guarded, failures }: Outcomes): Promise<void> {
-    if (!(await this.tryRevoke(key, guardMark as number).catch((error) => failures.set(key, error)))) guarded.add(key)
+    try {
+      if (!(await this.tryRevoke(key, guardMark as number))) guarded.add(key)
+    } catch (error) {
+      failures.set(key, error)
+    }
   }
 
   private tryRevoke(key: string, guardMark: number): Promise<boolean | undefined> {

@@ -9,10 +9,13 @@
     holder_record = mode and 'x' .. info
   end
   local values = mode and not oom_error and redis.pcall('HMGET', key, 'token', 'ends', 'ticket', id)
-  if values and values[1] ~= cached_token then cached_token, token_number = values[1], tonumber(values[1] or 0) end
+  -- Each is false if its field is missing: the lock is new, free, without waiters, or not held by this claim.
+  local stored_token, held_until, queue_ticket, own_record
+  if values then stored_token, held_until, queue_ticket, own_record = unpack(values) end
+  if values and stored_token ~= cached_token then cached_token, token_number = stored_token, tonumber(stored_token or 0) end
   local last_token = values and not values.err and token_number
   local is_recent = last_token and last_token >= period_start and last_token < period_start + PERIOD_US
-  if last_token and claim_ticket == '0' and not (is_recent or values[4]) then
+  if last_token and claim_ticket == '0' and not (is_recent or own_record) then
     -- A server that requires all keys to be declared does not allow reading the halocksmith 2 key.
     local v2_key = V2_PREFIX and #KEYS == #ARGV and string.sub(key, #V2_PREFIX + 2, -2)
     if v2_key and string.find(v2_key, '%', 1, true) then
@@ -20,23 +23,23 @@
     end
     v2_key = v2_key and V2_PREFIX .. v2_key
     -- For a new lock neither key exists, which takes only one command to check.
-    if values[1] or redis.pcall('EXISTS', key, v2_key or key) ~= 0 then
+    if stored_token or redis.pcall('EXISTS', key, v2_key or key) ~= 0 then
       local value = v2_key and redis.pcall('GETRANGE', v2_key, 0, 63)
       -- A value that ends with the last token was written by the `setnx` protocol, so the state hash identifies the holder.
       -- `revoke` may have skipped tokens since.
       local has_value = type(value) == 'string' and value ~= ''
-      local v2_token = has_value and values[1] and tonumber(string.match(value, '%.(%d+)$') or '')
+      local v2_token = has_value and stored_token and tonumber(string.match(value, '%.(%d+)$') or '')
       if has_value and v2_token ~= last_token and v2_token ~= last_token - HANDOFF_TOKENS then
         reply = { 5, v2_key }
-      elseif values[1] and not (math.abs(now_us - last_token) < 1e14) or not values[1] and redis.pcall('EXISTS', key) ~= 0 then
+      elseif stored_token and not (math.abs(now_us - last_token) < 1e14) or not stored_token and redis.pcall('EXISTS', key) ~= 0 then
         -- The hash may be foreign data. Leave the check to `load_state`.
         last_token = nil
       end
     end
   end
-  if last_token and values[2] and opcode == 'A' and not (reply or values[4] or VOTER) then
+  if last_token and held_until and opcode == 'A' and not (reply or own_record or VOTER) then
 --- @include "fast-path/wait"
-  elseif last_token and claim_ticket == '0' and not (reply or values[2] or values[3] or values[4]) then
+  elseif last_token and claim_ticket == '0' and not (reply or held_until or queue_ticket or own_record) then
     local token, token_text = now_us, now_us_text
     if last_token + TOKEN_STEP > now_us then
       token = last_token + TOKEN_STEP

@@ -3,14 +3,15 @@
   local id, used_token = string.match(operation, '^L ([^ ]+) 0 [01] (%d+)$')
   -- If the holder record exists, so do the summary fields that were written with it.
   local values = id and redis.pcall('HMGET', key, id, 'ends', 'ticket', 'span')
-  local record = values and values[1]
-  if record and (values[2] ~= cached_ends or values[4] ~= cached_span) then
-    cached_ends, cached_span = values[2], values[4]
+  local record, held_until, queue_ticket, stored_span
+  if values then record, held_until, queue_ticket, stored_span = unpack(values) end
+  if record and (held_until ~= cached_ends or stored_span ~= cached_span) then
+    cached_ends, cached_span = held_until, stored_span
     ends, span = tonumber(cached_ends), tonumber(cached_span)
   end
   if record and ends and span and ends > now then
     local exclusive = string.sub(record, 1, 1) == 'x'
-    if values[3] then
+    if queue_ticket then
       if exclusive then
 --- @include "fast-path/handoff"
         ok, reply = pcall(hand_off, key, id, tonumber(used_token))

@@ -2,14 +2,14 @@
 -- other cases `reply` stays nil and nothing is modified. That includes the second waiter in a queue, because the first must be notified.
     local wake = string.match(claim, '^ x 1 0 %d+ 0 %d+ 1 ([pc-]) ')
     local summary = wake and redis.pcall('HMGET', key, 'mode', 'span')
-    local remaining = (tonumber(values[2]) or 0) - now
+    local remaining = (tonumber(held_until) or 0) - now
     -- If the remaining time exceeds the lease duration, the clock was set back.
     if summary and summary[1] == 'x' and remaining > 0 and remaining <= (tonumber(summary[2]) or 0) then
       local queue, waiters = key .. ':queue', key .. ':waiters'
       local count = redis.pcall('ZCARD', queue)
       local seen = string.sub(server_us_text, 1, -4)
       local record = nil
-      if values[3] then record = redis.pcall('HGET', waiters, id) end
+      if queue_ticket then record = redis.pcall('HGET', waiters, id) end
       local ticket, last_seen, since
       if type(record) == 'string' then
         -- The claim is already queued and is polling.
@@ -20,7 +20,7 @@
         if added == 1 then redis.pcall('ZREM', queue, member) end
         ticket = added == 0 and ticket
       elseif claim_ticket == '0' and (count == 0 or type(count) == 'number' and count > 1) then
-        local last_ticket = tonumber(values[3]) or 0
+        local last_ticket = tonumber(queue_ticket) or 0
         ticket = last_ticket < now_us and now_us_text or string.format('%.0f', last_ticket + 1)
         since = seen
         -- Only the first write can fail with an OOM error.
