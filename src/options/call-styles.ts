@@ -38,7 +38,7 @@ export function checkRequestOptions(options: unknown, warnings: Warnings): asser
     throw new LockOptionError('options', options, `must be an object. Use ${forms}`)
   }
   checkObject('options', options)
-  // Only warnings, because released versions accepted these objects as empty options.
+  // Only warnings, because 3.0.0 accepted these objects as empty options.
   if (typeof options.aborted === 'boolean')
     warnings.warnOnce('NO_EFFECT', 'An AbortSignal has no effect in place of the options. Pass { signal }')
   if (isPromise(options))

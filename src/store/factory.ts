@@ -99,7 +99,7 @@ function resolveStoreInstance(store: LockStore, options: StoreOptions, warnings:
   checkObject('store', store)
   const missing = findMissingStoreMethod(store)
   if (missing !== undefined) throw new LockOptionError('store', store, `must be a LockStore: it has no ${missing}() method`)
-  // Only a warning, because released versions accepted these options.
+  // Only a warning, because 3.0.0 accepted these options.
   const ignored = findSetOptions(options, STORE_OPTIONS).filter((name) => name !== 'store')
   if (ignored.length > 0)
     warnings.warnOnce('NO_EFFECT', `These options have no effect with the store option: ${ignored.join(', ')}. Remove them`)

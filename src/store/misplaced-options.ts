@@ -92,7 +92,7 @@ export function checkConnectionOptions(redis: object, isServerNamed: boolean, de
 
 /**
  * Copies options that are inherited getters. Spread syntax skips them, so the default server would silently be used. Options that specify a
- * server in an own property are returned unchanged, because released versions ignored the getters.
+ * server in an own property are returned unchanged, because 3.0.0 ignored the getters.
  */
 export function copyInheritedOptions(options: Options, names: Iterable<string> = CONNECTION_OPTIONS): Options {
   if (SERVER_OPTIONS.some((name) => Object.hasOwn(options, name) && options[name] !== undefined)) return options

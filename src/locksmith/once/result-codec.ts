@@ -2,8 +2,8 @@
  * Encodes the result of `once()` for the store. The first character is a tag: `r` is followed by the result as JSON, `u` means undefined,
  * `x` is followed by the reason why the result has no JSON form, and `e` by an error message.
  *
- * Trailing whitespace, which commit b351d6e ignores, encodes the rest: type annotations for the JSON, the full value (value-codec.ts), or
- * the error's name, code and status. The format cannot change: released versions read an unknown tag as an error, and `forget(name, seen)`
+ * Trailing whitespace, which build 2 of 3.0.0 ignores, encodes the rest: type annotations for the JSON, the full value (value-codec.ts), or
+ * the error's name, code and status. The format cannot change: 3.2.0 and earlier read an unknown tag as an error, and `forget(name, seen)`
  * compares encoded results across versions. The wording of the reasons after `x` is therefore part of the format.
  */
 
@@ -27,7 +27,7 @@ const MAX_WHITESPACE_BYTES = 8 * MAX_JSON_BYTES
 const ONLY_JSON = 'so they receive only its JSON form'
 /** Follows the JSON if the type information was too large to store. */
 const INCOMPLETE = ' '
-/** Matches the stored reason of an oversized result. Released versions write and match the same words. */
+/** Matches the stored reason of an oversized result. 3.2.0 and earlier write and match the same words. */
 const TOO_LONG = /^it has \d+ bytes/
 
 /** All whitespace characters that JSON allows. Each encodes two bits. */

@@ -20,7 +20,7 @@ export function normalizePostgresUrl(option: string, value: unknown, warnings: W
   const hasTls = tlsNames.some((name) => TLS_PARAMETERS.includes(name)) || requestsTls('sslmode', process.env.PGSSLMODE || 'disable')
   checkSeparators(option, normalized, hasTls)
   checkLocation(option, url, warnings)
-  // Only a warning, because released versions documented that such a URL connects without TLS.
+  // Only a warning, because 3.0.0 documented that such a URL connects without TLS.
   if (tlsNames.length > 0 && !hasTls)
     warnings.warnOnce('NO_EFFECT', `The parameter ${tlsNames[0]} of the ${option} option does not enable TLS. Add sslmode=verify-full`)
   return normalized

@@ -27,7 +27,7 @@ export function parseFileUrl(url: unknown, warnings: Warnings, platform: Platfor
   try {
     const dir = resolvePath(expanded, platform)
     const mistake = findMistake(path)
-    // Only a warning: released versions use this directory, and running processes may hold locks in it.
+    // Only a warning: 3.2.0 and earlier use this directory, and running processes may hold locks in it.
     if (mistake !== undefined) {
       const effect = `Locks are in ${JSON.stringify(dir)}, and do not exclude programs that use the intended directory`
       warnings.warnOnce('DIRECTORY_NAME', `The URL ${JSON.stringify(text)} ${mistake}. ${effect}. Write the path in full`)

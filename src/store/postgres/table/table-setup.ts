@@ -8,7 +8,7 @@ import { getColumn, LockTable } from './lock-table.js'
 import { buildRowSecuritySql, checkPolicies } from './row-security.js'
 import { buildCreateSql, buildOidSql, qualify, TABLE_FORMAT, type TableLocation } from './table-definition.js'
 
-/** The default table of released version 28a67e6. It takes precedence, because that version looks nowhere else. */
+/** The default table of build 3 of 3.0.0. It takes precedence, because that build looks nowhere else. */
 const IN_PUBLIC: TableLocation = { schema: 'public', name: 'halocksmith', createsSchema: false }
 /** Migration tools and web APIs do not look in this schema. */
 const IN_OWN_SCHEMA: TableLocation = { schema: 'halocksmith', name: 'halocksmith', createsSchema: true }

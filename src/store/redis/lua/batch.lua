@@ -16,8 +16,8 @@
 
 -- Two steps run only for the first grant of a lock in each 10 s period: checking for a halocksmith 2 lock, and setting the state key to
 -- expire one hour after the lease. The last token shows whether a grant is the first of its period, so any other write of a later token
--- must also set that TTL. A state key therefore outlives its last use by one hour, minus at most two minutes, even if released versions
--- also use the lock. If the clock was set back to before the last token, every grant counts as the first.
+-- must also set that TTL. A state key therefore outlives its last use by one hour, minus at most two minutes, even if build 3 of 3.0.0
+-- or an earlier one also uses the lock. If the clock was set back to before the last token, every grant counts as the first.
 local PERIOD_US = 10000000
 local period_start = now_us - now_us % PERIOD_US
 local replies, operations, has_array

@@ -5,7 +5,7 @@ import type { Warnings } from '../../../warnings.js'
 const DEFAULT_SERVER = '127.0.0.1:6379'
 const DEFAULT_URL = /^((redis|valkey):\/\/)?(localhost|127\.0\.0\.1)(:6379)?(\/0?)?$/
 const SELECTORS = ['url', 'nodes', 'sentinels', 'client', 'store'] as const
-/** Variables that the CLI reads. The library ignores them, as released versions did: otherwise a rolling deploy would use two stores. */
+/** Variables that the CLI reads. The library ignores them, as 3.2.0 and earlier do: otherwise a rolling deploy would use two stores. */
 const URL_VARIABLES = ['HALOCKSMITH_URL', 'REDIS_URL'] as const
 
 /** @param server the address that the options resolved to */

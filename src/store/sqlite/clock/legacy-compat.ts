@@ -1,5 +1,5 @@
 /**
- * Lets processes of the first release of the SQLite store (commit 28a67e6, the "legacy version") share a directory with newer ones.
+ * Lets processes of the first SQLite store (build 3 of 3.0.0, the "legacy version") share a directory with newer ones.
  *
  * That version does not know the `clock` table. Its time is `machine.base_ms` plus `process.hrtime()`, and it reads the base once, when it
  * opens the store. If the boot id differs or that time is too early, it assumes a reboot: it deletes all sessions, and restarts the time

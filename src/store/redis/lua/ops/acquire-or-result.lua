@@ -4,8 +4,8 @@
 --     text    the serialized result
 --     until   when new claims stop receiving the result
 --     ticket  the last ticket issued when the result was written. Claims that were waiting then also receive the result
---     length  `ticket`, `until` and the cache duration in ms. Valid only if the first two match, because released versions do not write
---             this field
+--     length  `ticket`, `until` and the cache duration in ms. Valid only if the first two match, because builds 2 and 3 of 3.0.0
+--             do not write this field
 
 local function acquire_or_result(key, fields)
   -- Returns when new claims stop receiving the result: at most one cache duration from now, in case the clock was set back.
