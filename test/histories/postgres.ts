@@ -1,11 +1,11 @@
 /** A single PostgreSQL server, which keeps its data across a crash. */
 
-import { PostgresProxy } from '../support/servers/postgres-proxy.js'
 import { PostgresServer } from '../support/servers/postgres-server.js'
+import { TcpProxy } from '../support/servers/tcp-proxy.js'
 import type { Deployment, Fault, Topology } from './topology.js'
 
 export interface ProxiedDeployment extends Deployment {
-  readonly proxy: PostgresProxy
+  readonly proxy: TcpProxy
 }
 
 export interface PostgresDeployment extends ProxiedDeployment {
@@ -14,7 +14,7 @@ export interface PostgresDeployment extends ProxiedDeployment {
 
 async function deploy(): Promise<PostgresDeployment> {
   const server = await PostgresServer.startNew()
-  const proxy = await PostgresProxy.start(server.port)
+  const proxy = await TcpProxy.start(server.port)
   return {
     server,
     proxy,

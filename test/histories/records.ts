@@ -1,7 +1,6 @@
 /** MariaDB, MySQL and MongoDB: each with server faults and with slow processes, and a replica set with failovers. */
 
 import { waitForPrimary } from '../../scripts/mongodb-server.mjs'
-import { PostgresProxy } from '../support/servers/postgres-proxy.js'
 import {
   MongodbServer,
   RECORD_SERVERS,
@@ -10,6 +9,7 @@ import {
   startRecordServer,
   toReplicaSetUrl,
 } from '../support/servers/record-servers.js'
+import { TcpProxy } from '../support/servers/tcp-proxy.js'
 import { NETWORK_FAULTS, type ProxiedDeployment } from './postgres.js'
 import { DELAY_MS, withProgress, withSlowProcesses } from './slow.js'
 import type { Deployment, Fault, Topology } from './topology.js'
@@ -33,7 +33,7 @@ function createTopology(name: RecordServerName, isSlow: boolean): Topology<Singl
     name,
     async start() {
       const server = await startRecordServer(name)
-      const proxy = await PostgresProxy.start(server.port)
+      const proxy = await TcpProxy.start(server.port)
       const proxied = { options: { url: server.url({ port: proxy.port }) } }
       proxy.delay(isSlow ? DELAY_MS : 0)
       return {

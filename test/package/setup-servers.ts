@@ -11,9 +11,9 @@ import { installConda } from '../support/install.js'
 import { useCluster } from '../support/servers/cluster.js'
 import { startPgBouncer } from '../support/servers/pgbouncer.js'
 import { startPostgresGateway } from '../support/servers/postgres-gateway.js'
-import { PostgresProxy } from '../support/servers/postgres-proxy.js'
 import { PASSWORD, type PostgresServer } from '../support/servers/postgres-server.js'
 import { useReplicaSet } from '../support/servers/replicas.js'
+import { TcpProxy } from '../support/servers/tcp-proxy.js'
 import { tlsFile } from '../support/servers/tls.js'
 import { eventually } from '../support/util/until.js'
 import { requirePostgres, requireRedis } from './required-servers.js'
@@ -94,7 +94,7 @@ export function useSetupServers(): Addresses {
     const bouncerPort = await getPort(startPgBouncer(postgres.server))
     const getGatewayUrl = async (resumeMs: number) =>
       postgres.server.url({ port: await getPort(startPostgresGateway(postgres.port, resumeMs)) }).replace(HOST, 'localhost')
-    const refusing = await PostgresProxy.start(postgres.port)
+    const refusing = await TcpProxy.start(postgres.port)
     refusing.refuse()
     const standby = await postgres.server.startReplica()
     stops.push(() => standby.dispose())

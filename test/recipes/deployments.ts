@@ -13,9 +13,9 @@ import { installConda } from '../support/install.js'
 import * as blocks from '../support/servers/blocks.js'
 import { startPgBouncer } from '../support/servers/pgbouncer.js'
 import { withReservedPort } from '../support/servers/ports.js'
-import { PostgresProxy } from '../support/servers/postgres-proxy.js'
 import { PostgresServer } from '../support/servers/postgres-server.js'
 import { MongodbServer, MysqlServer, type RecordServerName } from '../support/servers/record-servers.js'
+import { TcpProxy } from '../support/servers/tcp-proxy.js'
 import { until } from '../support/util/until.js'
 import type { Disturbance } from './disturbances.js'
 import { type FleetSettings, TTL_MS } from './fleet.js'
@@ -115,7 +115,7 @@ export const DEPLOYMENTS: Readonly<Record<string, (dir: string) => Promise<Deplo
   async 'postgres-standby'() {
     const servers = [await PostgresServer.startNew()]
     const getPrimary = () => servers.at(-1) as PostgresServer
-    const proxy = await PostgresProxy.listen(getPrimary().port)
+    const proxy = await TcpProxy.listen(getPrimary().port)
     return {
       store: { url: getPrimary().url({ port: proxy.port }) },
       recipes: FAILOVER_RECIPES,

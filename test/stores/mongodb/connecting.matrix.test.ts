@@ -6,8 +6,8 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { initiateReplicaSet } from '../../../scripts/mongodb-server.mjs'
 import { getStoreLabel } from '../../../src/util/labels.js'
 import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
-import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { MongodbServer, useRecordServer } from '../../support/servers/record-servers.js'
+import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 
 vi.setConfig({ testTimeout: 180_000 })
 
@@ -39,7 +39,7 @@ describe.each(['url', 'client'])('by %s', (option) => {
 })
 
 test.each([true, false])('never reopens a client that the application has closed (connected before: %s)', async (wasConnected) => {
-  const proxy = await PostgresProxy.start(target.server.port)
+  const proxy = await TcpProxy.start(target.server.port)
   if (!wasConnected) proxy.refuse()
   const client = connect(`${target.server.url({ port: proxy.port })}&serverSelectionTimeoutMS=1000`)
   await client.connect().catch(() => {})

@@ -8,9 +8,9 @@ import { createTempDir } from '../../support/file/temp-dir.js'
 import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
 import { expectPermanentError } from '../../support/servers/postgres-locks.js'
-import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { PASSWORD } from '../../support/servers/postgres-server.js'
 import { MongodbServer, toReplicaSetUrl, useRecordServer } from '../../support/servers/record-servers.js'
+import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 import { tlsFile } from '../../support/servers/tls.js'
 import { until } from '../../support/util/until.js'
 
@@ -68,7 +68,7 @@ test('rejects wrong settings with the remedy, and needs only the readWrite role'
 })
 
 test("removes a dead connection from the application's pool", async () => {
-  const proxy = await PostgresProxy.start(target.server.port)
+  const proxy = await TcpProxy.start(target.server.port)
   const locksmith = create({ client: connect(target.server.url({ port: proxy.port }), { maxPoolSize: 1 }) })
   await locksmith.using('dead', () => {})
   proxy.abandonConnections()

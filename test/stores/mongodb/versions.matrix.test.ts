@@ -13,9 +13,9 @@ import { run } from '../../package/run.js'
 import { createTempDir } from '../../support/file/temp-dir.js'
 import { installConda, installPinned } from '../../support/install.js'
 import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
-import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { MongodbServer, SETUP_TIMEOUT_MS } from '../../support/servers/record-servers.js'
 import { reservePort } from '../../support/servers/server-setup.js'
+import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 import { testGuard, transactOnSession } from '../../support/store/guard-suite.js'
 import { testBasics } from '../../support/store/record-suite.js'
 
@@ -88,7 +88,7 @@ describe.each([
   describe('with the current driver', () => testBasics(target))
 
   test('recovers from a failed first connection, and from a pool of dead connections', async () => {
-    const proxy = await PostgresProxy.start(target.server.port)
+    const proxy = await TcpProxy.start(target.server.port)
     proxy.refuse()
     const distant = new Client(target.server.url({ port: proxy.port }), { serverSelectionTimeoutMS: 1_000 })
     onTestFinished(() => {

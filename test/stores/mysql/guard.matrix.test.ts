@@ -7,8 +7,8 @@ import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
 import { processWarnings } from '../../../src/warnings.js'
 import { runGuideAlternative } from '../../support/guides.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
-import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
+import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 import { CREATE_COUNTER, testGuard, transactOnPool } from '../../support/store/guard-suite.js'
 
 describe.each([
@@ -86,7 +86,7 @@ describe.each([
     const toKeys = (suffix: string) => Array.from({ length: 200 }, (_, i) => `many ${i}${suffix}`)
 
     async function openBackend() {
-      const proxy = await PostgresProxy.start(target.server.port)
+      const proxy = await TcpProxy.start(target.server.port)
       const backend = new MysqlBackend(resolveMysqlOptions({ url: target.server.url({ port: proxy.port }) }, {}, '', processWarnings))
       onTestFinished(() => backend.close())
       return { backend, proxy }

@@ -4,8 +4,8 @@ import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
 import { processWarnings } from '../../../src/warnings.js'
 import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { expectPermanentError } from '../../support/servers/postgres-locks.js'
-import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
+import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 
 /** Logins, maintenance and backups on servers with default settings. */
 
@@ -100,7 +100,7 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
     'does not count the round trips that open a connection toward the timeout of a request',
     async () => {
       await create().using('k', () => {})
-      const proxy = await PostgresProxy.start(target.server.port)
+      const proxy = await TcpProxy.start(target.server.port)
       proxy.delay(750)
       await create({ url: target.server.url({ port: proxy.port }) }).query()
       expect(proxy.acceptedCount).toBe(1)
@@ -108,7 +108,7 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
   )
 
   test.each(['FLUSH TABLES WITH READ LOCK', 'LOCK TABLES halocksmith READ'])('keeps its connection during %s', async (sql) => {
-    const [backup, proxy] = [await target.server.connect(), await PostgresProxy.start(target.server.port)]
+    const [backup, proxy] = [await target.server.connect(), await TcpProxy.start(target.server.port)]
     onTestFinished(() => backup.destroy())
     const backend = openBackend(target.server.url({ port: proxy.port }))
     await backend.read(['k'])

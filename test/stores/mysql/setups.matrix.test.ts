@@ -11,9 +11,9 @@ import { processWarnings } from '../../../src/warnings.js'
 import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
 import { expectNoSecret, expectPermanentError } from '../../support/servers/postgres-locks.js'
-import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
 import { reservePort } from '../../support/servers/server-setup.js'
+import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 import { tlsFile } from '../../support/servers/tls.js'
 import { CREATE_COUNTER, transactOnPool } from '../../support/store/guard-suite.js'
 import { until } from '../../support/util/until.js'
@@ -129,7 +129,7 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
   })
 
   test('leaves a primary that has become read-only, and never falls back from TLS', async () => {
-    const [next, proxy] = [await startServer(), await PostgresProxy.start(target.server.port)]
+    const [next, proxy] = [await startServer(), await TcpProxy.start(target.server.port)]
     for (const server of [target.server, next]) await server.query(createUser('ALL'))
     const locksmith = create({ url: toUrl('allowPublicKeyRetrieval=true', proxy.port) })
     await locksmith.using('k', () => {})

@@ -3,7 +3,7 @@ import { decodeState } from '../../../src/store/engine/documents/state-codec.js'
 import { ServerClock } from '../../../src/store/engine/optimistic/server-clock.js'
 import { CLOCK_LAG_TOLERANCE_MS } from '../../../src/store/engine/rules/lock-state-machine.js'
 import { usePostgres } from '../../support/servers/postgres.js'
-import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
+import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 import { expectGrant, openPostgres, TTL_MS } from '../../support/store/claims.js'
 
 /** The time in a reply that is processed late is outdated. The server runs on this machine, so `Date.now()` is its actual time. */
@@ -27,7 +27,7 @@ function observeReplies(stallMs: number): number[] {
 test.each(['a blocked event loop', 'a slow link'])('%s shortens no lease, minimum hold or cache time', async (cause) => {
   const database = await postgres.createDatabase()
   await openPostgres(database.url()).query({})
-  const proxy = await PostgresProxy.start(postgres.port)
+  const proxy = await TcpProxy.start(postgres.port)
   if (cause === 'a slow link') proxy.delay(DELAY_MS)
   const store = openPostgres(database.url({ port: proxy.port }))
   const repliesMs = observeReplies(cause === 'a slow link' ? 0 : DELAY_MS)

@@ -8,7 +8,7 @@ import { collectEvents, getRejection, useLocksmiths, waitForWaiters } from '../.
 import { skipAhead } from '../../support/real-clocks.js'
 import { findPgBouncer, NO_PGBOUNCER, type PgBouncerOptions, startPgBouncer } from '../../support/servers/pgbouncer.js'
 import { usePostgres } from '../../support/servers/postgres.js'
-import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
+import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 
@@ -44,7 +44,7 @@ async function expectNotification(holder: Locksmith): Promise<void> {
 }
 
 test('a connection that is reset during its setup is replaced by exactly one', async () => {
-  const proxy = await PostgresProxy.start(postgres.server.port)
+  const proxy = await TcpProxy.start(postgres.server.port)
   const connection: ReconnectingConnection = new ReconnectingConnection(
     createDriverForUrl(getUrl(proxy)).connect,
     {
@@ -74,7 +74,7 @@ describe.each([
     async (mode, context) => {
       await createLocksmith({ url: getUrl() }).using('first', () => {})
       const { port } = mode === 'direct' ? postgres.server : await startPooler(context, { mode })
-      const proxy = await PostgresProxy.start(port)
+      const proxy = await TcpProxy.start(port)
       const locksmith = createLocksmith(getOptions(getUrl(proxy)))
       const counts = await locksmith.using('first', () => [proxy.acceptedCount, proxy.roundTripCount - SCRAM_ROUND_TRIPS])
       expect(counts).toEqual([1, 5])
@@ -82,7 +82,7 @@ describe.each([
   )
 
   test('receives notifications on its only connection behind a session pooler', async (context) => {
-    const proxy = await PostgresProxy.start((await startPooler(context, { mode: 'session' })).port)
+    const proxy = await TcpProxy.start((await startPooler(context, { mode: 'session' })).port)
     const locksmith = createLocksmith(getOptions(getUrl(proxy)))
     await expectHandoff(locksmith)
     await until(() => proxy.openCount === 1)
@@ -97,7 +97,7 @@ test('grants free and busy locks if the session pool has no spare connection', a
 })
 
 test('does not subscribe while it is idle', async () => {
-  const proxy = await PostgresProxy.start(postgres.server.port)
+  const proxy = await TcpProxy.start(postgres.server.port)
   const locksmith = createLocksmith({ url: getUrl(), postgres: { listenUrl: getUrl(proxy) } })
   await locksmith.using('free', () => {})
   const { acceptedCount } = proxy
@@ -108,7 +108,7 @@ test('does not subscribe while it is idle', async () => {
 })
 
 test('polls with a warning while listenUrl is unreachable, and subscribes when it is back', async () => {
-  const proxy = await PostgresProxy.start(postgres.server.port)
+  const proxy = await TcpProxy.start(postgres.server.port)
   proxy.refuse()
   const locksmith = createLocksmith({ url: getUrl(), postgres: { listenUrl: getUrl(proxy) } })
   const warnings = await collectEvents('halocksmith:warning', () => expectHandoff(locksmith))
@@ -118,7 +118,7 @@ test('polls with a warning while listenUrl is unreachable, and subscribes when i
 })
 
 test('runs once() although listenUrl does not respond', async () => {
-  const proxy = await PostgresProxy.start(postgres.server.port)
+  const proxy = await TcpProxy.start(postgres.server.port)
   proxy.blackHole()
   const locksmith = createLocksmith({ url: getUrl(), postgres: { listenUrl: `${getUrl(proxy)}?connect_timeout=600` } })
   let runCount = 0
@@ -127,7 +127,7 @@ test('runs once() although listenUrl does not respond', async () => {
 })
 
 test('keeps its locks if listenUrl becomes unreachable', async () => {
-  const proxy = await PostgresProxy.start(postgres.server.port)
+  const proxy = await TcpProxy.start(postgres.server.port)
   const locksmith = createLocksmith({ url: getUrl(), postgres: { listenUrl: getUrl(proxy) } })
   await expectHandoff(locksmith)
   const lock = await locksmith.acquire('kept', { ttlMs: 3_600_000 })
@@ -137,7 +137,7 @@ test('keeps its locks if listenUrl becomes unreachable', async () => {
 })
 
 test('reports LOCK_TIMEOUT if waitMs elapses while a distant server sets up the connection', async () => {
-  const proxy = await PostgresProxy.start(postgres.server.port)
+  const proxy = await TcpProxy.start(postgres.server.port)
   proxy.delay(75)
   const error = await getRejection(createLocksmith({ url: getUrl(proxy) }).acquire('distant', { waitMs: 700 }))
   expect(error.code).toBe('LOCK_TIMEOUT')

@@ -8,7 +8,7 @@ import { ContentionFailure } from '../../../src/store/store.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { ON_ALL_STORES, unpackRelease } from '../../support/released.js'
 import { type TestDatabase, usePostgres } from '../../support/servers/postgres.js'
-import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
+import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 import { createRequest, expectGrant, openPostgres, TTL_MS } from '../../support/store/claims.js'
 import { until } from '../../support/util/until.js'
 
@@ -65,7 +65,7 @@ function mockRetryDelay(delayMs: number) {
 test.each(['read committed', 'serializable'])('a distant process acquires, renews and releases busy locks under %s', async (level) => {
   const database = await postgres.createDatabase()
   await database.query(`ALTER DATABASE "${database.name}" SET default_transaction_isolation = '${level}'`)
-  const proxy = await PostgresProxy.start(postgres.port)
+  const proxy = await TcpProxy.start(postgres.port)
   proxy.delay(15)
   const [near, far] = [openPostgres(database.url()), openPostgres(database.url({ port: proxy.port }))]
   const forAll = <T>(work: (name: string) => Promise<T>) => Promise.all(['k', 'l', 'm'].map(work))
@@ -163,7 +163,7 @@ describe('a reservation', () => {
     await beforeUpdate(database, `${LOSE_UNLESS_RESERVED}; PERFORM pg_advisory_xact_lock(1)`)
     const gate = await connect(database)
     await gate.query('SELECT pg_advisory_lock(1)')
-    const proxy = await PostgresProxy.start(postgres.port)
+    const proxy = await TcpProxy.start(postgres.port)
     const forcing = openPostgres(database.url({ port: proxy.port })).forceRelease('k')
     await untilBlocked(database)
     proxy.dropReplies()

@@ -2,8 +2,8 @@ import pg from 'pg'
 import { expect, test } from 'vitest'
 import type { LockStore } from '../../../src/store/store.js'
 import { usePostgres } from '../../support/servers/postgres.js'
-import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { createRoleWithDatabase } from '../../support/servers/postgres-role.js'
+import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 import { createRequest, expectGrant, openPostgres, TTL_MS } from '../../support/store/claims.js'
 import { until } from '../../support/util/until.js'
 
@@ -59,7 +59,7 @@ test('keeps the lock of a disconnected holder that was a waiter', async () => {
 
 test.each(['has reconnected', 'lost its connection together with the holder'])('keeps the turn of a waiter that %s', async (kind) => {
   const database = await postgres.createDatabase()
-  const proxy = await PostgresProxy.start(postgres.port)
+  const proxy = await TcpProxy.start(postgres.port)
   const proxyUrl = database.url({ port: proxy.port })
   const isAlone = kind === 'has reconnected'
   const { a, b } = await createQueue(database.url(), proxyUrl, isAlone ? undefined : proxyUrl)

@@ -5,7 +5,7 @@ import { useWorkers } from '../../support/processes/processes.js'
 
 useWorkers('file')
 
-// Not concurrent with the other stores: a `PostgresProxy` would close at the end of whichever test started last.
+// Not concurrent with the other stores: a `TcpProxy` would close at the end of whichever test started last.
 test(
   'a random history with slow processes and lost locks has no violation on postgres-slow',
   { timeout: HISTORY_TEST_TIMEOUT_MS },

@@ -12,8 +12,8 @@ import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { findPgBouncer, NO_PGBOUNCER, startPgBouncer } from '../../support/servers/pgbouncer.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { expectNoSecret } from '../../support/servers/postgres-locks.js'
-import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
 import { PASSWORD } from '../../support/servers/postgres-server.js'
+import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 import { tlsFile } from '../../support/servers/tls.js'
 import { until } from '../../support/util/until.js'
 
@@ -100,7 +100,7 @@ describe('a pg Pool', () => {
   })
 
   test('stops connecting when the locksmith is closed', async () => {
-    const proxy = await PostgresProxy.start(postgres.port)
+    const proxy = await TcpProxy.start(postgres.port)
     proxy.blackHole()
     const socket = new Socket()
     const locksmith = makeLocksmith({

@@ -5,7 +5,7 @@ import { ServerClock } from '../../../src/store/engine/optimistic/server-clock.j
 import { systemClock } from '../../../src/util/time/clock.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { type TestDatabase, usePostgres } from '../../support/servers/postgres.js'
-import { PostgresProxy } from '../../support/servers/postgres-proxy.js'
+import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 import { createRequest, expectGrant, openPostgres } from '../../support/store/claims.js'
 import { until } from '../../support/util/until.js'
 
@@ -177,7 +177,7 @@ describe.each([1, 3])('a grant of %i names that were not read', (count) => {
 
   test('finds the names busy if its reply is lost', async () => {
     const database = await postgres.createDatabase()
-    const proxy = await PostgresProxy.start(postgres.port)
+    const proxy = await TcpProxy.start(postgres.port)
     await tryAll(await connect(database))
     const other = await connect(database, proxy.port)
     // Waits for a pruning run, which has two statements, so that the lost reply is that of the grant.
@@ -189,7 +189,7 @@ describe.each([1, 3])('a grant of %i names that were not read', (count) => {
 })
 
 test('a forced release that is sent together with a grant is not repeated after a lost reply', async () => {
-  const proxy = await PostgresProxy.start(postgres.port)
+  const proxy = await TcpProxy.start(postgres.port)
   const locksmith = await connect(await postgres.createDatabase(), proxy.port)
   for (let i = 0; i < 2; i++) await locksmith.query()
   proxy.dropReplies()

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest'
 import type { HeldLock } from '../../../src/index.js'
 import { useLocksmiths } from '../locksmiths.js'
-import { PostgresProxy } from '../servers/postgres-proxy.js'
+import { TcpProxy } from '../servers/tcp-proxy.js'
 
 interface Target {
   readonly url: string
@@ -17,10 +17,10 @@ export function testInterruptedGrant(target: Target, commitGuarded: (lock: HeldL
   // Unlike after a kill, the server does not even see the connection close.
   test('a process that vanishes at any step of acquiring a guarded lock blocks it only for its lease', async () => {
     const survivor = create()
-    const proxies = new Map<string, PostgresProxy>()
+    const proxies = new Map<string, TcpProxy>()
     for (let step = 1, isGranted = false; !isGranted; step++) {
       const name = `interrupted at reply ${step}`
-      const proxy = await PostgresProxy.start(target.server.port)
+      const proxy = await TcpProxy.start(target.server.port)
       proxies.set(name, proxy)
       const vanishing = create({ url: target.server.url({ port: proxy.port }), onWarning: () => {} })
       await vanishing.using('connect', () => {})

@@ -15,8 +15,8 @@ import { useHttpServer } from '../dashboard/http.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../locksmiths.js'
 import { useCli } from '../processes/cli.js'
 import { skipAhead } from '../real-clocks.js'
-import { PostgresProxy } from '../servers/postgres-proxy.js'
 import type { TestServer } from '../servers/record-servers.js'
+import { TcpProxy } from '../servers/tcp-proxy.js'
 import { until } from '../util/until.js'
 import { ALL_CAPABILITIES, openPair, TEST_TIMINGS, testCases } from './store-cases.js'
 
@@ -120,7 +120,7 @@ export function testFaults(target: TestServer): void {
   const create = useLocksmiths(target)
   beforeEach(() => target.server.deleteRecords())
   const startProxy = async () => {
-    const proxy = await PostgresProxy.start(target.server.port)
+    const proxy = await TcpProxy.start(target.server.port)
     return { proxy, url: target.server.url({ port: proxy.port }) }
   }
 

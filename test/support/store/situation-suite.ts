@@ -6,7 +6,7 @@ import { describe, expect, type TestContext, test } from 'vitest'
 import { createLocksmith, type LockEvents, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
 import { getRejection, waitForWaiters } from '../locksmiths.js'
 import type { BlockableServer, Undo } from '../servers/blocks.js'
-import { PostgresProxy } from '../servers/postgres-proxy.js'
+import { TcpProxy } from '../servers/tcp-proxy.js'
 import { eventually, until } from '../util/until.js'
 
 /** What a store's test file tells the suite about its server and driver. */
@@ -21,7 +21,7 @@ export interface SituationTarget {
   /** Matches the cause in errors and warnings while the server is read-only. */
   readonly readOnlyCause: RegExp
   /** Fails all writes with an error that no store lists, and that has {@link UNKNOWN_CODE} in its code or message. */
-  failWrites(proxy: PostgresProxy): Promise<Undo>
+  failWrites(proxy: TcpProxy): Promise<Undo>
   getServer(): BlockableServer
   /** The store documents unlisted errors as permanent. */
   readonly refusesUnknownErrors?: boolean
@@ -31,7 +31,7 @@ export const UNKNOWN_CODE = 64_321
 
 interface Fixture {
   readonly target: SituationTarget
-  readonly proxy: PostgresProxy
+  readonly proxy: TcpProxy
   /** A lock name that no other test uses. */
   readonly name: string
   /** Creates a locksmith that connects through the proxy. */
@@ -239,7 +239,7 @@ async function expectOutage({ name, create, during, waitForWarning }: Fixture, b
 }
 
 async function createFixture(target: SituationTarget, option: string, { task, onTestFinished }: TestContext): Promise<Fixture> {
-  const proxy = await PostgresProxy.listen(target.getPort())
+  const proxy = await TcpProxy.listen(target.getPort())
   const url = target.getUrl(proxy.port)
   const name = `${task.id}:`
   const clients: ReturnType<SituationTarget['openClient']>[] = []

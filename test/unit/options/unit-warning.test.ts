@@ -1,8 +1,9 @@
 import { afterAll, beforeEach, describe, expect, test, vi } from 'vitest'
+import { createLocksmith, type LockWarning } from '../../../src/index.js'
 import { FakeClock } from '../../../src/testing/index.js'
 import { FakeStore } from '../../support/store/fake-store.js'
 
-/** A value that is probably in the wrong unit is accepted with one warning per process. Each test resets the modules to simulate a new process. */
+/** A value that is probably in the wrong unit is accepted with one warning per process. */
 
 const emitted = vi.spyOn(process, 'emitWarning')
 
@@ -13,12 +14,18 @@ beforeEach(() => {
 
 afterAll(() => emitted.mockRestore())
 
-/** Returns the warnings that the options cause in a new process. */
+/** The v2 API has no `onWarning`. */
 async function collectWarnings(options: object): Promise<string[]> {
-  const { default: halocksmith, createLocksmith } = await import('../../../src/index.js')
-  const isV2 = 'timeout' in options || 'retryTimeout' in options
-  const store = new FakeStore()
-  const create = isV2 ? halocksmith : createLocksmith
+  if ('timeout' in options || 'retryTimeout' in options) return collectProcessWarnings(options, 'default')
+  const warnings: LockWarning[] = []
+  await createLocksmith({ ...options, store: new FakeStore(), onWarning: (warning) => void warnings.push(warning) }).close()
+  for (const { code } of warnings) expect(code).toBe('UNIT')
+  return warnings.map(({ message }) => message)
+}
+
+/** Loads the modules again, to simulate a new process. */
+async function collectProcessWarnings(options: object, factory: 'default' | 'createLocksmith'): Promise<string[]> {
+  const [create, store] = [(await import('../../../src/index.js'))[factory], new FakeStore()]
   await create({ ...options, store }).close()
   await create({ ...options, store }).close()
   for (const [, details] of emitted.mock.calls) expect(details).toEqual({ type: 'HalocksmithWarning', code: 'HALOCKSMITH_UNIT' })
@@ -59,6 +66,10 @@ test.each([
   { retryTimeout: 100 },
 ])('does not warn about the plausible value %j', async (options) => {
   expect(await collectWarnings(options)).toEqual([])
+})
+
+test('warns once per process', async () => {
+  expect(await collectProcessWarnings({ ttlMs: 30 }, 'createLocksmith')).toHaveLength(1)
 })
 
 test('warns for extend(), but not for a per-call waitMs or values that the v2 API converts', async () => {

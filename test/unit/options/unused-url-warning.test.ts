@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import type { LocksmithOptions } from '../../../src/index.js'
+import { createLocksmith, type LocksmithOptions, type LockWarning } from '../../../src/index.js'
 
-/** A URL in the environment that the options do not use causes one warning per process. Each test resets the modules to simulate a new process. */
+/** A URL in the environment that the options do not use causes one warning per process. */
 
 const emitted = vi.spyOn(process, 'emitWarning')
 
@@ -13,11 +13,19 @@ afterEach(() => vi.unstubAllEnvs())
 
 async function collectWarnings(env: Record<string, string>, options?: LocksmithOptions): Promise<string[]> {
   for (const name of ['HALOCKSMITH_URL', 'REDIS_URL']) vi.stubEnv(name, env[name])
-  const { createLocksmith } = await import('../../../src/index.js')
-  for (let i = 0; i < 2; i++) await createLocksmith(options).close()
-  for (const [, details] of emitted.mock.calls) expect(details).toEqual({ type: 'HalocksmithWarning', code: 'HALOCKSMITH_NO_EFFECT' })
-  return emitted.mock.calls.map(([message]) => String(message))
+  const warnings: LockWarning[] = []
+  await createLocksmith({ ...options, onWarning: (warning) => void warnings.push(warning) }).close()
+  for (const { code } of warnings) expect(code).toBe('NO_EFFECT')
+  return warnings.map(({ message }) => message)
 }
+
+test('warns once per process', async () => {
+  vi.stubEnv('REDIS_URL', 'cache')
+  // The modules are loaded again, as in a new process.
+  const loaded = await import('../../../src/index.js')
+  for (let i = 0; i < 2; i++) await loaded.createLocksmith().close()
+  expect(emitted.mock.calls).toEqual([[expect.any(String), { type: 'HalocksmithWarning', code: 'HALOCKSMITH_NO_EFFECT' }]])
+})
 
 test.each<[string, Record<string, string>, LocksmithOptions | undefined]>([
   ['REDIS_URL', { REDIS_URL: 'redis://:secret@cache' }, undefined],

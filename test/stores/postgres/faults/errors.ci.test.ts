@@ -6,7 +6,7 @@ import { systemClock } from '../../../../src/util/time/clock.js'
 import { getRejection, useLocksmiths } from '../../../support/locksmiths.js'
 import { skipAhead } from '../../../support/real-clocks.js'
 import { TestDatabase, usePostgres } from '../../../support/servers/postgres.js'
-import { PostgresProxy } from '../../../support/servers/postgres-proxy.js'
+import { TcpProxy } from '../../../support/servers/tcp-proxy.js'
 import { settles } from '../../../support/util/settles.js'
 import { until } from '../../../support/util/until.js'
 
@@ -20,7 +20,7 @@ const OPTIONS = { postgres: { table: 'public.locks' }, prefix: 'app:', ttlMs: 60
 /** Returns a locksmith that is connected through a proxy and has used the lock `k`, which is free. */
 async function connectThroughProxy() {
   const database = await postgres.createDatabase()
-  const proxy = await PostgresProxy.start(postgres.port)
+  const proxy = await TcpProxy.start(postgres.port)
   const locksmith = createLocksmith({ url: database.url({ port: proxy.port }), ...OPTIONS })
   await locksmith.using('k', () => {})
   // Pruning is due at a random time. Once it has run, it does not interfere for a minute.

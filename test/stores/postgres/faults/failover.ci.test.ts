@@ -3,8 +3,8 @@ import { getRejection, useLocksmiths } from '../../../support/locksmiths.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
 import { Contenders, expectPermanentError } from '../../../support/servers/postgres-locks.js'
-import { PostgresProxy } from '../../../support/servers/postgres-proxy.js'
 import type { PostgresServer } from '../../../support/servers/postgres-server.js'
+import { TcpProxy } from '../../../support/servers/tcp-proxy.js'
 import { settles } from '../../../support/util/settles.js'
 
 /** A replica is promoted and replaces the primary at the same address. */
@@ -29,7 +29,7 @@ describe.each([true, false])('synchronous replication: %j', (synchronous) => {
     const { server } = postgres
     const database = await postgres.createDatabase()
     const replica = await startReplica()
-    const proxy = await PostgresProxy.start(server.port)
+    const proxy = await TcpProxy.start(server.port)
     const contenders = await Contenders.start(database.url({ port: proxy.port }), { ttlMs: synchronous ? 600_000 : 10_000 })
     for (let holds = 0; holds < 50; holds++) await contenders.measureNextAcquire()
     await server.stop()

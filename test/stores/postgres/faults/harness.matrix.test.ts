@@ -2,7 +2,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { isAlive } from '../../../../src/cli/process/proc.js'
 import { startPgBouncer } from '../../../support/servers/pgbouncer.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
-import { PostgresProxy } from '../../../support/servers/postgres-proxy.js'
+import { TcpProxy } from '../../../support/servers/tcp-proxy.js'
 
 /** Tests of the PostgreSQL test harness. */
 
@@ -51,7 +51,7 @@ test('PgBouncer shares one connection between many clients', async ({ skip }) =>
 
 test('the proxy drops the reply to an executed statement, and withholds replies until it is healed', async () => {
   const database = await postgres.createDatabase()
-  const proxy = await PostgresProxy.start(postgres.port)
+  const proxy = await TcpProxy.start(postgres.port)
   const client = await database.connect({ port: proxy.port })
   proxy.dropReplies()
   await expect(client.query('CREATE TABLE t ()')).rejects.toThrow()

@@ -5,7 +5,7 @@ import { stopPolling } from '../../../support/processes/polling.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
 import { Contenders, expectNoSecret } from '../../../support/servers/postgres-locks.js'
-import { PostgresProxy } from '../../../support/servers/postgres-proxy.js'
+import { TcpProxy } from '../../../support/servers/tcp-proxy.js'
 import { settles } from '../../../support/util/settles.js'
 
 /** The server is healthy, but the network to it fails. */
@@ -35,7 +35,7 @@ test('rejects with LOCK_UNAVAILABLE when the server accepts the connection but n
 
 test('detects silently dropped connections while waiting for a lock', async () => {
   const database = await postgres.createDatabase()
-  const proxy = await PostgresProxy.start(postgres.port)
+  const proxy = await TcpProxy.start(postgres.port)
   const [holder, waiter] = [createLocksmith({ url: database.url() }), createLocksmith({ url: database.url({ port: proxy.port }) })]
   const lock = await holder.acquire('k')
   const waiting = waiter.acquire('k')
@@ -47,7 +47,7 @@ test('detects silently dropped connections while waiting for a lock', async () =
 
 test('preserves mutual exclusion when connections are cut repeatedly', async () => {
   const database = await postgres.createDatabase()
-  const proxy = await PostgresProxy.start(postgres.port)
+  const proxy = await TcpProxy.start(postgres.port)
   const contenders = await Contenders.start(database.url({ port: proxy.port }), LONG_LEASE, 3)
   for (let round = 0; round < 15; round++) {
     proxy.resetConnections()
@@ -58,7 +58,7 @@ test('preserves mutual exclusion when connections are cut repeatedly', async () 
 
 test('neither grants a lock twice nor leaks it when replies are lost', { timeout: 120_000 }, async () => {
   const database = await postgres.createDatabase()
-  const proxy = await PostgresProxy.start(postgres.port)
+  const proxy = await TcpProxy.start(postgres.port)
   const contenders = await Contenders.start(database.url({ port: proxy.port }), LONG_LEASE, 3)
   for (let round = 0; round < 20; round++) {
     proxy.dropReplies()
@@ -72,7 +72,7 @@ test('neither grants a lock twice nor leaks it when replies are lost', { timeout
 
 test('works correctly over a high-latency connection', async () => {
   const database = await postgres.createDatabase()
-  const proxy = await PostgresProxy.start(postgres.port)
+  const proxy = await TcpProxy.start(postgres.port)
   proxy.delay(100)
   const [a, b] = [0, 1].map(() => createLocksmith({ url: database.url({ port: proxy.port }) }))
   await stopPolling()

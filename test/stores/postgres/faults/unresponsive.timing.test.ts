@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { getRejection, useLocksmiths } from '../../../support/locksmiths.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
-import { PostgresProxy } from '../../../support/servers/postgres-proxy.js'
+import { TcpProxy } from '../../../support/servers/tcp-proxy.js'
 import { expectWithin } from '../../../support/util/expect-within.js'
 
 /** Timeouts of PostgreSQL requests, measured in real time. */
@@ -16,7 +16,7 @@ const TOLERANCE_MS = 250
 
 test('times out every call on an unresponsive connection, and loses the lock when its lease expires', async () => {
   const database = await postgres.createDatabase()
-  const proxy = await PostgresProxy.start(postgres.port)
+  const proxy = await TcpProxy.start(postgres.port)
   const locksmith = makeLocksmith({ url: database.url({ port: proxy.port }), ttlMs: 3_000 })
   const lock = await locksmith.acquire('k')
   proxy.blackHole()

@@ -12,7 +12,7 @@ interface ProxyConnection {
 }
 
 /** A TCP proxy in front of a database server, for injecting network faults. It does not parse the protocol. */
-export class PostgresProxy {
+export class TcpProxy {
   readonly #openConnections = new Set<ProxyConnection>()
   readonly #abandoned = new Set<ProxyConnection>()
   #listener: Server | undefined
@@ -32,8 +32,8 @@ export class PostgresProxy {
   ) {}
 
   /** Starts a proxy that is closed when the test ends. Outside a test, call `close()`. */
-  static async start(target: number): Promise<PostgresProxy> {
-    const proxy = await PostgresProxy.listen(target)
+  static async start(target: number): Promise<TcpProxy> {
+    const proxy = await TcpProxy.listen(target)
     try {
       onTestFinished(() => proxy.close())
     } catch {
@@ -43,9 +43,9 @@ export class PostgresProxy {
   }
 
   /** Starts a proxy that the caller closes, as concurrent tests must. */
-  static listen(target: number): Promise<PostgresProxy> {
+  static listen(target: number): Promise<TcpProxy> {
     return withReservedPort(async (port) => {
-      const candidate = new PostgresProxy(target, port)
+      const candidate = new TcpProxy(target, port)
       await candidate.accept()
       return candidate
     })
