@@ -21,6 +21,7 @@ export interface GuardedRecord extends Required<GuardRow> {
   /** Absent for the locks of earlier versions. */
   readonly commitKey?: string
   readonly isFirstOfGrant?: boolean
+  readonly isTransferred?: boolean
   /** Reentrant holds follow each other without a grant, so only a write of the transaction exposes a stale snapshot of the next one. */
   readonly isNested: boolean
 }
@@ -70,11 +71,16 @@ function adaptSql(value: object, lock: HeldLock): Transaction {
     run({ fragments: [`${prefix}UPDATE ${table} SET version = ${version} ${where(key)}`], values: [], isWrite: true })
   return {
     createNotInTransactionError,
-    async writeCommitRow({ table, commitKey, fencingToken, isFirstOfGrant }) {
+    async writeCommitRow({ table, commitKey, fencingToken, isFirstOfGrant, isTransferred }) {
       if (commitKey === undefined || !isFirstOfGrant) return
-      await update(table, commitKey, fencingToken + 1).catch(
-        (error) => isMysqlWriteDenied(error) || Promise.reject(translateMysqlGuardError(error, lock, value, table)),
-      )
+      try {
+        // Another process of this grant may have written the row, and may be waiting for this transaction.
+        const sql = `${prefix}SELECT 1 FROM ${table} ${where(commitKey)} FOR UPDATE SKIP LOCKED`
+        if (isTransferred && (await run({ fragments: [sql], values: [] })).length === 0) return
+        await update(table, commitKey, fencingToken + 1)
+      } catch (error) {
+        if (!isMysqlWriteDenied(error)) throw translateMysqlGuardError(error, lock, value, table)
+      }
     },
     async lock({ table, key, commitKey, fencingToken }, mustWrite) {
       const select = async (name: string, clause = '') => {

@@ -30,6 +30,8 @@ export interface GuardTarget extends GuardRow {
   readonly id: string
   /** No earlier call has guarded this grant, which is exclusive. */
   readonly isFirstOfGrant: boolean
+  /** Another process may guard this grant too. */
+  readonly isTransferred: boolean
   /** See {@link toCommitKey}. */
   readonly commitKey: string
   /** Signals to `guard()` that this lock has disabled local handoff, which locks of earlier versions do not. */
@@ -54,7 +56,7 @@ export function areHandoffsDisabled(store: LockStore): boolean {
  * @returns undefined if the store has no guard row
  * @throws LockOptionError if the lock is a semaphore with a limit above 1
  */
-export function prepareGuardTarget({ sharedGrant, terms }: Lease, store: LockStore): GuardTarget | undefined {
+export function prepareGuardTarget({ sharedGrant, terms, isDetached }: Lease, store: LockStore): GuardTarget | undefined {
   const { mode, limit } = sharedGrant.request
   if (mode === 'counted' && limit > 1) {
     const reason = 'cannot guard a transaction: a semaphore with a limit above 1 has several concurrent holders'
@@ -68,6 +70,7 @@ export function prepareGuardTarget({ sharedGrant, terms }: Lease, store: LockSto
   return {
     ...row,
     isFirstOfGrant,
+    isTransferred: isDetached || sharedGrant.isRestored,
     commitKey: toCommitKey(row.key),
     id: sharedGrant.id,
     fencingToken: sharedGrant.firstToken,

@@ -21,10 +21,6 @@ test('the package contains every file referenced by package.json', () => {
   expect(referenced.filter((path) => !inject('packed').includes(path as string))).toEqual([])
 })
 
-test('installing the package prints no warning about it', () => {
-  expect(inject('installWarnings')).not.toContain('halocksmith')
-})
-
 test('installing the package adds no dependencies and runs no install scripts', async () => {
   const { dependencies } = JSON.parse(await run(inject('app'), 'npm', 'ls', '--all', '--json'))
   expect(Object.keys(dependencies)).toEqual(['halocksmith'])

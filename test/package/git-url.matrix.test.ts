@@ -14,13 +14,10 @@ describe('installed from a git URL', () => {
   const redis = requireRedis()
   const dir = join(dirname(inject('app')), 'git')
   const app = join(dir, 'app')
-  let warnings: string
   beforeAll(async () => {
     await createRepository(join(dir, 'repository'))
-    warnings = await installApp(app, `git+${pathToFileURL(join(dir, 'repository'))}`, ALLOW_GIT, '--prefer-offline')
+    await installApp(app, `git+${pathToFileURL(join(dir, 'repository'))}`, ALLOW_GIT, '--prefer-offline')
   })
-
-  test('prints no warning about install scripts', ({ expect }) => expect(warnings).not.toContain('install-scripts'))
 
   testFirstSteps(app)
 

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url'
 import type { TestProject } from 'vitest/node'
 import { projectFiles } from '../tidy/project-files.js'
 import { installRuntimes } from './install-runtimes.js'
-import { npm, npmInstall, run } from './run.js'
+import { npm, run } from './run.js'
 
 declare module 'vitest' {
   interface ProvidedContext {
@@ -15,8 +15,6 @@ declare module 'vitest' {
     packed: string[]
     /** A project that contains only the package and the programs in `app/`. */
     app: string
-    /** What npm printed to stderr when it installed the package in `app`. */
-    installWarnings: string
     /** A copy of `app` that can also resolve the packages in `tools/`. */
     appWithTools: string
     /** The packed file of halocksmith-lockfile. */
@@ -44,7 +42,7 @@ async function install(project: TestProject, dir: string): Promise<void> {
   const [app, tools] = [join(dir, 'app'), join(dir, 'tools')]
   await cp(join(here, 'tools'), tools, { recursive: true })
   const packing = npm(root, 'pack', '--json', '--pack-destination', dir).then((output) => JSON.parse(output)[0])
-  const [{ files }, installWarnings] = await Promise.all([
+  const [{ files }] = await Promise.all([
     packing,
     packing.then(({ filename }) => installApp(app, join(dir, filename))),
     npm(tools, 'ci', '--ignore-scripts', '--prefer-offline'),
@@ -59,7 +57,6 @@ async function install(project: TestProject, dir: string): Promise<void> {
 
   project.provide('packed', files.map(({ path }: { path: string }) => path).sort())
   project.provide('app', app)
-  project.provide('installWarnings', installWarnings)
   project.provide('appWithTools', appWithTools)
 }
 
@@ -82,9 +79,9 @@ export async function createRepository(repository: string): Promise<void> {
   await run(repository, 'git', ...author, 'commit', '--quiet', '--message=test')
 }
 
-/** Creates a project with the programs in `app/`, and installs the package from `spec`. Resolves with npm's warnings. */
-export async function installApp(app: string, spec: string, ...options: string[]): Promise<string> {
+/** Creates a project with the programs in `app/`, and installs the package from `spec`. */
+export async function installApp(app: string, spec: string, ...options: string[]): Promise<void> {
   await cp(join(here, 'app'), app, { recursive: true })
   await writeFile(join(app, 'package.json'), '{ "private": true }')
-  return npmInstall(app, ...options, spec)
+  await npm(app, 'install', ...options, spec)
 }

@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url'
 import { beforeAll, describe, expect, inject, test } from 'vitest'
 import { RELEASES, unpackReleaseWithTypes } from '../support/released.js'
 import { useRecordServer } from '../support/servers/record-servers.js'
+import { tlsFile } from '../support/servers/tls.js'
 import { createProject, locatePackage } from './project.js'
 import { requirePostgres, requireRedis } from './required-servers.js'
 import { run, runWithEnv } from './run.js'
@@ -16,13 +17,13 @@ const compilerOptions = { strict: true, module: 'nodenext', target: 'es2022', ty
 
 const redis = requireRedis()
 const postgres = requirePostgres()
-const mysql = useRecordServer('mysql-mariadb')
+const mysql = useRecordServer('mysql-mariadb', [`--ssl-cert=${tlsFile('named.pem')}`, `--ssl-key=${tlsFile('named.key')}`])
 const mongodb = useRecordServer('mongodb-replica-set')
 
 /** The name of a program selects its server. */
 async function getEnv(program: string): Promise<NodeJS.ProcessEnv> {
   if (program.includes('postgres')) return { DATABASE_URL: (await postgres.createDatabase()).url() }
-  if (program.includes('mysql')) return { DATABASE_URL: mysql.url }
+  if (program.includes('mysql')) return { DATABASE_URL: mysql.url, CA_FILE: tlsFile('authority.pem') }
   return program.includes('mongodb') ? { DATABASE_URL: mongodb.url } : { REDIS_URL: redis.url }
 }
 

@@ -18,13 +18,10 @@ export function run(cwd: string, program: string, ...args: string[]): Promise<st
 
 /** Like {@link run}, with additional environment variables. */
 export async function runWithEnv(env: NodeJS.ProcessEnv, cwd: string, program: string, ...args: string[]): Promise<string> {
-  return (await execute(env, cwd, program, args)).stdout
-}
-
-async function execute(env: NodeJS.ProcessEnv, cwd: string, program: string, args: string[]): Promise<{ stdout: string; stderr: string }> {
   const shell = process.platform === 'win32' && program === 'npm'
   try {
-    return await promisify(execFile)(program, args, { cwd, env: { ...userEnv(), ...env }, shell, maxBuffer: 2 ** 26 })
+    const { stdout } = await promisify(execFile)(program, args, { cwd, env: { ...userEnv(), ...env }, shell, maxBuffer: 2 ** 26 })
+    return stdout
   } catch (error) {
     const { stdout = '', stderr = '' } = error as { stdout?: string; stderr?: string }
     throw new Error(`${program} ${args.join(' ')} failed:\n${stdout}${stderr}`, { cause: error })
@@ -38,9 +35,4 @@ export function runNode(cwd: string, ...args: string[]): Promise<string> {
 
 export function npm(cwd: string, command: string, ...args: string[]): Promise<string> {
   return runWithEnv(downloadEnv(), cwd, 'npm', command, '--no-audit', '--no-fund', '--loglevel=error', ...args)
-}
-
-/** Runs `npm install`, and resolves with its warnings. */
-export async function npmInstall(cwd: string, ...args: string[]): Promise<string> {
-  return (await execute(downloadEnv(), cwd, 'npm', ['install', '--no-audit', '--no-fund', '--loglevel=warn', ...args])).stderr
 }

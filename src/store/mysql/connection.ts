@@ -4,7 +4,7 @@ import { systemClock } from '../../util/time/clock.js'
 import { setReplyTimer } from '../../util/time/reply-timer.js'
 import { waitForAbandonedStatement } from '../abandoned-statement.js'
 import { closedFailure, StoreFailure } from '../store.js'
-import { setTlsIdentity } from '../tls-identity.js'
+import { findLoopbackIdentity, setTlsIdentity } from '../tls-identity.js'
 import { isConflict, READ_ONLY, translateMysqlError } from './failures.js'
 import type { MysqlSettings } from './options.js'
 import { ignoresVerifyIdentity, type Pool, type PoolConnection } from './pool.js'
@@ -40,6 +40,8 @@ export class MysqlConnection {
   readonly label: string
   private session: Session | undefined
   private hasLoggedIn = false
+  /** The name in the certificate of a server on this machine, once a check of the other one has failed. */
+  private tlsName: string | undefined
   private isClosed = false
 
   constructor(private readonly settings: MysqlSettings) {
@@ -99,12 +101,19 @@ export class MysqlConnection {
     if (this.isClosed) throw closedFailure()
     let session: Session | undefined
     try {
-      if (this.session === undefined || this.session.isEnded) this.session = new Session(this.settings, this.session?.abandonedId)
+      if (this.session === undefined || this.session.isEnded)
+        this.session = new Session(this.settings, this.session?.abandonedId, this.tlsName)
       session = this.session
       if (!session.isReady) await session.ready
       this.hasLoggedIn = true
       return await work(session)
     } catch (error) {
+      const tlsName = findLoopbackIdentity(error, session?.host)
+      if (session?.isReady === false && tlsName !== undefined && tlsName !== session.tlsName) {
+        this.tlsName = tlsName
+        session.end(error)
+        return this.withSession(work)
+      }
       const failure = translateMysqlError(error, this.label, this.settings.table, this.hasLoggedIn)
       // After a read-only error too: the address may lead to a new primary by now.
       if (!session?.isReady || (failure.kind === 'unreachable' && !isConflict(failure))) session?.end(failure)
@@ -125,13 +134,21 @@ class Session {
 
   private readonly source: Pool
 
-  /** @param abandonedId the server's ID of an earlier connection that was closed during a statement */
+  /**
+   * @param abandonedId the server's ID of an earlier connection that was closed during a statement
+   * @param tlsName see `setTlsIdentity()`
+   */
   constructor(
     private readonly settings: MysqlSettings,
     public abandonedId: number | undefined,
+    readonly tlsName: string | undefined,
   ) {
     this.source = settings.getPool()
     this.ready = this.open(this.source)
+  }
+
+  get host(): string | undefined {
+    return this.source.config.connectionConfig.host
   }
 
   /** Requests do not wait longer for a server that has sent nothing, unless the application has chosen a `connectTimeout`. */
@@ -168,7 +185,7 @@ class Session {
     const pool = new (source.constructor as new (options: object) => Pool)({ config: { connectionConfig, connectionLimit: 1 } })
     const connecting = this.run<PoolConnection>((callback) => pool.getConnection(callback))
     this.adopt(pool._allConnections?.get?.(0))
-    if (!config.socketPath) setTlsIdentity(this.connection?.stream, config.host)
+    if (!config.socketPath) setTlsIdentity(this.connection?.stream, config.host, this.tlsName)
     if (Object(config.ssl).verifyIdentity && ignoresVerifyIdentity(this.connection)) this.end(new StoreFailure('refused', OLD_DRIVER))
     // Older drivers stop their own timer at the server's greeting.
     const connection = await this.limit(connecting, config.connectTimeout || FALLBACK_LOGIN_TIMEOUT_MS)

@@ -10,6 +10,7 @@ import { useLocksmiths } from '../../support/locksmiths.js'
 import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
 import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 import { CREATE_COUNTER, testGuard, transactOnPool } from '../../support/store/guard-suite.js'
+import { settles } from '../../support/util/settles.js'
 
 describe.each([
   ['mysql-mariadb', ['--innodb-snapshot-isolation=ON']],
@@ -51,6 +52,21 @@ describe.each([
       await transactOnPool(client)(async ({ handle }) => {
         for (const key of ['a', 'b', 'c']) await locksmith.using(key, { reentrant }, (lock) => guard(lock, handle))
       })
+  })
+
+  test.each(['sender', 'receiver'])('two processes guard a transferred lock concurrently, the %s first', async (first) => {
+    const lock = await create().acquire(`transferred ${first}`)
+    const locks = [lock, await create().restore(lock.serialize())] as const
+    const [outer, inner] = first === 'sender' ? locks : [locks[1], locks[0]]
+    const transact = transactOnPool(client)
+    await settles(transact(({ handle }) => guard(outer, handle).then(() => transact(({ handle }) => guard(inner, handle)))))
+  })
+
+  test('accepts a snapshot from before the grant if the previous holder had restored its lock', async () => {
+    const restored = await create().restore((await create().acquire('restored')).serialize())
+    await transactOnPool(client)(({ handle }) => guard(restored, handle))
+    await restored.release()
+    await transactOnPool(client)(({ handle, read }) => read().then(() => create().using('restored', (lock) => guard(lock, handle))))
   })
 
   test("after a rollback, only the manual's wrong form of two locks rejects, and its retry passes", async () => {

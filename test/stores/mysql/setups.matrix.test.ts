@@ -172,16 +172,24 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
 describe('VERIFY_IDENTITY', () => {
   const create = useLocksmiths()
 
-  test('does not accept a certificate for localhost in place of an IP address', async () => {
+  test('accepts a certificate for localhost in place of a loopback address only', async () => {
     const server = await startServer([`--ssl-cert=${tlsFile('named.pem')}`, `--ssl-key=${tlsFile('named.key')}`])
     const url = `${server.url()}&ssl-mode=VERIFY_IDENTITY&ssl-ca=${tlsFile('authority.pem')}`
-    const client = createPool({ uri: server.url(), ssl: { ca: readFileSync(tlsFile('authority.pem')), verifyIdentity: true } })
-    onTestFinished(() => client.end())
-    // Leaves a TLS session that could be resumed.
-    await client.query('DO 0')
-    for (const options of [{ url }, { client }]) await expectPermanentError(() => create(options).acquire('k'), /IP: 127.0.0.1 is not in/)
-    for (const valid of [url.replace('127.0.0.1', 'localhost'), url.replace('IDENTITY', 'CA')])
-      await create({ url: valid }).using('k', () => {})
+    const connectTo = async (host: string) => {
+      const ssl = { ca: readFileSync(tlsFile('authority.pem')), verifyIdentity: true }
+      const client = createPool({ uri: server.url().replace('127.0.0.1', host), ssl })
+      onTestFinished(() => client.end())
+      // Leaves a TLS session that could be resumed.
+      await client.query('DO 0')
+      return [{ url: url.replace('127.0.0.1', host) }, { client }]
+    }
+    // On Linux, this address leads to the same server.
+    for (const options of await connectTo('0.0.0.0'))
+      await expectPermanentError(() => create(options).acquire('k'), /IP: 0.0.0.0 is not in/)
+    for (const options of [...(await connectTo('127.0.0.1')), ...(await connectTo('localhost')), { url: url.replace('IDENTITY', 'CA') }]) {
+      const locksmith = create(options)
+      await Promise.all(['a', 'b'].map((name) => locksmith.using(name, () => {})))
+    }
   })
 })
 

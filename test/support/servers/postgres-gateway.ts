@@ -9,11 +9,14 @@ import { HOST } from '../../../scripts/postgres-server.mjs'
 import { tlsFile } from './tls.js'
 
 /**
- * Forwards only connections whose server name is `localhost`.
- *
  * @param resumeMs how long each connection waits for the database, as if that were suspended
+ * @param requiresName forwards only connections whose server name is `localhost`
  */
-export async function startPostgresGateway(targetPort: number, resumeMs = 0): Promise<{ port: number; close(): Promise<void> }> {
+export async function startPostgresGateway(
+  targetPort: number,
+  resumeMs = 0,
+  requiresName = true,
+): Promise<{ port: number; close(): Promise<void> }> {
   const secureContext = createSecureContext({ cert: readFileSync(tlsFile('named.pem')), key: readFileSync(tlsFile('named.key')) })
   const sockets: Socket[] = []
   const track = <T extends Socket>(socket: T): T => {
@@ -26,7 +29,7 @@ export async function startPostgresGateway(targetPort: number, resumeMs = 0): Pr
     socket.write('S')
     const client = track(new TLSSocket(socket, { isServer: true, secureContext }))
     await once(client, 'secure')
-    if (client.servername !== 'localhost') throw new Error('unknown server name')
+    if (requiresName && client.servername !== 'localhost') throw new Error('unknown server name')
     await delay(resumeMs, undefined, { ref: false })
     if (client.destroyed) return
     const server = track(connect({ port: targetPort, host: HOST, noDelay: true }))

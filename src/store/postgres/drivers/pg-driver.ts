@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto'
 import { isIPv6 } from 'node:net'
 import { StoreFailure } from '../../store.js'
-import { setTlsIdentity } from '../../tls-identity.js'
+import { findLoopbackIdentity, setTlsIdentity } from '../../tls-identity.js'
 import { toLoginFailure } from '../failures.js'
 import { CONNECT_TIMEOUT_MS, type ConnectAttempt, withConnectTimeout } from './connect-timeout.js'
 import {
@@ -65,13 +65,18 @@ export function isPgPool(client: unknown): client is PgPool {
  */
 export function createPgDriver(getPool: () => PgPool, source: 'client' | 'url' = 'client'): PostgresDriver {
   const defaultTimeoutMs = source === 'url' ? CONNECT_TIMEOUT_MS : POOL_TIMEOUT_MS
-  const attempt = async (withHooks: boolean, ...[events, signal]: Parameters<ConnectAttempt>): ReturnType<ConnectAttempt> => {
+  const attempt = async (
+    withHooks: boolean,
+    tlsName: string | undefined,
+    ...args: Parameters<ConnectAttempt>
+  ): ReturnType<ConnectAttempt> => {
+    const [events, signal] = args
     const pool = getPool()
     const client = createClient(pool, driver.address)
     if (client.host !== undefined) driver.address = `${isIPv6(client.host) ? `[${client.host}]` : client.host}:${client.port}`
     driver.database = client.database
     // For older versions of `pg`. A pool has no option that asks for this check, so it accepts what the application's connections do.
-    if (source === 'url') setTlsIdentity(client.connection?.stream, client.host)
+    if (source === 'url') setTlsIdentity(client.connection?.stream, client.host, tlsName)
     client.on('error', events.onClosed)
     client.on('end', () => events.onClosed(new Error('the connection was closed')))
     client.on('notification', ({ channel, payload = '' }: { channel: string; payload?: string }) => events.onNotification(channel, payload))
@@ -82,7 +87,14 @@ export function createPgDriver(getPool: () => PgPool, source: 'client' | 'url' =
       client.connection?.stream?.destroy()
     })
     const isBroken = watchStream(client)
-    await logIn(client, driver.address, isBroken)
+    try {
+      await logIn(client, driver.address, isBroken)
+    } catch (error) {
+      const name = source === 'url' && tlsName === undefined ? findLoopbackIdentity(error, client.host) : undefined
+      if (name === undefined || signal.aborted) throw error
+      client.connection?.stream?.destroy()
+      return attempt(withHooks, name, ...args)
+    }
     if (withHooks) await runHooks(pool, client, driver.address, isBroken)
     const { rows } = await client.query({ text: BACKEND_PID_SQL, values: [] })
     client.connection?.stream?.unref?.()
@@ -90,7 +102,7 @@ export function createPgDriver(getPool: () => PgPool, source: 'client' | 'url' =
     return { isDirect, query: createQueryFunction(client, isDirect) }
   }
   const createConnect = (withHooks: boolean) =>
-    withConnectTimeout(attempt.bind(undefined, withHooks), () => getTimeoutMs(getPool().options) || defaultTimeoutMs)
+    withConnectTimeout(attempt.bind(undefined, withHooks, undefined), () => getTimeoutMs(getPool().options) || defaultTimeoutMs)
   const driver = {
     // Known once `pg` has resolved them from the options, the URL and the environment.
     address: 'the configured address',

@@ -46,20 +46,24 @@ describe('over TLS', () => {
   })
 
   test.each(['pg', 'pg-8.11'])(
-    '%s does not accept a certificate for localhost in place of an IP address',
+    '%s does not accept a certificate for localhost in place of another IP address',
     { timeout: 120_000 },
     async (name) => {
       const modules = await installPinned(fileURLToPath(new URL('../../../support/databases', import.meta.url)))
       const { Pool } = createRequire(import.meta.url)(join(modules, name))
       const url = new URL(`${(await postgres.createDatabase()).url()}?sslmode=verify-full&${CA}`)
-      const gateway = await startPostgresGateway(Number(url.port))
+      const gateway = await startPostgresGateway(Number(url.port), 0, false)
       onTestFinished(gateway.close)
       url.port = `${gateway.port}`
-      const connecting = createDriverForUrl(url.href, 'url', new Pool()).connect(
-        { onClosed() {}, onNotification() {} },
-        new AbortController().signal,
-      )
-      await expect(connecting).rejects.toThrow(/IP: 127.0.0.1 is not in/)
+      const connect = (host: string) =>
+        createDriverForUrl(url.href.replace(HOST, host), 'url', new Pool()).connect(
+          { onClosed() {}, onNotification() {} },
+          new AbortController().signal,
+        )
+      // On Linux, this address leads to the same server.
+      await expect(connect('0.0.0.0')).rejects.toThrow(/IP: 0.0.0.0 is not in/)
+      // Later versions check the address themselves, also for the application.
+      if (name === 'pg-8.11') (await connect(HOST)).close()
     },
   )
 
