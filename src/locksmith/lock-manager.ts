@@ -197,13 +197,13 @@ export class LockManager implements ClaimRunner {
   }
 
   restore(source: string | OwnedLock): Promise<HeldLock> {
+    this.services.assertSameRequest?.()
     const parts = typeof source === 'object' && source !== null ? checkOwnedLock(source) : parseSerializedLocks(source)
     const hasOwner = [parts].flat()[0]?.owner !== undefined
     return this.starter.run({ waitMs: 0 }, () => this.restoreLock(parts), hasOwner ? detachLock : returnLock)
   }
 
   private async restoreLock(source: SerializedLock[] | OwnedLock): Promise<HeldLock> {
-    this.services.assertSameRequest?.()
     const { services, defaultInfo: info, subscription } = this
     const grants = await restoreGrants(source, { ...services, info, subscription, isClosed: () => this.isClosed })
     if (this.isClosed) throw new LockClosedError('Failed to restore the lock: the locksmith was closed')

@@ -1,5 +1,6 @@
 /** A rate limiter, built on semaphores. A call takes its concurrency slot first, so that calls with quota do not bunch up behind it. */
 
+import { readOption } from '../checks.js'
 import {
   type AcquireOptions,
   type HeldLock,
@@ -67,7 +68,7 @@ interface Call<T> {
  * @example const model = createRateLimiter(locksmith, 'model', { windowMs: 60_000, maxCalls: 500, maxWeight: 200_000 })
  */
 export function createRateLimiter(locksmith: Locksmith, name: string, options: RateLimiterOptions): RateLimiter {
-  if (typeof locksmith?.semaphore !== 'function')
+  if (readOption('locksmith', typeof locksmith, () => typeof locksmith?.semaphore !== 'function'))
     throw new LockOptionError('locksmith', typeof locksmith, 'must come from createLocksmith()')
   if (typeof name !== 'string') throw new LockOptionError('name', name, 'must be a string')
   const limiter = new Limiter(locksmith, name, checkLimiterOptions(locksmith, options))

@@ -31,7 +31,8 @@ test.each(['real', 'fake'])('a lock that was left held under %s timers is not re
 test('an abandoned waiter times out once real timers are back, so that the process can exit', async () => {
   vi.useFakeTimers()
   const locksmith = createLocksmith({ store: new TestStore() })
-  await locksmith.acquire('report')
+  // The real clock is ahead of the fake one by the uptime of this process, which must not end the lease.
+  await locksmith.acquire('report', { ttlMs: 86_400_000 })
   const waiting = getRejection(locksmith.acquire('report', { waitMs: 50 }))
   await vi.advanceTimersByTimeAsync(1)
   startNextTest()

@@ -9,6 +9,7 @@ import * as lockfile from '../../src/lockfile/index.js'
 import * as memory from '../../src/memory.js'
 import * as nestjs from '../../src/nestjs/index.js'
 import * as opentelemetry from '../../src/opentelemetry/index.js'
+import * as rateLimit from '../../src/rate-limit/index.js'
 import * as store from '../../src/store/index.js'
 import * as clients from '../../src/store/redis/clients/index.js'
 import * as testing from '../../src/testing/index.js'
@@ -95,6 +96,7 @@ const clientStub = { command: () => {}, keepProcessAlive: () => {} }
 /** A stub that passes validation as a locksmith. Its methods are never called. */
 const backendStub = Object.fromEntries(['read', 'write', 'reserve', 'scan', 'close'].map((name) => [name, async () => {}]))
 const locksmithStub = { query: () => {}, forceRelease: () => {} }
+const memoryLocksmith = createLocksmith({ store: new memory.MemoryStore() })
 
 /** How to call an export, and with which arguments. Undefined for exports that are not fuzzed, such as constants and error classes. */
 type Entry = { readonly args: readonly fc.Arbitrary<unknown>[]; readonly call: (...args: never[]) => unknown } | undefined
@@ -183,6 +185,25 @@ const EXPORTS: Record<string, Record<string, Entry>> = {
     StoreFailure: undefined,
     SPARE_TOKENS: undefined,
   },
+  'halocksmith/rate-limit': {
+    createRateLimiter: {
+      args: [
+        fc.oneof(anyValue, fc.constant(memoryLocksmith), fc.constant(memoryLocksmith)),
+        fc.oneof(anyString, fc.constant('api')),
+        fc.oneof(
+          anyValue,
+          anyOptions({
+            windowMs: anyNaturalNumber,
+            maxCalls: anyNaturalNumber,
+            maxWeight: anyNaturalNumber,
+            concurrency: anyNaturalNumber,
+          }),
+          fc.constant({ maxCalls: 5, windowMs: 1_000 }),
+        ),
+      ],
+      call: (locksmith, name, options) => void rateLimit.createRateLimiter(locksmith, name, options),
+    },
+  },
   'halocksmith/store': {
     createRecordStore: {
       args: [fc.oneof(anyValue, fc.constant(backendStub))],
@@ -209,6 +230,7 @@ const SOURCES: Record<string, object> = {
   'halocksmith/memory': memory,
   'halocksmith/nestjs': nestjs,
   'halocksmith/opentelemetry': opentelemetry,
+  'halocksmith/rate-limit': rateLimit,
   'halocksmith/store': store,
   'halocksmith/testing': testing,
 }

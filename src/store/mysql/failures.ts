@@ -5,9 +5,9 @@ import { StoreFailure } from '../store.js'
 
 export const NO_SUCH_TABLE = '1146'
 export const READ_ONLY = '1290'
-export const LOCK_WAIT_TIMEOUT = '1205'
+export const ER_LOCK_WAIT_TIMEOUT = '1205'
 /** Also a deadlock, a failed certification (Galera or Group Replication), `NOWAIT` and a snapshot conflict. The statement had no effect. */
-const CONFLICTS = [LOCK_WAIT_TIMEOUT, '1213', '3101', '3572', '1020']
+const CONFLICTS = [ER_LOCK_WAIT_TIMEOUT, '1213', '3101', '3572', '1020']
 
 interface MysqlErrorClass extends ErrorClass {
   readonly needsSetup?: true

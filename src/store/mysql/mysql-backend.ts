@@ -12,7 +12,7 @@ import type {
 import { openRecordStore } from '../engine/records/record-engine.js'
 import type { LockStore, StoreFailure } from '../store.js'
 import { MysqlConnection, type MysqlRow } from './connection.js'
-import { isConflict, LOCK_WAIT_TIMEOUT } from './failures.js'
+import { ER_LOCK_WAIT_TIMEOUT, isConflict } from './failures.js'
 import { GuardRows } from './guard-rows.js'
 import { LockTable, selectByName, toLiteral, toNameCondition } from './lock-table.js'
 import type { MysqlSettings } from './options.js'
@@ -118,7 +118,7 @@ export class MysqlBackend implements BuiltInBackend {
 
 /** A read does not show a lock on the gap where a row belongs, so the timeout of the insert has to report that outage. */
 function isLostRace(error: unknown): boolean {
-  return isConflict(error) && (error as StoreFailure).replyCode !== LOCK_WAIT_TIMEOUT
+  return isConflict(error) && (error as StoreFailure).replyCode !== ER_LOCK_WAIT_TIMEOUT
 }
 
 function toRecord([name, version, value, reservedUntil]: MysqlRow): StoredRecord {

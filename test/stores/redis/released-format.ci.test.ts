@@ -38,7 +38,8 @@ const getCurrentLocks = memoize(async () => {
 const getCurrentV2Locks = memoize(async () => recordV2Locks(halocksmith, await connectServer()))
 
 describe.each(RELEASES)('compared with $commit, the scripts', ({ operations }) => {
-  const effects = (steps: readonly Step[]) => steps.map(({ reply, messages, keys }) => ({ reply, messages, keys: roundTtls(keys) }))
+  const effects = (steps: readonly Step[]) =>
+    steps.map((step) => ({ reply: withoutRenewedToken(step), messages: step.messages, keys: roundTtls(step.keys) }))
   const scenarios = Object.entries(operations).map(
     ([key, steps]) => [SCENARIOS[key]?.title ?? key, SCENARIOS[key] as Scenario, steps] as const,
   )
@@ -111,6 +112,11 @@ describe.each(RELEASES)('compared with $commit, a locksmith', ({ programs, v2, v
     expect(signature).toBe(sha1(payload + session))
   })
 })
+
+/** Since 3.3.0, a renewal also returns the token. A reply goes only to the process that sent the script. */
+function withoutRenewedToken({ operation, reply }: Step): unknown {
+  return /^(\d+ )?R /.test(operation) ? String(reply).replace(/ \d{16}$/, '') : reply
+}
 
 /** Rounds key TTLs. Some grants keep the TTL that the previous grant set, which is an hour give or take a few seconds. */
 function roundTtls(keys: Step['keys']): Step['keys'] {

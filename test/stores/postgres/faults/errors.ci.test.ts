@@ -105,11 +105,12 @@ describe('a statement that is lost with its connection', () => {
 })
 
 test('a process does not exit while it waits to retry a conflicting update', async () => {
-  const { database } = await connectThroughProxy()
+  const { database, locksmith } = await connectThroughProxy()
+  await locksmith.using('new', () => {})
   // A skipped write looks like a conflict. After 20 of them, the delays are longer than a finished statement keeps the process alive.
   await database.query(`CREATE SEQUENCE attempts;
     CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN CASE WHEN nextval('attempts') > 20 THEN NEW END; END $$;
-    CREATE TRIGGER skip BEFORE INSERT ON locks FOR EACH ROW EXECUTE FUNCTION skip()`)
+    CREATE TRIGGER skip BEFORE UPDATE ON locks FOR EACH ROW EXECUTE FUNCTION skip()`)
   const script = `const locksmith = require('halocksmith').createLocksmith(${JSON.stringify({ url: database.url(), ...OPTIONS })})
     locksmith.tryAcquire('new').then((lock) => console.log(lock.state))`
   expect((await promisify(execFile)(process.execPath, ['-e', script])).stdout).toBe('held\n')
