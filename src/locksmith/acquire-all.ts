@@ -16,7 +16,7 @@ import { MIN_CONFIRMATION_MS, waitForConfirmation } from './confirmation.js'
 import { getLockParts, isReleasedOrLost } from './section/lock-context.js'
 
 const getRetryDelayMs = backoff({ baseMs: 25, maxMs: 500, jitter: [0.5, 1] })
-/** Releases that take longer continue in the background. */
+/** Releases that take longer continue in the background, so a pause does not extend this time. */
 const ROLLBACK_WAIT_MS = 1_000
 
 /** The lock on a single name. */
@@ -63,7 +63,8 @@ export async function acquireAll(
   const nextWaitMs = () => Math.max(Math.min(1, waitMs), remainingMs())
   const parts: LockPart[] = []
   const deferred: string[] = []
-  const rollBack = () => waitAtMost(ROLLBACK_WAIT_MS, clock, Promise.allSettled(parts.map((part) => part.releaseUnused())))
+  const releaseAll = () => Promise.allSettled(parts.map((part) => part.releaseUnused()))
+  const rollBack = () => waitAtMost(ROLLBACK_WAIT_MS, clock, releaseAll(), 0)
   try {
     for (const name of acquisitionOrder(names)) {
       const part = await steps.acquireOne(name, nextWaitMs(), parts)

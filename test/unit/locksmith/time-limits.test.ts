@@ -53,6 +53,18 @@ describe.each([
   })
 })
 
+test('an aborted request for two names does not wait again for its rollback after a pause', async () => {
+  const controller = new AbortController()
+  const acquiring = lockManager.acquire(['a', 'b'], EXCLUSIVE, { signal: controller.signal })
+  await flushPromises()
+  await store.take('acquire').reply(grantedReply())
+  controller.abort('enough')
+  expect(await getOutcomeAfter(900, acquiring)).toBe('pending')
+  // The time passes, and no timer fires.
+  Object.assign(clock, { nowMs: clock.now() + 3_000 })
+  expect(await getOutcomeAfter(1, acquiring)).toBe('enough')
+})
+
 test('a single attempt ends after two seconds without any reply, and its late grant is released', async () => {
   const acquiring = lockManager.acquire('a', EXCLUSIVE, {}, true)
   await clock.advance(1_500)
