@@ -26,7 +26,7 @@ export interface RateLimiter {
    * @throws LockTimeoutError if `fn` could not start within `waitMs`
    * @throws LockOptionError if an option is invalid, or `weight` exceeds `maxWeight`
    * @throws the error of `fn`, or any error of `Locksmith.acquire()`
-   * @example const answer = await model.using({ weight: 1_200 }, () => ask(question))
+   * @example const rates = await limiter.using(() => fetchRates())
    */
   using<T>(this: void, fn: () => T | Promise<T>): Promise<T>
   /** Waits until the limits allow a call with these options, runs `fn`, and resolves to its result. */
@@ -65,7 +65,7 @@ interface Call<T> {
  *
  * @param name its locks are named `<name>:calls`, `<name>:weight`, `<name>:concurrency` and `<name>:queue`
  * @throws LockOptionError if an argument is invalid, or the store cannot hold `maxCalls`
- * @example const model = createRateLimiter(locksmith, 'model', { windowMs: 60_000, maxCalls: 500, maxWeight: 200_000 })
+ * @example const limiter = createRateLimiter(locksmith, 'model', { windowMs: 60_000, maxCalls: 500, maxWeight: 200_000 })
  */
 export function createRateLimiter(locksmith: Locksmith, name: string, options: RateLimiterOptions): RateLimiter {
   if (readOption('locksmith', typeof locksmith, () => typeof locksmith?.semaphore !== 'function'))

@@ -70,11 +70,17 @@ describe('with the SQLite store', () => {
   })
 
   test("each one-liner in the README's table runs the job", async () => {
-    const rows = readFileSync(`${root}/README.md`, 'utf8').matchAll(/^\| .* \| `(locksmith\.[^`]+)`/gm)
+    const rows = readFileSync(`${root}/README.md`, 'utf8').matchAll(
+      /^\| .* \| `((?:locksmith\.|createRateLimiter)[^`]+)`(?:, then `(.+)`)?/gm,
+    )
     // Replace the placeholder callback with a real job.
-    const calls = Array.from(rows, ([, call = '']) => call.replace(/(?:async )?\((?:lock)?\) => .*$/, 'job)'))
+    const calls = Array.from(rows, ([, call = '', next]) =>
+      next ? `${call}; await ${next}.then(job)` : call.replace(/(?:async )?\((?:lock)?\) => .*$/, 'job)'),
+    )
     expect(calls.length).toBeGreaterThan(5)
     const program = `import { createLocksmith } from 'halocksmith'
+      import { createRateLimiter } from 'halocksmith/rate-limit'
+      const runId = 'run-42'
       const locksmith = createLocksmith({ url: ${JSON.stringify(`file:${createTempDir()}`)} })
       const job = () => console.log('done')
       ${calls.map((call) => `await ${call}`).join('\n')}

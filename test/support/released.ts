@@ -43,6 +43,8 @@ export const WITH_PLAIN_RESULTS = [SECOND]
 export const ON_ALL_STORES = [THIRD_RELEASE, FOURTH, FIFTH, SIXTH]
 /** The versions that have the formats that 3.1.0 added. */
 export const SINCE_3_1 = [FIFTH, SIXTH]
+/** The versions that exchange a document with their backend as a state and a queue, as the current one does. */
+export const WITH_SPLIT_DOCUMENTS = [SIXTH]
 
 const unpacked = new Map<string, string>()
 

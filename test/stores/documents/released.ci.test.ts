@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path'
 import { describe } from 'vitest'
 import { DocumentStore } from '../../../src/store/engine/documents/document-store.js'
 import type { LockStore } from '../../../src/store/store.js'
-import { ON_ALL_STORES, THIRD_RELEASE, unpackRelease } from '../../support/released.js'
+import { ON_ALL_STORES, THIRD_RELEASE, unpackRelease, WITH_SPLIT_DOCUMENTS } from '../../support/released.js'
 import { documentSuite } from '../../support/store/document-suite.js'
 import { addReleasedMembers, openReleasedStore, type ReleasedDocumentStoreClass } from '../../support/store/released-document-store.js'
 import { testCases } from '../../support/store/store-cases.js'
@@ -42,12 +42,13 @@ describe.each(ON_ALL_STORES)('$commit alternating with the current version', (re
     release === THIRD_RELEASE ? 'store/documents/document-store.js' : 'chunks/documents.js',
   )
   const { DocumentStore: Older } = createRequire(import.meta.url)(module) as { DocumentStore: ReleasedDocumentStoreClass }
+  const adapt: typeof addReleasedMembers = WITH_SPLIT_DOCUMENTS.includes(release) ? (backend) => backend : addReleasedMembers
 
   const cases = documentSuite((open, clock, times) =>
     alternate(
       release === THIRD_RELEASE
         ? openReleasedStore(Older, open, clock, times)
-        : new (Older as unknown as typeof DocumentStore)((onExit) => addReleasedMembers(open(onExit)), clock, times),
+        : new (Older as unknown as typeof DocumentStore)((onExit) => adapt(open(onExit)), clock, times),
       new DocumentStore(open, clock, times),
     ),
   )

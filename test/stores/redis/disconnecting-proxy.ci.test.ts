@@ -31,8 +31,8 @@ test('locks work behind the proxy, with one name per script call and polling wai
   // The proxy may shard names over several servers, and it routes a call by its first key.
   expect(new Set(keyCounts)).toEqual(new Set([1]))
   expect((await getRejection(a.query())).message).toContain("unknown command 'SCAN'")
-  // Each locksmith tries HELLO twice before it assumes a proxy.
-  expect(unsupported).toEqual(['HELLO', 'HELLO', 'HELLO', 'HELLO'])
+  // After its first HELLO, each locksmith makes four tests before it assumes a proxy.
+  expect(unsupported).toEqual(Array(10).fill('HELLO'))
 })
 
 test('does not mistake a server that closed the connection during startup for a proxy', async () => {
