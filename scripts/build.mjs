@@ -1,5 +1,6 @@
 // @ts-check
-// Builds dist/: generates the Lua and dashboard page modules, then emits types (tsc), CommonJS code (rolldown) and the ES module facades.
+// Builds dist/: generates the Lua, dashboard page and version modules, then emits types (tsc), CommonJS code (rolldown) and the ES module
+// facades.
 //
 //   node scripts/build.mjs [--quiet]
 //
@@ -17,6 +18,7 @@ import { fileURLToPath } from 'node:url'
 import { writeFacades } from './facades.mjs'
 import { writeScripts } from './generate-lua.mjs'
 import { writePage } from './generate-page.mjs'
+import { writeIfChanged } from './write-if-changed.mjs'
 
 /** Build inputs other than src/. package.json covers the versions of the tools. */
 const CONFIG_FILES = ['package.json', 'tsconfig.json', 'scripts/build.mjs', 'scripts/bundle.mjs', 'scripts/facades.mjs']
@@ -29,6 +31,7 @@ const startedMs = performance.now()
 
 writeScripts(join(root, 'src/store/redis'))
 writePage(join(root, 'src/dashboard'))
+writeVersion()
 
 const digest = hashInputs()
 const main = join(dist, 'main.cjs')
@@ -39,6 +42,11 @@ if (existsSync(main) && existsSync(digestFile) && readFileSync(digestFile, 'utf8
 } else {
   await build()
   log(`built dist/ in ${((performance.now() - startedMs) / 1000).toFixed(1)} s`)
+}
+
+function writeVersion() {
+  const { version } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+  writeIfChanged(join(root, 'src/version.generated.ts'), `export const VERSION: string = '${version}'\n`)
 }
 
 async function build() {

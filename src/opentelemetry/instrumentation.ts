@@ -1,7 +1,8 @@
 /** The two ways to enable metrics and spans: a function, and a class for OpenTelemetry's list of instrumentations. */
 
 import type { MeterProvider, TracerProvider } from '@opentelemetry/api'
-import { INSTRUMENTATION_SCOPE, registerTelemetry, type TelemetryRegistration, VERSION } from './lock-telemetry.js'
+import { VERSION } from '../version.generated.js'
+import { INSTRUMENTATION_SCOPE, registerTelemetry, type TelemetryRegistration } from './lock-telemetry.js'
 import { checkOptions, type InstrumentLocksOptions } from './options.js'
 import { isGlobalProvider } from './providers.js'
 

@@ -4,6 +4,7 @@
  */
 
 import { type LockEventName, onLockEvent } from '../index.js'
+import { VERSION } from '../version.generated.js'
 import { createHoldRecorder, createWaitRecorder, type HoldRecorder, type WaitRecorder } from './metrics.js'
 import type { InstrumentLocksOptions } from './options.js'
 import { getMeterProvider, getTracerProvider, ProviderRegistry } from './providers.js'
@@ -11,8 +12,6 @@ import type { TelemetryRecorder } from './recorder.js'
 import { createSpanRecorder } from './spans.js'
 
 export const INSTRUMENTATION_SCOPE = 'halocksmith'
-/** The version in package.json; a test compares them. */
-export const VERSION = '3.2.0'
 
 /** All events that a {@link TelemetryRecorder} can handle. */
 const EVENTS: readonly LockEventName[] = [

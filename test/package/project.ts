@@ -19,6 +19,7 @@ const SOURCES = [
   source('../support/databases', installPinned),
   source('../support/databases/prisma', installPrisma),
   source('lockfile-users', installPinned),
+  source('package-managers', installPinned),
   source('orms', installPinned),
   source('record-libraries', installPinned),
 ]

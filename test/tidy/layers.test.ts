@@ -43,6 +43,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['errors.ts'],
   // `lockfile/` stands alone, and imports nothing.
   ['util/', 'version.ts', 'lockfile/'],
+  ['version.generated.ts'],
 ]
 
 /** The outer ring: integrations that use only the public API, like any application. */
@@ -50,7 +51,7 @@ const OUTER_RING = ['dashboard/', 'fence/', 'nestjs/', 'opentelemetry/', 'rate-l
 /** The only import of the outer ring: the CLI serves the dashboard. */
 const CLI_EXCEPTIONS = ['dashboard/index.ts']
 const PUBLIC_API = ['index.ts', 'memory.ts', 'store/index.ts', 'store/redis/clients/index.ts']
-/** Internals that the outer ring may also import: timers, yielding, validation and labels (for consistent messages), and aliases. */
+/** Internals that the outer ring may also import: timers, yielding, validation and labels (for consistent messages), the version, and aliases. */
 const SHARED_INTERNALS = [
   'util/time/native-timers.ts',
   'util/time/clock.ts',
@@ -60,6 +61,7 @@ const SHARED_INTERNALS = [
   'util/async/yielding.ts',
   'util/labels.ts',
   'checks.ts',
+  'version.generated.ts',
   'store/deprecated-names.ts',
 ]
 
