@@ -47,6 +47,7 @@ const WORKLOADS = [
   'lockfile',
   'round-trips',
   'dashboard',
+  'bundle',
 ]
 const USAGE = `node bench/main.mjs [--only <workload>,…] [--store <store>,…] [--tiny] [--no-fsync] [--profile <dir>]
 workloads: ${WORKLOADS.join(', ')}

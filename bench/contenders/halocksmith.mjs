@@ -25,6 +25,11 @@ export async function connectWithoutHandoff(url) {
   return createLocker(createLocksmith({ url, handOverLimit: 0 }))
 }
 
+/** Trades throughput for a shorter longest wait. @param {string} url */
+export async function connectWithShortHandoff(url) {
+  return createLocker(createLocksmith({ url, handOverMs: 5 }))
+}
+
 /**
  * @param {Locksmith} locksmith
  * @param {() => void} [disconnect] closes the external client

@@ -1,5 +1,6 @@
 // @ts-check
 /** Many processes contend for one lock, and each holds it briefly. */
+import { getHalocksmith, withEmptyStore } from '../contenders/index.mjs'
 import { compareUnderContention } from '../harness/contention-rounds.mjs'
 
 export { createWorker } from '../harness/contention-rounds.mjs'
@@ -11,5 +12,7 @@ const PARAMS = {
 
 /** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
-  return [await compareUnderContention(bench, { ...PARAMS[bench.scale], workMs: 1 })]
+  const short = await withEmptyStore(bench, getHalocksmith(bench))
+  const contenders = [...bench.contenders, { ...short, title: 'halocksmith, `handOverMs: 5`', factory: 'connectWithShortHandoff' }]
+  return [await compareUnderContention({ ...bench, contenders }, { ...PARAMS[bench.scale], workMs: 1 })]
 }

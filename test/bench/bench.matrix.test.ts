@@ -13,8 +13,8 @@ const root = new URL('../../', import.meta.url)
 const WORKLOADS = readdirSync(new URL('bench/workloads', root)).map((file) => file.replace('.mjs', ''))
 const NOT_APPLICABLE: Record<string, string[]> = {
   sqlite: ['network', 'occasional', 'polling', 'guarded', 'round-trips', 'statements'],
-  postgres: ['polling', 'lockfile', 'crowd', 'first-lock'],
-  redis: ['polling', 'guarded', 'lockfile', 'crowd', 'first-lock', 'round-trips', 'statements'],
+  postgres: ['polling', 'lockfile', 'crowd', 'first-lock', 'bundle'],
+  redis: ['polling', 'guarded', 'lockfile', 'crowd', 'first-lock', 'bundle', 'round-trips', 'statements'],
 }
 const bench = (...args: string[]) =>
   promisify(execFile)(process.execPath, ['bench/main.mjs', ...args], { cwd: fileURLToPath(root), timeout: 280_000 })
