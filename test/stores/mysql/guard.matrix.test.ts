@@ -129,10 +129,10 @@ describe.each([
         keys.slice(1).map((key) => ({ key, version: 1, expectedVersion: 0, value: '', heldUntilMs: 0, expiresAtMs: FOREVER_MS })),
       )
       const times = { nowMs: 10, untilMs: 20, horizonMs: 30, rankMs: 5, yieldsBeforeMs: 1 }
-      const reserved = await Promise.all(
-        ['many 2', ...keys].map((key, i) => backend.reserve(key, { ...times, owner: i + 1, version: i + 2 })),
-      )
-      expect(reserved).toEqual([true, ...keys.map((_, i) => i !== 0 && i !== 2)])
+      expect(await backend.reserve('many 2', { ...times, owner: 1, version: 2 })).toBe(true)
+      expect(await backend.reserveAll(keys.map((key, i) => ({ ...times, key, owner: i + 2, version: i + 3 })))).toBe(keys.length - 2)
+      const versions = new Map((await backend.read(keys)).records.map(({ key, version }) => [key, version]))
+      expect(keys.map((key) => versions.get(key))).toEqual(keys.map((_, i) => (i === 0 ? undefined : i === 2 ? 2 : i + 3)))
       expect(proxy.roundTripCount).toBeLessThan(20)
     })
   })

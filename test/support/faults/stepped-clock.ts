@@ -51,8 +51,8 @@ interface CommandSender {
 /**
  * Simulates, for one lock, that the server's clock steps back by `byMs` (forward if negative).
  *
- * @param usesClientClocks whether tokens and tickets come from the clients' clocks, as in a quorum; if so, they are not shifted
+ * @param keepsTokens does not shift tokens and tickets. In a quorum, they come from the clients' clocks
  */
-export async function stepClockBack(server: CommandSender, stateKey: string, byMs: number, usesClientClocks = false): Promise<void> {
-  await server.command('EVAL', SHIFT_SCRIPT, 1, stateKey, byMs, usesClientClocks ? 0 : byMs * 1_000)
+export async function stepClockBack(server: CommandSender, stateKey: string, byMs: number, keepsTokens = false): Promise<void> {
+  await server.command('EVAL', SHIFT_SCRIPT, 1, stateKey, byMs, keepsTokens ? 0 : byMs * 1_000)
 }

@@ -15,6 +15,16 @@ const TTL_MS = 2_500
 const stepBack = ({ redis, keys, name }: FaultFixture, byMs = HOUR_MS) => stepClockBack(redis, keys.stateKey(name), byMs)
 const stepForward = (fixture: FaultFixture) => stepBack(fixture, -HOUR_MS)
 
+/**
+ * A step for locks that are renewed afterward, whose holders would take a shifted token for another grant. Call it before acquiring them: it
+ * shifts the tokens at once, and returns a function that shifts the times.
+ */
+async function prepareStepBack(fixture: FaultFixture, byMs: number): Promise<() => Promise<void>> {
+  await (await fixture.createLocksmith()).using(fixture.name, () => {})
+  await stepBack(fixture, byMs)
+  return () => stepClockBack(fixture.redis, fixture.keys.stateKey(fixture.name), byMs, true)
+}
+
 /** Options for a lock that is never renewed or released, as if its process had crashed. */
 const abandoned = { ttlMs: TTL_MS, autoExtend: false }
 
@@ -67,18 +77,16 @@ for (const [label, acquireLocks] of Object.entries(HOLDERS)) {
   })
 }
 
-for (const [label, step] of Object.entries({
-  'back an hour': stepBack,
-  'back a second': (fixture: FaultFixture) => stepBack(fixture, 1_000),
-})) {
+for (const [label, byMs] of Object.entries({ 'back an hour': HOUR_MS, 'back a second': 1_000 })) {
   test.concurrent(`${label}: a renewed lock stays held, and its release grants the next waiter`, async (context) => {
     const fixture = await openFixture(context)
+    const step = await prepareStepBack(fixture, byMs)
     const locksmith = await fixture.createLocksmith({ ttlMs: 4_000 })
     const semaphore = locksmith.semaphore(fixture.name, 2)
     const locks = [await semaphore.acquire(), await semaphore.acquire()]
     const waiting = semaphore.acquire({ ttlMs: 30_000 })
     await fixture.events.waitFor('waiting')
-    await step(fixture)
+    await step()
     await fixture.proxy.onCommand(fixture.matchOperation('R'), 'pass').hit(4)
     for (const lock of locks) expect(lock.state).toBe('held')
     expect(await locks[0]?.release()).toEqual({ released: true })
@@ -120,10 +128,11 @@ for (const years of [10, 60]) {
   test.concurrent(`back ${years} years: held and awaited locks keep working, and tokens increase`, async (context) => {
     const fixture = await openFixture(context)
     const [locksmith, other] = [await fixture.createLocksmith(NO_HANDOFF), await fixture.createLocksmith()]
+    const step = await prepareStepBack(fixture, years * 365 * 24 * HOUR_MS)
     const lock = await locksmith.acquire(fixture.name)
     const waiting = other.acquire(fixture.name)
     await fixture.events.waitFor('waiting')
-    await stepBack(fixture, years * 365 * 24 * HOUR_MS)
+    await step()
     const lastToken = Number((await fixture.state()).token)
     await lock.extend()
     expect(await lock.release()).toEqual({ released: true })
