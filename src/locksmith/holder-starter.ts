@@ -45,11 +45,12 @@ export class HolderStarter {
     const deadlineMs = waitMs === Number.POSITIVE_INFINITY ? waitMs : clock.now() + waitMs
     return acquire(options).then((result) => {
       if (!isLock(result) || (canStart(result) && !this.delayedStarts.has(result.name))) return start(result)
-      const untilMs = lastUntilMs ?? Math.max(deadlineMs, clock.now() + MIN_CONFIRMATION_MS)
+      const grantedAtMs = clock.now()
+      const untilMs = lastUntilMs ?? Math.max(deadlineMs, grantedAtMs + MIN_CONFIRMATION_MS)
       const retry = () => {
         if (lastUntilMs !== undefined) throw createRenewalError(result)
         // A second request would restart the time limit of a single attempt.
-        if (waitMs === 0 && store?.lastError !== undefined) throw createStoreError(result.name, store.lastError)
+        if (waitMs === 0 && this.isUnresponsive(grantedAtMs)) throw createStoreError(result.name, store?.lastError)
         const remainingMs = Math.ceil(deadlineMs - clock.now())
         return this.run(
           { ...options, waitMs: waitMs === 0 ? 0 : Math.max(1, remainingMs) },
@@ -60,6 +61,13 @@ export class HolderStarter {
       }
       return this.startAfterRenewal(result, untilMs, options, () => start(result), retry)
     })
+  }
+
+  /** A renewal can time out before the store reports an error. */
+  private isUnresponsive(sinceMs: number): boolean {
+    const { clock, store } = this.context
+    const silentSinceMs = Math.max(sinceMs, store?.lastReplyAtMs ?? Number.POSITIVE_INFINITY)
+    return store?.lastError !== undefined || clock.now() - silentSinceMs >= MIN_CONFIRMATION_MS
   }
 
   private async startAfterRenewal<T>(

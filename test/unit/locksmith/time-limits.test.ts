@@ -75,13 +75,16 @@ test('a single attempt ends after two seconds without any reply, and its late gr
   expect(store.pending).toEqual(['release'])
 })
 
-test('a single attempt does not start over when the renewal of a late grant fails in an outage', async () => {
+test.each([
+  ['fails in an outage', unreachableFailure()],
+  ['times out', undefined],
+])('a single attempt does not start over when the renewal of a late grant %s', async (_, lastError) => {
   const acquiring = lockManager.acquire('a', EXCLUSIVE, {}, true)
   const outcome = acquiring.catch((error) => error.code)
   await flushPromises()
   await store.take('acquire').reply({ ...grantedReply(), validUntilMs: clock.now() + TTL_MS / 2 })
   await clock.advance(1_500)
-  Object.assign(store, { lastError: unreachableFailure() })
+  Object.assign(store, { lastError })
   await store.take('renew').fail(unreachableFailure())
   expect(await getOutcomeAfter(500, outcome)).toBe('LOCK_UNAVAILABLE')
   expect(store.pending).toEqual(['release'])
