@@ -25,6 +25,11 @@ const TIMER_LINGER_MS = 3_000
 /** A fault during a delay can cause further delays, without end. */
 const MAX_FAULTS = 60
 
+/** The generator's sequences for consecutive states are related, so a seed is mixed first. Nearby seeds can get the same state. */
+export function toDiceState(seed: number): number {
+  return new Dice(seed).next() * 2 ** 32
+}
+
 export class Simulation {
   readonly world: World
   readonly scenario: Scenario
@@ -34,8 +39,7 @@ export class Simulation {
   private faultCount = 0
 
   constructor(seed: number, isTraced = false) {
-    // The generator's sequences for consecutive states are related.
-    const dice = new Dice(new Dice(seed).next() * 2 ** 32)
+    const dice = new Dice(toDiceState(seed))
     this.world = new World(dice, isTraced)
     this.scenario = createScenario(dice)
     this.history = new History(this.scenario)
