@@ -113,8 +113,10 @@ export class PostgresDatabase extends Database {
         return [time, ...JSON.parse(parameters).flatMap(([name, lines]: string[]) => this.read(name as string, lines === 'all'))]
       case 'reserve':
         return [time, ...JSON.parse(parameters).flatMap((request: any) => this.reserve(link, request.name, !request.holdersOnly, request))]
-      case 'batch':
-        return this.writeBatch(link, JSON.parse(parameters[0]), Number(parameters[1]))
+      case 'batch': {
+        const writes = JSON.parse(parameters[0]).map((write: any) => (write.is_separate ? { ...write, queue: parameters[2] } : write))
+        return this.writeBatch(link, writes, Number(parameters[1]))
+      }
       case 'grant':
       case 'regrant':
       case 'update':
