@@ -45,12 +45,11 @@ export class HolderStarter {
     const deadlineMs = waitMs === Number.POSITIVE_INFINITY ? waitMs : clock.now() + waitMs
     return acquire(options).then((result) => {
       if (!isLock(result) || (canStart(result) && !this.delayedStarts.has(result.name))) return start(result)
-      const grantedAtMs = clock.now()
-      const untilMs = lastUntilMs ?? Math.max(deadlineMs, grantedAtMs + MIN_CONFIRMATION_MS)
+      const untilMs = lastUntilMs ?? Math.max(deadlineMs, clock.now() + MIN_CONFIRMATION_MS)
       const retry = () => {
         if (lastUntilMs !== undefined) throw createRenewalError(result)
         // A second request would restart the time limit of a single attempt.
-        if (waitMs === 0 && this.isUnresponsive(grantedAtMs)) throw createStoreError(result.name, store?.lastError)
+        if (waitMs === 0 && store?.lastError !== undefined) throw createStoreError(result.name, store.lastError)
         const remainingMs = Math.ceil(deadlineMs - clock.now())
         return this.run(
           { ...options, waitMs: waitMs === 0 ? 0 : Math.max(1, remainingMs) },
@@ -63,13 +62,6 @@ export class HolderStarter {
     })
   }
 
-  /** A renewal can time out before the store reports an error. */
-  private isUnresponsive(sinceMs: number): boolean {
-    const { clock, store } = this.context
-    const silentSinceMs = Math.max(sinceMs, store?.lastReplyAtMs ?? Number.POSITIVE_INFINITY)
-    return store?.lastError !== undefined || clock.now() - silentSinceMs >= MIN_CONFIRMATION_MS
-  }
-
   private async startAfterRenewal<T>(
     lock: Lock,
     untilMs: number,
@@ -78,7 +70,7 @@ export class HolderStarter {
     retry: () => Promise<T>,
   ): Promise<T> {
     const { context, delayedStarts } = this
-    const { clock } = context
+    const { clock, store } = context
     const predecessor = delayedStarts.get(lock.name)
     let markStarted = () => {}
     const started = new Promise<void>((resolve) => {
@@ -93,10 +85,15 @@ export class HolderStarter {
       do {
         if (++renewalCount > MAX_RENEWALS) throw createRenewalError(lock)
         const sentAtMs = clock.now()
-        const renewals = Promise.all(canStart(lock) ? [] : getNewParts(lock).map((part) => part.renewBeforeStart(extraMs)))
+        const parts = canStart(lock) ? [] : getNewParts(lock)
+        const renewals = Promise.all(parts.map((part) => part.renewBeforeStart(extraMs)))
         const succeeded = Promise.all([renewals, predecessor]).then(([results]) => results.every(Boolean))
         isHeld = (await waitForConfirmation(succeeded, lock.name, untilMs, options, context)) && !this.isClosed()
         extraMs = Math.ceil(clock.now() - sentAtMs)
+        // A request can time out just before the limit of a single attempt, which a further request would restart.
+        const hasTimedOut =
+          parts.length > 0 && extraMs >= MIN_CONFIRMATION_MS && (store?.lastReplyAtMs ?? Number.POSITIVE_INFINITY) <= sentAtMs
+        if (options.waitMs === 0 && hasTimedOut) throw createStoreError(lock.name, store?.lastError)
       } while (isHeld && !canStart(lock))
     } catch (error) {
       releaseUnused(lock)

@@ -75,6 +75,16 @@ test('a single attempt ends after two seconds without any reply, and its late gr
   expect(store.pending).toEqual(['release'])
 })
 
+test('a single attempt does not start over when the verification of a force-released holder times out', async () => {
+  await acquireLock()
+  const outcome = lockManager.acquire('a', EXCLUSIVE, {}, true).catch((error) => error.code)
+  await flushPromises()
+  await store.take('acquire').reply({ ...grantedReply(), fencingToken: FIRST_TOKEN + 5_000 })
+  await clock.advance(1_900)
+  await store.take('renew').fail(unreachableFailure())
+  expect(await getOutcomeAfter(100, outcome)).toBe('LOCK_UNAVAILABLE')
+})
+
 test.each([
   ['fails in an outage', unreachableFailure()],
   ['times out', undefined],
