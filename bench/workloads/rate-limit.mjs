@@ -48,10 +48,10 @@ export async function run(bench) {
     const share = (gapsMs.length * windowMs) / gapsMs.reduce((sum, gapMs) => sum + gapMs, 0)
     const most = Math.max(...startsMs.map((fromMs) => startsMs.filter((atMs) => atMs >= fromMs && atMs < fromMs + windowMs).length))
     if (index === 0 && most > maxCalls) throw new Error(`${most} calls started within ${windowMs} ms`)
-    rows.push([title, share, most, bench.store.name === 'sqlite' ? Number.NaN : requests / startsMs.length])
+    rows.push([title, bench.store.name === 'sqlite' ? Number.NaN : requests / startsMs.length, share, most])
   }
   const title = `${processes} saturated processes, with a limit of ${maxCalls} calls in ${windowMs} ms.`
-  return [{ title, columns: ['', 'share of the allowed rate', 'most calls in a window', 'requests/call'], rows }]
+  return [{ title, columns: ['', 'requests/call', 'share of the allowed rate', 'most calls in a window'], rows }]
 }
 
 /** @param {Setup} setup */
