@@ -7,7 +7,7 @@ import { bindOutsideContext, runOutsideContext } from '../../../util/async/conte
 import { LinkedList } from '../../../util/collections/linked-list.js'
 import { atExit } from '../../../util/process/at-exit.js'
 import { KeepAlive } from '../../../util/process/keep-alive.js'
-import type { Clock, Timer } from '../../../util/time/clock.js'
+import { type Clock, missedMs, type Timer } from '../../../util/time/clock.js'
 import { DRIFT } from '../../../util/time/lease-timing.js'
 import { nextTick } from '../../../util/time/native-timers.js'
 import { setReplyTimer } from '../../../util/time/reply-timer.js'
@@ -150,9 +150,11 @@ export class ScriptPipeline {
   /**
    * Converts a server time to a lower bound on the local clock. The reference is the last reply: when its request was sent, the server's
    * clock showed at most the time in that reply. Returns NaN before the first reply on this connection, and for an ambiguous time.
+   * So it does if the machine may have been paused since: a time during the pause would be mapped to one after it.
    */
   toLocalTimeLowerBound(serverMs: number): number {
-    return serverMs <= this.repeatedUntilMs ? Number.NaN : this.lastSentAtMs + (serverMs - this.lastServerNowMs)
+    const isAmbiguous = serverMs <= this.repeatedUntilMs || missedMs(this.clock, this.lastSentAtMs) > 0
+    return isAmbiguous ? Number.NaN : this.lastSentAtMs + (serverMs - this.lastServerNowMs)
   }
 
   /**

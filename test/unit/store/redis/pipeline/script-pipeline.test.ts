@@ -214,6 +214,21 @@ describe("the server's clock", () => {
     expect(pipeline.toLocalTimeLowerBound(55_000)).toBe(clock.now() + 4_000)
   })
 
+  test('does not date a notification if the machine may have been paused since the last round trip', async () => {
+    const completeRoundTrip = async (serverUs: number) => {
+      send()
+      await flushPromises()
+      await client.take('EVALSHA').reply(`${serverUs}\n1`)
+      await clock.advance(1)
+    }
+    await completeRoundTrip(50_000_000)
+    const pausedAtMs = clock.now()
+    Object.assign(clock, { missedMs: (sinceMs: number) => (sinceMs < pausedAtMs ? 6_000 : 0) })
+    expect(pipeline.toLocalTimeLowerBound(50_025)).toBeNaN()
+    await completeRoundTrip(56_001_000)
+    expect(pipeline.toLocalTimeLowerBound(50_025)).toBe(pausedAtMs - 5_976)
+  })
+
   test('is reset on disconnect, because another server may reply next', async () => {
     send()
     await flushPromises()
