@@ -82,7 +82,10 @@ export const SAFETY: Record<string, Invariant> = {
       const isUnanswered = lostAtMs >= Math.min(releasedAtMs + MIN_RATE * RELEASE_TIMEOUT_MS, request.caller.closedAtMs)
       // A repeated release finds no lock. After a jump of the clock, the package cannot rule out that it had expired.
       const isUncertain = lostAtMs > releasedAtMs && request.caller.process.clockJumpsMs.some((atMs) => atMs < lostAtMs)
-      if (earlyMs > 0 && !isUnanswered && !isUncertain && !mayBeRevoked(history, hold, lostAtMs))
+      // Another handle of the lock can see a partial release, and remove the remaining votes before that release reaches them.
+      const isOvertaken =
+        lostAtMs > releasedAtMs && history.scenario.store === 'quorum' && (hold.origin !== undefined || hold.isTransferred)
+      if (earlyMs > 0 && !isUnanswered && !isUncertain && !isOvertaken && !mayBeRevoked(history, hold, lostAtMs))
         yield [lostAtMs, `${request.label} was guaranteed ${formatMs(earlyMs)} more. ${lossReason}`]
     }
   },
