@@ -100,7 +100,7 @@ export const TIME_LIMITS: Record<string, Invariant> = {
     }
   },
 
-  *'warning of an outage'({ outages, requests, scenario }) {
+  *'warning of an outage'({ outages, serverFaults, requests, scenario }) {
     // On Redis, a request fails with the next attempt to connect.
     const limitMs = UNREACHABLE_WARNING_MS + (scenario.store === 'redis' || scenario.store === 'quorum' ? MAX_RECONNECT_DELAY_MS : 0)
     for (const request of requests) {
@@ -108,6 +108,8 @@ export const TIME_LIMITS: Record<string, Invariant> = {
       const dueMs = calledAtMs + limitMs + 4 * getRoundTripMs([caller])
       const isInOutage = outages.some(({ fromMs, untilMs }) => fromMs < calledAtMs && dueMs < untilMs)
       if (!isInOutage || getWaitEndMs(request) < dueMs || caller.process.disturbances.length > 0 || request.options.waitMs < NEVER) continue
+      // The limit does not include the round trips of a slow server.
+      if (getOverlapMs(serverFaults, calledAtMs, dueMs) > 0) continue
       if (!caller.warnings.some(({ code, atMs }) => code === 'UNREACHABLE' && atMs <= dueMs))
         yield [dueMs, `${label} waits without a warning`]
     }
