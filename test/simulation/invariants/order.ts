@@ -58,8 +58,13 @@ export const ORDER: Record<string, Invariant> = {
         (other) => other !== request && sharesName(other, request) && other.calledAtMs < settledAtMs && getEndMs(history, other) > fromMs,
       )
       const total = [share, ...others.map((other) => other.share)].reduce<number>((sum, one) => sum + (one === 'exclusive' ? 2 : one), 0)
+      // After the last reader has ended, new readers also wait for its guarded transaction.
+      const isGuarded = history.transactions.some(
+        ({ hold, calledAtMs: guardedFromMs, endMs }) => sharesName(hold.request, request) && guardedFromMs < settledAtMs && endMs > fromMs,
+      )
       if (
         (others.length === 0 || total <= 1) &&
+        !isGuarded &&
         isOrderly(history, fromMs, settledAtMs) &&
         !getCrashDelayMs(history, request, fromMs, settledAtMs)
       )
