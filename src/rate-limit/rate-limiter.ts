@@ -123,7 +123,7 @@ class Limiter {
 
   private async runInQuota<T>(call: Call<T>): Promise<RateLimitResult<T>> {
     const permits: Permit[] = []
-    const giveBack = () => waitAtMost(STEP_MS, systemClock, Promise.allSettled(permits.splice(0).map(([, lock]) => lock.release())))
+    const releasePermits = () => waitAtMost(STEP_MS, systemClock, Promise.allSettled(permits.splice(0).map(([, lock]) => lock.release())))
     const quotas = this.quotas.filter((quota) => quota.getPermits(call.weight) > 0)
     const waits = !call.isTry && call.getOptions().waitMs !== 0
     const turn = waits && quotas.length > 1 ? await this.queue.acquire(call.getOptions()) : undefined
@@ -131,7 +131,7 @@ class Limiter {
       for (let attempt = 0; ; attempt++) {
         for (const quota of quotas.slice(permits.length)) {
           const lock = await quota.take(call.weight, call.getOptions(), call.isTry)
-          if (lock === null) return await giveBack().then(() => this.refuse(call))
+          if (lock === null) return await releasePermits().then(() => this.refuse(call))
           permits.push([quota, lock])
         }
         call.signal?.throwIfAborted()
@@ -143,10 +143,10 @@ class Limiter {
         const extending = Promise.all(short.map(([quota, lock]) => quota.extend(lock, attempt))).catch(() => (hasFailed = true))
         await waitAtMost(STEP_MS, systemClock, extending)
         // A permit has expired, or the store has failed. The next attempt starts over.
-        if (hasFailed) await giveBack()
+        if (hasFailed) await releasePermits()
       }
     } catch (error) {
-      await giveBack()
+      await releasePermits()
       throw error
     } finally {
       // After the start of the callback, because a release can block. The turn decides only the order, so its loss does not matter.
