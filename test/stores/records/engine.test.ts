@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { createRecordStore, type RecordBackend, type RecordWrite, StoreFailure } from '../../../src/store/index.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../../support/locksmiths.js'
@@ -36,6 +37,27 @@ test('writes a record once to acquire and once to release, and batches the names
   backend.write.mockClear()
   await locksmith.using('single', () => {})
   expect(backend.write).toHaveBeenCalledTimes(2)
+})
+
+test('retries of many contended names do not pile up on the connection', async () => {
+  const { backend, locksmith } = open()
+  const names = Array.from({ length: 20 }, (_, i) => `${i}`)
+  await Promise.all(names.map((name) => locksmith.using(name, () => {})))
+  let [pendingCount, mostPending, lossCount] = [0, 0, 0]
+  backend.write.mockImplementation(async (writes) => {
+    mostPending = Math.max(mostPending, ++pendingCount)
+    await sleep(2)
+    pendingCount -= 1
+    return ++lossCount < 60 ? 0 : write(writes)
+  })
+  const running = []
+  for (const name of names) {
+    const writeCount = lossCount
+    running.push(locksmith.using(name, () => {}))
+    await until(() => lossCount > writeCount)
+  }
+  await Promise.all(running)
+  expect(mostPending).toBeLessThanOrEqual(2)
 })
 
 test('finds out which writes of a batch have matched', async () => {

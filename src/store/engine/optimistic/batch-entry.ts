@@ -1,4 +1,4 @@
-/** The update of one lock name in a batch, from its first round until it is settled. */
+/** The update of one lock name, from its first round until it is settled. */
 
 import { systemClock } from '../../../util/time/clock.js'
 import { StoreFailure } from '../../store.js'
@@ -24,6 +24,8 @@ export interface BatchEntry {
   /** The lock's queue is neither read nor written. */
   holdersOnly: boolean
   readonly guard: GuardDetector
+  /** An earlier round has not settled the job. */
+  isRetry?: true
   /** A write that was based on a known row has lost to another process. */
   hasLostWrite?: true
   /** How many consecutive inserts had no effect, although the row was missing before each of them. */
@@ -80,6 +82,7 @@ export function shouldReserve({ contender, lostInsertCount }: BatchEntry): boole
 export function recordRound(entry: BatchEntry, startedMs: number): void {
   const { contender, obstacle } = entry
   const nowMs = systemClock.now()
+  entry.isRetry = true
   entry.obstacle = undefined
   if (obstacle === 'clock') entry.hasRereadClock = true
   // Detecting a guard takes two rounds, which a reservation would not shorten.

@@ -74,6 +74,11 @@ export class Contender {
     return this.isOvertaking
   }
 
+  /** Whether a random delay precedes the next round. */
+  get backsOff(): boolean {
+    return this.losses > LOSSES_BEFORE_RESERVING && !this.isOvertaking
+  }
+
   /** Set once the update has to give up. */
   get failure(): ContentionFailure | undefined {
     if (this.losses < MAX_LOSSES) return undefined
@@ -118,7 +123,6 @@ export class Contender {
 
   /** The limit of the random delay before the next round. It grows, or hundreds of waiters would keep the backend busy with their attempts. */
   getMaxDelayMs(nowMs: number): number {
-    if (this.losses <= LOSSES_BEFORE_RESERVING || this.isOvertaking) return 0
     return this.isUrgent ? URGENT_DELAY_STEP_MS * this.losses : Math.min(nowMs - this.startedMs, MAX_RETRY_DELAY_MS)
   }
 }

@@ -56,11 +56,9 @@ export class RowUpdater {
     CACHE_BYTES,
     ({ document }) => ROW_OVERHEAD_BYTES + (document?.state.length ?? 0) + (document?.queue?.length ?? 0),
   )
-  private readonly batcher = new KeyedBatcher<UpdateJob>((jobs, keepOnly) => {
-    const entries = jobs.map(createEntry)
-    this.collect(entries)
-    return this.runBatch(entries, keepOnly)
-  })
+  private readonly batcher = new KeyedBatcher<UpdateJob | BatchEntry>((jobs) =>
+    this.runBatch(jobs.map((job) => ('job' in job ? job : createEntry(job)))),
+  )
   /** For each key whose update waits for its next round, a function that ends the wait. */
   private readonly pauses = new Map<string, () => void>()
   private closed = false
@@ -87,47 +85,50 @@ export class RowUpdater {
     for (const resume of this.pauses.values()) resume()
   }
 
-  private async runBatch(entries: readonly BatchEntry[], keepOnly?: (keys: readonly string[]) => void): Promise<void> {
-    let remaining = entries.filter(({ isSettled }) => !isSettled)
-    try {
-      for (let isFirst = true; remaining.length > 0; isFirst = false) {
-        if (!isFirst) await this.prepareRetry(remaining, keepOnly)
-        const startedMs = systemClock.now()
-        await this.attempt(remaining, isFirst)
-        for (const entry of remaining) if (!entry.isSettled) recordRound(entry, startedMs)
-        remaining = remaining.filter(({ isSettled }) => !isSettled)
-      }
-    } catch (error) {
-      const unsettled = remaining.filter(({ isSettled }) => !isSettled)
-      // Halving the batch finds the name whose value the server rejects.
-      const half = this.storage.isValueError?.(error) ? unsettled.length >> 1 : 0
-      if (half === 0) for (const entry of unsettled) rejectEntry(entry, error)
-      else for (const part of [unsettled.slice(0, half), unsettled.slice(half)]) await this.runBatch(part)
+  /** Runs one round. The entries that it does not settle join a later batch. */
+  private async runBatch(entries: readonly BatchEntry[]): Promise<void> {
+    this.collect(entries)
+    await this.runRound(entries)
+    for (const entry of entries) {
+      if (entry.isSettled) this.batcher.finish(entry.key)
+      else void this.retry(entry)
     }
   }
 
-  /** @param keepOnly absent for a part of a split batch */
-  private async prepareRetry(entries: readonly BatchEntry[], keepOnly?: (keys: readonly string[]) => void): Promise<void> {
-    this.collect(entries)
-    const maxDelayMs = Math.min(...entries.map(({ contender }) => contender.getMaxDelayMs(systemClock.now())))
-    if (maxDelayMs === 0) return
-    const keys = entries.map(({ key }) => key)
-    keepOnly?.(keys)
-    // The caller awaits the update, and nothing else may be keeping the process alive.
-    await withProcessAlive(() => this.pause(keys, Math.random() * maxDelayMs))
-    this.collect(entries)
+  private async runRound(entries: readonly BatchEntry[]): Promise<void> {
+    const startedMs = systemClock.now()
+    try {
+      await this.attempt(entries.filter(({ isSettled }) => !isSettled))
+      for (const entry of entries) if (!entry.isSettled) recordRound(entry, startedMs)
+    } catch (error) {
+      const unsettled = entries.filter(({ isSettled }) => !isSettled)
+      // Halving the batch finds the name whose value the server rejects.
+      const half = this.storage.isValueError?.(error) ? unsettled.length >> 1 : 0
+      if (half === 0) for (const entry of unsettled) rejectEntry(entry, error)
+      else for (const part of [unsettled.slice(0, half), unsettled.slice(half)]) await this.runRound(part)
+    }
   }
 
-  /** Resolves after the delay, or when a renewal for one of the keys arrives. */
-  private pause(keys: readonly string[], delayMs: number): Promise<void> {
+  private async retry(entry: BatchEntry): Promise<void> {
+    if (entry.contender.backsOff) {
+      // A renewal that has arrived meanwhile shortens the delay.
+      this.collect([entry])
+      // The caller awaits the update, and nothing else may be keeping the process alive.
+      await withProcessAlive(() => this.pause(entry.key, Math.random() * entry.contender.getMaxDelayMs(systemClock.now())))
+    }
+    this.batcher.retry(entry)
+  }
+
+  /** Resolves after the delay, or when a renewal for the key arrives. */
+  private pause(key: string, delayMs: number): Promise<void> {
     return new Promise((resolve) => {
       const resume = () => {
         timer.cancel()
-        for (const key of keys) this.pauses.delete(key)
+        this.pauses.delete(key)
         resolve()
       }
       const timer = systemClock.after(delayMs, resume)
-      for (const key of keys) this.pauses.set(key, resume)
+      this.pauses.set(key, resume)
     })
   }
 
@@ -146,13 +147,13 @@ export class RowUpdater {
   }
 
   /** Reads, applies and writes one round of updates. */
-  private async attempt(entries: readonly BatchEntry[], isFirst: boolean): Promise<void> {
+  private async attempt(entries: readonly BatchEntry[]): Promise<void> {
     const planned: PlannedWrite[] = []
     const unread: BatchEntry[] = []
     const reserving: BatchEntry[] = []
     const { maxReservations = entries.length } = this.storage
     for (const entry of entries) {
-      const write = isFirst ? this.planWithoutRead(entry) : undefined
+      const write = entry.isRetry ? undefined : this.planWithoutRead(entry)
       if (write !== undefined) planned.push(write)
       else if (!entry.isSettled) (shouldReserve(entry) && reserving.length < maxReservations ? reserving : unread).push(entry)
     }

@@ -3,15 +3,19 @@ import { KeyedBatcher } from '../../../../../src/store/engine/optimistic/keyed-b
 import { flushPromises } from '../../../../support/store/fake-store.js'
 
 function setUp() {
-  const batches: { keys: string[]; keepOnly(keys: readonly string[]): void; finish(): void }[] = []
+  const batches: { keys: string[]; end(): void }[] = []
   const batcher = new KeyedBatcher<{ key: string }>(
-    (batch, keepOnly) => new Promise((finish) => batches.push({ keys: batch.map(({ key }) => key), keepOnly, finish })),
+    (batch) => new Promise((end) => batches.push({ keys: batch.map(({ key }) => key), end })),
   )
   const add = async (...keys: string[]) => {
     for (const key of keys) batcher.add({ key })
     await flushPromises()
   }
-  return { batches, add, getKeys: () => batches.map(({ keys }) => keys.join()) }
+  const end = async (index: number) => {
+    batches[index]?.end()
+    await flushPromises()
+  }
+  return { batcher, batches, add, end, getKeys: () => batches.map(({ keys }) => keys.join()) }
 }
 
 test('splits a burst into two batches that are in flight together', async () => {
@@ -20,20 +24,28 @@ test('splits a burst into two batches that are in flight together', async () => 
   expect(batches.map(({ keys }) => keys.length)).toEqual([128, 128])
 })
 
-test('a batch that pauses delays only its unfinished keys', async () => {
-  const { batches, add, getKeys } = setUp()
+test('an unfinished job delays only the next job of its key', async () => {
+  const { batcher, add, end, getKeys } = setUp()
   await add('stuck', 'done')
-  await add('slow')
-  await add('stuck', 'done', 'other')
-  expect(getKeys()).toEqual(['stuck,done', 'slow'])
+  await add('stuck', 'done')
+  batcher.finish('done')
+  await end(0)
+  expect(getKeys()).toEqual(['stuck,done', 'done'])
 
-  batches[0]?.keepOnly(['stuck'])
+  batcher.finish('stuck')
   await flushPromises()
-  expect(getKeys().slice(2)).toEqual(['done,other'])
+  expect(getKeys().slice(2)).toEqual(['stuck'])
+})
 
-  // `done` now belongs to another batch, so the end of the first one must not free it.
-  await add('done')
-  for (const batch of batches.slice(0, 2)) batch.finish()
+test('a retry waits for its turn, and shares a batch with new jobs', async () => {
+  const { batcher, add, end, getKeys } = setUp()
+  await add('contended')
+  await end(0)
+  for (const key of ['a', 'b', 'renewal']) await add(key)
+  batcher.retry({ key: 'contended' })
   await flushPromises()
-  expect(getKeys().slice(3)).toEqual(['stuck'])
+  expect(getKeys()).toEqual(['contended', 'a', 'b'])
+
+  await end(1)
+  expect(getKeys().slice(3)).toEqual(['renewal,contended'])
 })
