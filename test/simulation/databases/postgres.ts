@@ -12,7 +12,7 @@ import type {
   SqlParameters,
 } from '../../../src/store/postgres/drivers/driver-connection.js'
 import type { LockStore } from '../../../src/store/store.js'
-import { atomically, Connection, type Link } from '../world/network.js'
+import { atomically, Connection, type Link, PROBE } from '../world/network.js'
 import type { Package } from '../world/package.js'
 import { Database, type Execute, type Transaction } from './database.js'
 
@@ -87,7 +87,7 @@ export class PostgresDatabase extends Database {
       const query = (text: string, parameters: SqlParameters) => {
         const sql = text.replace(/^\/\*.*?\*\/ /, '')
         return connection.request(
-          sql.split(' ', 1)[0] as string,
+          sql.includes('pg_stat_get_activity') ? PROBE : (sql.split(' ', 1)[0] as string),
           atomically(() => this.execute(session, sql, parameters)),
         )
       }

@@ -27,6 +27,7 @@ const HAND_OVER_MS = 50
 /** The holder's process learns of another waiter by a notification, or by this poll. */
 const WATCH_INTERVAL_MS = 100
 const ROUND_TRIPS_TO_ACQUIRE = 20
+const REDIS_TIMEOUT_MS = 2_000
 
 export const ORDER: Record<string, Invariant> = {
   *'a free lock is granted'(history) {
@@ -36,7 +37,7 @@ export const ORDER: Record<string, Invariant> = {
       let freeSinceMs = request.calledAtMs
       for (const { fromMs, untilMs } of [...getBusyPeriods(history, request), { fromMs: endMs, untilMs: NEVER }]) {
         const freeUntilMs = Math.min(fromMs, endMs)
-        const lateMs = freeUntilMs - freeSinceMs - limitMs
+        const lateMs = freeUntilMs - freeSinceMs - limitMs - getLostVoteDelayMs(history, request, freeSinceMs)
         if (
           lateMs > 0 &&
           isOrderly(history, freeSinceMs, freeUntilMs) &&
@@ -151,6 +152,12 @@ function getBusyPeriods(history: History, waiter: LockRequest): Period[] {
     if (request.names.length > 1 && sharesName(request, waiter)) periods.push({ fromMs: request.calledAtMs, untilMs })
   }
   return periods.sort((a, b) => a.fromMs - b.fromMs)
+}
+
+/** If a server fails just after a bare majority has passed the lock on, only the timeout of its renewal shows that the grant is lost. */
+function getLostVoteDelayMs({ minorityFaults, participants }: History, waiter: LockRequest, freeSinceMs: number): number {
+  const failsAtHandoff = minorityFaults.some(({ fromMs }) => Math.abs(fromMs - freeSinceMs) < 2 * getRoundTripMs(participants))
+  return waiter.calledAtMs < freeSinceMs && failsAtHandoff ? REDIS_TIMEOUT_MS : 0
 }
 
 /** How long the remains of other requests can block the lock in this period. A lease can start over when the server's clock is set back. */

@@ -25,6 +25,9 @@ interface Branch {
 }
 
 /** The network path of one process. */
+/** The label of a request that even a blocked server replies to. That reply does not count as a response of the store. */
+export const PROBE = 'a probe'
+
 export class Link {
   readonly connections: Set<{ reset(): void }>
   /** When the process received replies to requests of the store. */
@@ -182,7 +185,7 @@ export class Connection {
       link.process.at(link.getArrivalMs(link.world.nowMs, 'a reply'), () => {
         if (this.isClosed) return
         link.world.log?.(link.process, `  receives the reply to ${request.label}`)
-        if (!this.isTransaction) link.repliesMs.push(link.process.nowMs)
+        if (!this.isTransaction && request.label !== PROBE) link.repliesMs.push(link.process.nowMs)
         this.requests.shift()
         if (step.value instanceof Error) request.reject(step.value)
         else request.resolve(step.value)

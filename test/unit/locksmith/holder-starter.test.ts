@@ -116,6 +116,22 @@ test('a single attempt is repeated only once', async () => {
   expect(entry.error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('Increase ttlMs') })
 })
 
+test('semaphore holders start in the order of their tokens, although only the first needs a renewal', async () => {
+  const tokens: number[] = []
+  const start = () =>
+    lockManager.acquire(['a'], { mode: 'counted', limit: 2, permits: 1 }, {}).then((lock) => tokens.push(lock.fencingToken))
+  void start()
+  await flushPromises()
+  await store.take('acquire').reply({ ...grantedReply(), validUntilMs: clock.now() + TTL_MS / 6 })
+  const renewal = store.take('renew')
+  void start()
+  await flushPromises()
+  await store.take('acquire').reply({ ...grantedReply(), fencingToken: FIRST_TOKEN + 1 })
+  expect(tokens).toEqual([])
+  await renewal.reply(heldReply())
+  expect(tokens).toEqual([FIRST_TOKEN, FIRST_TOKEN + 1])
+})
+
 test('retains nothing for a name after a delayed start', async () => {
   const { renewal } = await pushShortGrant()
   expect(lockManager).toHaveProperty('starter.delayedStarts.size', 1)

@@ -211,6 +211,7 @@ export class ReconnectingConnection {
     const tracked = { ...opened }
     this.current = connection = tracked
     try {
+      // These replies do not count: a server that is blocked sends them too.
       const findAbandoned = () => this.withReplyTimeout(STATEMENT_TIMEOUT_MS, tracked, this.statements.findAbandoned(opened))
       await waitForAbandonedStatement(findAbandoned)
       tracked.query = this.statements.track(opened, () => this.onReply())
