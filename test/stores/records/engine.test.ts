@@ -20,7 +20,7 @@ function open(options: object = { checkEveryMs: 50 }) {
   const backend = {
     read: vi.fn<RecordBackend['read']>(async (keys) => ({ records: keys.flatMap((key) => records.get(key) ?? []), nowMs: Date.now() })),
     write: vi.fn(write),
-    reserve: async () => true,
+    reserve: vi.fn<RecordBackend['reserve']>(async () => true),
     scan: async () => [...records.values()],
     close: async () => {},
   }
@@ -58,6 +58,22 @@ test('retries of many contended names do not pile up on the connection', async (
   }
   await Promise.all(running)
   expect(mostPending).toBeLessThanOrEqual(2)
+})
+
+test('does not write after another process has taken its reservation', async () => {
+  const { backend, locksmith } = open()
+  await locksmith.using('k', () => {})
+  const patch = (key: string, fields: object) => records.set(key, { ...(records.get(key) as RecordWrite), reservedUntilMs: 0, ...fields })
+  const writeCounts: number[] = []
+  backend.write.mockResolvedValue(0)
+  backend.reserve.mockImplementation(async (key, { version, untilMs }) => {
+    const isDisplaced = writeCounts.push(backend.write.mock.calls.length) === 1
+    patch(key, isDisplaced ? { version: version + 1, reservedUntilMs: untilMs + 3_000 } : { version, reservedUntilMs: untilMs })
+    backend.write.mockImplementation(write)
+    return true
+  })
+  await locksmith.using('k', () => {})
+  expect(writeCounts.slice(0, 2)).toEqual([writeCounts[0], writeCounts[0]])
 })
 
 test('finds out which writes of a batch have matched', async () => {

@@ -137,7 +137,10 @@ class RecordEngine implements DocumentBackend, RowStorage {
     for (const [index, record] of orderBy(keys, records).entries()) {
       const [key, row] = [keys[index] as string, decodeRecord(record)]
       this.watcher.observe(key, row)
-      if (count === requests.length || row.version === versions[index] || row.version === 0) rows.set(key, this.toReadRow(row))
+      const readRow = this.toReadRow(row)
+      // A more urgent update may have taken the reservation since, and would lose its turn to a write that is based on this read.
+      const isUsable = versions.length === 0 || (count === requests.length && !readRow.isReserved)
+      if (isUsable || row.version === versions[index] || row.version === 0) rows.set(key, readRow)
     }
     return rows
   }
