@@ -20,6 +20,12 @@ async function createVoterRunner(): Promise<typeof call> {
   return (...operations) => callVoter(...operations.map((operation) => `${proposedUs} ${operation}`))
 }
 
+async function moveLastRequest(offsetMs: number): Promise<void> {
+  const record: string = await redis.command('HGET', `${STATE_KEY}:waiters`, 'w.1')
+  const moved = record.replace(/\b\d{13}\b/, (seenMs) => `${Number(seenMs) + offsetMs}`)
+  await redis.command('HSET', `${STATE_KEY}:waiters`, 'w.1', moved)
+}
+
 describe.each(['x', 'c'] as const)('a pushed grant of mode %s', (mode) => {
   const enqueue = (wake: string) => [acquireOperation('h.1'), acquireOperation('w.1', { mode, wake })]
 
@@ -58,14 +64,14 @@ describe.each(['x', 'c'] as const)('a pushed grant of mode %s', (mode) => {
     ['from before the clock was set back', 600_000],
   ])('has the claim window if the last request is %s', async (_, offsetMs) => {
     await call(...enqueue('p'))
-    const record: string = await redis.command('HGET', `${STATE_KEY}:waiters`, 'w.1')
-    await redis.command(
-      'HSET',
-      `${STATE_KEY}:waiters`,
-      'w.1',
-      record.replace(/\b\d{13}\b/, (seenMs) => `${Number(seenMs) + offsetMs}`),
-    )
+    await moveLastRequest(offsetMs)
     await expectLease(5_000, () => call('L h.1 0 0 0'))
+  })
+
+  test('has the full lease after an old request if the same process releases the lock', async () => {
+    await call(acquireOperation('w.0'), acquireOperation('w.1', { mode, wake: 'p' }))
+    await moveLastRequest(-250)
+    await expectLease(60_000, () => call('L w.0 0 0 0'))
   })
 })
 
