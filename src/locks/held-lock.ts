@@ -294,10 +294,15 @@ export class SingleHeldLock extends PrintableLock implements ManagedLock {
     this.#services.assertSameRequest?.()
     this.assertHeld()
     const { terms, sharedGrant, id, effectiveToken, grantedAtMs } = this.#lease
-    // Another process may use this id from now on, so no other local claim may hold the lock under it.
-    sharedGrant.disableHandoff()
-    this.#services.leaseManager.detach(this.#lease)
+    this.detach()
     return serializeLock(terms, id, effectiveToken, this.#services.clock.now() - grantedAtMs, sharedGrant.request)
+  }
+
+  /** Lets another process take the lock over. */
+  detach(): void {
+    // That process may use this id from now on, so no other local claim may hold the lock under it.
+    this.#lease.sharedGrant.disableHandoff()
+    this.#services.leaseManager.detach(this.#lease)
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -71,9 +71,9 @@ interface HoldHooks<Result, Skipped> {
 const returnNull = () => null
 const SINGLE_ATTEMPT = { onSkip: returnNull }
 const returnLock = <Lock>(lock: Lock) => lock
-/** The lock of an owner is serialized from the start. */
+/** The lock of an owner is detached from the start, as if it had been serialized. */
 const detachLock = <Lock extends HeldLock | null>(lock: Lock) => {
-  lock?.serialize()
+  for (const part of lock === null ? [] : getLockParts(lock)) if (part instanceof SingleHeldLock) part.detach()
   return lock
 }
 const SIBLING_REASON = ': a concurrent reentrant call inside the same callback is using it'

@@ -1,4 +1,5 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
+import { SingleHeldLock } from '../../../src/locks/held-lock.js'
 import type { AcquireOptions } from '../../../src/options/acquire.js'
 import {
   clock,
@@ -130,6 +131,17 @@ test('semaphore holders start in the order of their tokens, although only the fi
   expect(tokens).toEqual([])
   await renewal.reply(heldReply())
   expect(tokens).toEqual([FIRST_TOKEN, FIRST_TOKEN + 1])
+})
+
+test('a pause just after the check of its lease does not reject the request of an owner', async () => {
+  const { entry, renewal } = await pushShortGrant({ owner: 'run 1' })
+  const resumedAtMs = clock.now() + 2 * TTL_MS
+  vi.spyOn(SingleHeldLock.prototype, 'canStart', 'get').mockImplementationOnce(() => {
+    vi.spyOn(clock, 'now').mockReturnValue(resumedAtMs)
+    return true
+  })
+  await renewal.reply(heldReply())
+  expect([entry.error, entry.lock?.state]).toEqual([undefined, 'lost'])
 })
 
 test('retains nothing for a name after a delayed start', async () => {
