@@ -77,11 +77,12 @@ export const SAFETY: Record<string, Invariant> = {
   *'no loss within the lease'(history) {
     for (const hold of history.holds) {
       const { lostAtMs, guaranteedUntilMs, releasedAtMs, request, lossReason } = hold
-      // The package rounds the duration of each suspend up.
-      const earlyMs = guaranteedUntilMs - lostAtMs - TOLERANCE_MS * (1 + request.caller.process.stalls.length)
+      const { stalls, clockJumpsMs } = request.caller.process
+      // The package rounds the duration of each suspend up. A jump of the clock within the resolution of the uptime adds to it.
+      const earlyMs = guaranteedUntilMs - lostAtMs - TOLERANCE_MS * (1 + stalls.length + 3 * Math.min(stalls.length, clockJumpsMs.length))
       const isUnanswered = lostAtMs >= Math.min(releasedAtMs + MIN_RATE * RELEASE_TIMEOUT_MS, request.caller.closedAtMs)
       // A repeated release finds no lock. After a jump of the clock, the package cannot rule out that it had expired.
-      const isUncertain = lostAtMs > releasedAtMs && request.caller.process.clockJumpsMs.some((atMs) => atMs < lostAtMs)
+      const isUncertain = lostAtMs > releasedAtMs && clockJumpsMs.some((atMs) => atMs < lostAtMs)
       // Another handle of the lock can see a partial release, and remove the remaining votes before that release reaches them.
       const isOvertaken =
         lostAtMs > releasedAtMs && history.scenario.store === 'quorum' && (hold.origin !== undefined || hold.isTransferred)
