@@ -10,6 +10,7 @@ import { DRIFT, safetyMarginMs } from '../util/time/lease-timing.js'
 const MIN_MARGIN_MS = 8
 /** A longer delay is an outage or a blocked event loop, which says little about the next call. */
 const MAX_MARGIN_MS = 1_000
+const MAX_RETRY_MARGIN_MS = 60_000
 /** The share by which the margin follows each measurement. */
 const SMOOTHING = 0.2
 
@@ -33,10 +34,14 @@ export class Quota {
     return this.isWeighted ? weight : 1
   }
 
-  /** Resolves to null if `isTry` is set and the quota is used up. */
-  async take(weight: number, options: AcquireOptions, isTry: boolean): Promise<HeldLock | null> {
+  /**
+   * Resolves to null if `isTry` is set and the quota is used up.
+   *
+   * @param restartCount doubles the margin, or the first permit of a slow process would always expire before it has the second
+   */
+  async take(weight: number, options: AcquireOptions, isTry: boolean, restartCount: number): Promise<HeldLock | null> {
     // Few distinct leases let waiting calls share their requests.
-    const marginMs = 2 ** Math.ceil(Math.log2(this.marginMs))
+    const marginMs = Math.min(2 ** (Math.ceil(Math.log2(this.marginMs)) + restartCount), MAX_RETRY_MARGIN_MS)
     const request = { ...options, permits: this.getPermits(weight), owner: RATE_LIMIT_OWNER, ttlMs: this.getLeaseMs(marginMs) }
     const permit = await (isTry ? this.semaphore.tryAcquire : this.semaphore.acquire)(request)
     const usedMs = permit === null ? 0 : marginMs + this.windowMs - permit.remainingMs
@@ -51,7 +56,7 @@ export class Quota {
 
   /** @param attempt doubles the margin, so that a slow process succeeds too */
   extend(permit: HeldLock, attempt: number): Promise<void> {
-    return permit.extend(this.getLeaseMs(Math.min(2 * this.marginMs * 2 ** attempt, 60 * MAX_MARGIN_MS)))
+    return permit.extend(this.getLeaseMs(Math.min(2 * this.marginMs * 2 ** attempt, MAX_RETRY_MARGIN_MS)))
   }
 
   /** Estimates when the quota has room for a call, behind those that wait. */

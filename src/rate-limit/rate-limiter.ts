@@ -128,9 +128,9 @@ class Limiter {
     const waits = !call.isTry && call.getOptions().waitMs !== 0
     const turn = waits && quotas.length > 1 ? await this.queue.acquire(call.getOptions()) : undefined
     try {
-      for (let attempt = 0; ; attempt++) {
+      for (let attempt = 0, restartCount = 0; ; attempt++) {
         for (const quota of quotas.slice(permits.length)) {
-          const lock = await quota.take(call.weight, call.getOptions(), call.isTry)
+          const lock = await quota.take(call.weight, call.getOptions(), call.isTry, restartCount)
           if (lock === null) return await releasePermits().then(() => this.refuse(call))
           permits.push([quota, lock])
         }
@@ -142,8 +142,10 @@ class Limiter {
         let hasFailed = false
         const extending = Promise.all(short.map(([quota, lock]) => quota.extend(lock, attempt))).catch(() => (hasFailed = true))
         await waitAtMost(STEP_MS, systemClock, extending)
+        if (!hasFailed) continue
         // A permit has expired, or the store has failed. The next attempt starts over.
-        if (hasFailed) await releasePermits()
+        await releasePermits()
+        restartCount += 1
       }
     } catch (error) {
       await releasePermits()

@@ -115,6 +115,17 @@ test('a store that is slower than the margin still lets calls start', async () =
   expect(Math.min(...startsMs.slice(1).map((atMs, i) => atMs - Number(startsMs[i])))).toBeGreaterThanOrEqual(2_000)
 })
 
+test('a call starts although taking its second quota takes longer than the window', async () => {
+  const { acquire } = TestStore.prototype
+  store.acquire = async (request) => {
+    if (request.name === 'api:calls') await new Promise((resolve) => setTimeout(resolve, 3_000))
+    return acquire.call(store, request)
+  }
+  await call(create({ windowMs: 2_000, maxCalls: 1, maxWeight: 1 }), 'slow')
+  await vi.advanceTimersByTimeAsync(MINUTE_MS)
+  expect(started).toEqual(['slow 0'])
+})
+
 test.each([
   [{ maxCalls: 1, windowMs: undefined }, 'windowMs'],
   [{ maxCalls: 1, windowMs: 60 }, 'windowMs'],
