@@ -50,7 +50,7 @@ export const TIME_LIMITS: Record<string, Invariant> = {
     for (const request of requests) {
       const endMs = getWaitEndMs(request)
       // A request that has already timed out looks up the holders.
-      const limitMs = TOLERANCE_MS + getRollbackMs(request) + (request.options.waitMs < NEVER ? HOLDER_LOOKUP_MS : 0)
+      const limitMs = TOLERANCE_MS + getRollbackMs(request) + (request.options.waitMs < NEVER ? getLookupMs(request, endMs) : 0)
       if (getRunningMs(request.caller, request.abortedAtMs, endMs) > limitMs)
         yield [endMs, `${request.label} waits ${formatMs(endMs - request.abortedAtMs)} after its signal has aborted`]
     }
@@ -120,13 +120,17 @@ function getRollbackMs({ names }: Call): number {
   return names.length > 1 ? STEP_MS : 0
 }
 
+function getLookupMs(request: LockRequest, endMs: number): number {
+  return HOLDER_LOOKUP_MS + Math.min(HOLDER_LOOKUP_MS, getGraceMs(request, endMs))
+}
+
 /** A lock that was granted has more time. If its renewal fails, the request makes a second attempt. */
 function getWaitLimitMs(history: History, request: LockRequest): number {
   const { names, options, holds, calledAtMs } = request
   const responseMs = names.length * FIRST_RESPONSE_MS
-  const rejectedAfterMs =
-    Math.max(options.waitMs, FIRST_RESPONSE_MS) + responseMs - FIRST_RESPONSE_MS + getRollbackMs(request) + HOLDER_LOOKUP_MS
   const endMs = getWaitEndMs(request)
+  const rejectedAfterMs =
+    Math.max(options.waitMs, FIRST_RESPONSE_MS) + responseMs - FIRST_RESPONSE_MS + getRollbackMs(request) + getLookupMs(request, endMs)
   const isBlocking = (hold: Hold) =>
     sharesName(hold.request, request) &&
     hold.request.share === 'exclusive' &&
