@@ -37,7 +37,8 @@ describeEachStore((store) => {
 
   test('restore() finds only the holds of that owner', async () => {
     const [locksmith, other] = [store.create(), store.create()]
-    const expectLost = async () => expect(await getRejection(other.restore(CART))).toMatchObject({ code: 'LOCK_LOST', key: 'cart' })
+    const error = { code: 'LOCK_LOST', key: 'cart', message: expect.stringContaining('does not hold it') }
+    const expectLost = async () => expect(await getRejection(other.restore(CART))).toMatchObject(error)
     await expectLost()
     const plain = await locksmith.acquire('cart', { metadata: { owner: OWNED.owner } })
     const waiting = store.create().acquire('cart', { ...OWNED, owner: 'another run' })

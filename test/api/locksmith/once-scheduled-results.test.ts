@@ -17,7 +17,7 @@ describeEachStore(({ create }) => {
     const run = () => create({ onWarning() {} }).once('nightly', DAILY, job)
     const results = await Promise.allSettled([run(), run()])
     expect(results.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected'])
-    expect(await getRejection(run())).toMatchObject(toFailure('too large'))
+    expect(await getRejection(run())).toMatchObject({ ...toFailure('too large'), key: 'nightly' })
     expect(job).toHaveBeenCalledTimes(1)
   })
 })

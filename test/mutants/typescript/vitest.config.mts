@@ -23,7 +23,9 @@ export default defineConfig({
       'test/stores/{documents,memory}/conformance.test.ts',
       'test/stores/records/{conformance,engine,server-clock}.test.ts',
       'test/stores/sqlite/event-loop.test.ts',
-      'test/api/{locksmith/{api,lead,once,once-keep-time,operators,printing,reentrant,using,web-locks/requests},locks/{downgrade,shared-modes},options/validation}.test.ts',
+      'test/testing/abandoned-stores.test.ts',
+      'test/api/locksmith/{api,lead,on-warning,once,once-keep-time,once-scheduled-results,operators,printing,reentrant,using,web-locks/requests}.test.ts',
+      'test/api/{locks/{downgrade,owners,shared-modes},options/validation}.test.ts',
       'test/api/locksmith/{once-results,reentrant-concurrent,web-locks/*}.ci.test.ts',
     ],
     // Stryker runs tests in threads, where changing HOME does not affect `os.homedir()`.

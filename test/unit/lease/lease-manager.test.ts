@@ -48,6 +48,15 @@ function addLease(terms: Partial<LeaseTerms> = {}, { pushed = false, validForMs 
 const held = (validForMs = TTL_MS) => ({ status: 'held' as const, validUntilMs: clock.now() + validForMs })
 
 describe('a managed lease', () => {
+  test.each([true, false])('starts before its metadata is confirmed only on a synchronous store: %s', (isSynchronous) => {
+    Object.assign(store, { isSynchronous })
+    const { terms, sharedGrant, fencingToken } = addLease()
+    sharedGrant.info = undefined
+    const next = new Lease(terms, { sharedGrant, fencingToken: fencingToken + 1 }, clock)
+    manager.track(next)
+    expect([next.canStart, store.pending]).toEqual([isSynchronous, isSynchronous ? ['renew'] : []])
+  })
+
   test('is renewed after a third of its duration', async () => {
     const lease = addLease()
     await clock.advance(FIRST_RENEWAL_MS - 1)
@@ -229,6 +238,15 @@ describe('a failed renewal', () => {
     expect(store.take('renew').args.slice(1, 3)).toEqual([certain.id, 1])
     await renewal.reply(held())
     expect([uncertain.state, certain.state]).toEqual(['held', 'held'])
+  })
+
+  test('a reconnect repeats the last renewal of a transferred lease only if it has failed', async () => {
+    const [failed, renewed] = [addLease(), addLease({ name: 'b' })]
+    for (const lease of [failed, renewed]) manager.detach(lease)
+    await store.take('renew').fail(unreachableFailure())
+    await store.take('renew').reply(held())
+    manager.verifyAll()
+    expect([store.take('renew').args[1], store.pending]).toEqual([failed.id, []])
   })
 })
 

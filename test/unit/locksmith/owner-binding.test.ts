@@ -35,3 +35,15 @@ test('a serialized lock has a lease until it is restored, and is then bound to t
   expect(await getExpiresInMs()).toBe(Number.POSITIVE_INFINITY)
   await restored.release()
 })
+
+test('a lock with an owner is not bound to the process that waited for it', async () => {
+  const { clock, locksmith, another } = createFixture()
+  const first = await another.acquire('a')
+  const waiting = locksmith.acquire('a', { owner: 'run 1', ttlMs: 60_000 })
+  await clock.advance(1)
+  await first.release()
+  await clock.advance(1)
+  await waiting
+  await locksmith.close()
+  expect((await another.query({ name: 'a' })).held).toMatchObject([{ owner: 'run 1', expiresInMs: expect.closeTo(60_000, -1) }])
+})

@@ -1,4 +1,4 @@
-import { beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
 import type {
   BackendListener,
   DocumentSnapshot,
@@ -442,4 +442,38 @@ test('rejects a canceled claim for 30 seconds, also if the clock is set back', a
   expect((await documents.store.acquire(claim('a.1'))).status).toBe('withdrawn')
   await documents.clock.advance(30_000)
   expect((await documents.store.acquire(claim('a.1'))).status).toBe('granted')
+})
+
+test('only a renewal ends the delay before the retry of an update', async () => {
+  const { expedite } = Object.assign(documents.backend, { expedite: vi.fn() })
+  await documents.store.acquire(claim('a.1'))
+  expect(expedite).not.toHaveBeenCalled()
+  await documents.store.renew('k', 'a.1', 60_000)
+  expect(expedite.mock.calls).toEqual([['k']])
+})
+
+test.each([
+  [0, 0],
+  [1_000, 1],
+])('a release with a result for %i ms flushes it to disk %i times', async (keepMs, count) => {
+  const { persist } = Object.assign(documents.backend, { persist: vi.fn(async () => {}) })
+  await documents.store.acquire(claim('a.1'))
+  await documents.store.release('k', 'a.1', { outcome: { text: 'the result', keepMs } })
+  expect(persist).toHaveBeenCalledTimes(count)
+})
+
+test('an update removes an expired result from the document', async () => {
+  const getText = () => JSON.stringify(documents.backend.documents.get('k'))
+  await documents.store.acquire(claim('a.1'))
+  await documents.store.release('k', 'a.1', { outcome: { text: 'the result', keepMs: 60_000 } })
+  expect(getText()).toContain('the result')
+  await documents.clock.advance(60_000)
+  await documents.store.acquire(claim('a.2'))
+  expect(getText()).not.toContain('the result')
+})
+
+test.each([true, false])('tells the backend whether a session is idle: %s', async (isIdle) => {
+  const listen = vi.spyOn(documents.backend, 'listen')
+  await documents.store.listen('a', { ...createSpyListener(), isIdle: () => isIdle })
+  expect(listen.mock.lastCall?.[1].isIdle?.()).toBe(isIdle)
 })

@@ -14,3 +14,10 @@ test.each([
   times.removeWaiter('a.1')
   expect(times.convertPushedGrant('a.1', grant).validUntilMs).toBe(clock.now())
 })
+
+test('a pushed grant is shorter by the time that the local clock may have missed', () => {
+  const clock = Object.assign(new FakeClock(), { missedMs: () => 2_000 })
+  const times = new LocalTimes({}, clock)
+  times.addWaiter('a.1', { earliestMs: 100_000, latestMs: 100_000, localMs: clock.now() })
+  expect(times.convertPushedGrant('a.1', { fencingToken: 1, validUntilMs: 105_000 }).validUntilMs).toBe(clock.now() + 3_000)
+})

@@ -1,5 +1,10 @@
 import { expect, test } from 'vitest'
-import { Contender, type ReservationRequest, type UpdatePurpose } from '../../../../../src/store/engine/optimistic/contention.js'
+import {
+  Contender,
+  isReservationActive,
+  type ReservationRequest,
+  type UpdatePurpose,
+} from '../../../../../src/store/engine/optimistic/contention.js'
 import { ContentionFailure } from '../../../../../src/store/store.js'
 
 const NOW_MS = 100_000
@@ -63,4 +68,8 @@ test('an update retries at least once a second, and fails after 100 losses', () 
     contender.recordLoss(NOW_MS, 10, true)
   }
   expect(contender.failure).toBeInstanceOf(ContentionFailure)
+})
+
+test('a reservation counts until its end, unless it was made before the clock was set back', () => {
+  expect([-1, 0, 4_000, 4_001].map((leftMs) => isReservationActive(NOW_MS + leftMs, NOW_MS))).toEqual([false, true, true, false])
 })

@@ -1,9 +1,10 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { BuiltInBackend } from '../../../../../src/store/engine/records/backend.js'
 import { BackendCaller } from '../../../../../src/store/engine/records/backend-caller.js'
-import { StoreFailure } from '../../../../../src/store/store.js'
+import { closedFailure, StoreFailure } from '../../../../../src/store/store.js'
 import { FakeClock } from '../../../../../src/testing/fake-clock.js'
 import { sleep } from '../../../../../src/util/async/timeout.js'
+import { KeepAlive } from '../../../../../src/util/process/keep-alive.js'
 import { systemClock } from '../../../../../src/util/time/clock.js'
 
 function setUp() {
@@ -61,4 +62,21 @@ test('a call does not time out if its reply arrived while the event loop was blo
   await clock.advance(1_001)
   expect(await calling).toBe('reply')
   expect(backend.disconnect).not.toHaveBeenCalled()
+})
+
+test('close() rejects the pending calls, and later ones without a request', async () => {
+  const { caller, call } = setUp()
+  const [pending, task] = [call(60_000), vi.fn(async () => {})]
+  caller.close()
+  expect(await pending).toBe(closedFailure().message)
+  await expect(caller.call(task)).rejects.toMatchObject({ message: closedFailure().message })
+  expect(task).not.toHaveBeenCalled()
+})
+
+test('the end of a background call does not let the process exit while another call is awaited', async () => {
+  const { caller, call } = setUp()
+  const set = vi.spyOn(KeepAlive.prototype, 'set')
+  void call(1_000)
+  await caller.call(async () => {}, { isBackground: true })
+  expect(set).toHaveBeenLastCalledWith(true)
 })
