@@ -32,6 +32,8 @@ const SUBSCRIBE_DELAY_MS = 100
 /** Two seconds, measured in steps, from the first request that fails. */
 const UNREACHABLE_WARNING_MS = 2_500
 const MAX_RECONNECT_DELAY_MS = 1_000
+/** A quorum counts as unreachable after this long without a majority, so a request need not wait for a first response. */
+const MAX_QUORUM_ROUND_TRIP_MS = 500
 
 export const TIME_LIMITS: Record<string, Invariant> = {
   *waitMs(history) {
@@ -39,7 +41,9 @@ export const TIME_LIMITS: Record<string, Invariant> = {
       const { caller, calledAtMs, label, error, options } = request
       const endMs = getWaitEndMs(request)
       const isLate = getRunningMs(caller, calledAtMs, endMs) > getWaitLimitMs(history, request) + TOLERANCE_MS
-      const isUnanswered = error?.code === 'LOCK_UNAVAILABLE' && caller.closedAtMs > endMs && isUndisturbed(history, [caller], 0, endMs)
+      const isSlowQuorum = history.scenario.store === 'quorum' && getRoundTripMs([caller]) > MAX_QUORUM_ROUND_TRIP_MS
+      const isUnanswered =
+        error?.code === 'LOCK_UNAVAILABLE' && caller.closedAtMs > endMs && !isSlowQuorum && isUndisturbed(history, [caller], 0, endMs)
       const minMs = error?.code === 'LOCK_TIMEOUT' ? options.waitMs : isUnanswered && !Object(error.cause).code ? FIRST_RESPONSE_MS : 0
       const isEarly = endMs - calledAtMs < MIN_RATE * minMs - TOLERANCE_MS * caller.process.stalls.length
       if (isLate || isEarly) yield [endMs, `${label} waits ${formatMs(endMs - calledAtMs)} with a waitMs of ${options.waitMs}`]
