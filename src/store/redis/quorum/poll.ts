@@ -32,6 +32,10 @@ export class QuorumReplies<T> {
     return this.values.filter((value) => value !== undefined && predicate(value)).length
   }
 
+  get received(): T[] {
+    return this.values.filter((value) => value !== undefined)
+  }
+
   get replyCount(): number {
     return this.nodeCount - this.pendingCount - this.failureCount
   }
@@ -42,9 +46,11 @@ export class QuorumReplies<T> {
 }
 
 /** How long to wait for the remaining nodes once there is a result. */
-export interface GracePeriod {
+export interface GracePeriod<T> {
   readonly clock: Clock
   readonly graceMs: number
+  /** Whether the remaining nodes cannot improve the result. */
+  isFinal?(replies: QuorumReplies<T>): boolean
 }
 
 /**
@@ -57,7 +63,7 @@ export function pollQuorum<V extends { readonly label: string }, T, R>(
   nodes: readonly V[],
   request: (node: V, index: number) => Promise<T>,
   decide: (replies: QuorumReplies<T>) => R | undefined,
-  grace?: GracePeriod,
+  grace?: GracePeriod<T>,
 ): Promise<R> {
   return new Promise((resolve, reject) => {
     const replies = new QuorumReplies<T>(nodes.length)
@@ -65,7 +71,7 @@ export function pollQuorum<V extends { readonly label: string }, T, R>(
     const evaluate = () => {
       const result = decide(replies)
       if (result !== undefined) {
-        if (grace === undefined || replies.pendingCount === 0) {
+        if (grace === undefined || replies.pendingCount === 0 || grace.isFinal?.(replies)) {
           timer?.cancel()
           return resolve(result)
         }

@@ -19,12 +19,22 @@ export function mergeSnapshots(snapshots: readonly StoreSnapshot[], majority: nu
   return { held, pending: renumber(pending) }
 }
 
-/** Whether the holders and their tokens are the same, whatever the remaining nodes reply. */
+/** Whether the holders are the same, whatever the remaining nodes reply. */
 export function areHoldersDecided(snapshots: readonly StoreSnapshot[], pendingCount: number, majority: number): boolean {
+  return getTokensOfHolders(snapshots).every(({ length }) => length >= majority || length + pendingCount < majority)
+}
+
+/** Whether a majority agrees on the token of each holder. */
+export function areTokensDecided(snapshots: readonly StoreSnapshot[], majority: number): boolean {
+  return getTokensOfHolders(snapshots).every((tokens) => tokens.length < majority || findSharedToken(tokens, majority) !== undefined)
+}
+
+/** For each claim, its tokens on the nodes that list it as a holder, in ascending order. */
+function getTokensOfHolders(snapshots: readonly StoreSnapshot[]): number[][] {
   const tokensById = new Map<string, number[]>()
   for (const { id, fencingToken } of snapshots.flatMap(({ held }) => held).sort((a, b) => a.fencingToken - b.fencingToken))
     tokensById.set(id, [...(tokensById.get(id) ?? []), fencingToken])
-  return [...tokensById.values()].every((tokens) => tokens.length + pendingCount < majority || findSharedToken(tokens, majority))
+  return [...tokensById.values()]
 }
 
 /** Merges the records of one holder: the expiry that a majority guarantees, and the token that a majority has, or else the largest. */

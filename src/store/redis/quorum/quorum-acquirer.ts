@@ -27,7 +27,7 @@ const getSplitVoteDelayMs = backoff({ baseMs: 20, maxMs: 500, jitter: [0.5, 1.5]
 const OUTAGE_THRESHOLD_MS = 500
 
 /** All nodes normally push their grants for a claim within this time of each other. */
-const PUSH_WINDOW_MS = 40
+export const PUSH_WINDOW_MS = 40
 
 /** How long a failed claim waits for its grants to be released. */
 const CANCEL_WAIT_MS = 20
@@ -146,6 +146,11 @@ export class QuorumAcquirer {
       this.evaluate(attempt)
     }
     return true
+  }
+
+  /** Whether a majority has just granted the claim, and this node has yet to. */
+  isGrantDue({ tally, reportedGrant, reportedAtMs }: QuorumAttempt, index: number): boolean {
+    return reportedGrant !== undefined && !tally.isGrantedBy(index) && this.clock.now() - reportedAtMs <= PUSH_WINDOW_MS
   }
 
   /** Reports rounds that still have no majority of replies. A claim may time out before its requests fail, and its error should say why. */

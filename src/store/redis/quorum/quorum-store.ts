@@ -9,6 +9,7 @@
  * - `quorum-node.ts` talks to one node, and `poll.ts` sends one request to all nodes
  */
 
+import { sleep } from '../../../util/async/timeout.js'
 import { getSessionId } from '../../../util/claim-id.js'
 import { majoritySize } from '../../../util/majority.js'
 import { type Clock, systemClock } from '../../../util/time/clock.js'
@@ -34,8 +35,8 @@ import type { RedisClient } from '../clients/client.js'
 import { voterKey } from '../protocol/keys.js'
 import { HybridClock } from './hybrid-clock.js'
 import { pollQuorum } from './poll.js'
-import { areHoldersDecided, mergeSnapshots } from './query.js'
-import { QuorumAcquirer } from './quorum-acquirer.js'
+import { areHoldersDecided, areTokensDecided, mergeSnapshots } from './query.js'
+import { PUSH_WINDOW_MS, QuorumAcquirer } from './quorum-acquirer.js'
 import { QuorumNode, type QuorumNodeOptions } from './quorum-node.js'
 import { type RenewedLock, VoteRestorer } from './vote-restorer.js'
 import { VoterAdmission } from './voter-admission.js'
@@ -51,6 +52,9 @@ const LISTEN_GRACE_MS = 100
 
 /** How long to wait for the remaining nodes once a majority has released a lock. */
 const RELEASE_GRACE_MS = 20
+
+/** How long a query waits for the remaining nodes if the others disagree on the token of a holder. */
+const TOKEN_GRACE_MS = 100
 
 type RenewStatus = RenewReply['status']
 
@@ -140,24 +144,32 @@ export class QuorumStore implements LockStore {
     let decision: RenewStatus | undefined
     const attempt = this.acquirer.get(id)
     attempt?.hints.clear()
+    const renewOn = async (node: QuorumNode, index: number) => {
+      const reply = await node.request(proposedUs, (store) => {
+        const token = attempt?.tally.getYieldedToken(index) ?? 0
+        // Release a yielded grant first, in the same script call. Otherwise it would be renewed.
+        if (attempt !== undefined && token > 0) store.releaseGrant(attempt.tally.request, token).catch(() => undefined)
+        return store.renew(name, id, ttlMs, holder)
+      })
+      statuses[index] = reply.status
+      if (reply.status === 'held') {
+        attempt?.tally.recordRenewal(index, holder?.fencingToken ?? 0, reply.validUntilMs)
+        this.restorer.onHeld(node, id)
+      } else {
+        attempt?.tally.clearVote(index)
+      }
+      if (decision !== undefined) this.reconcile(index, decision, statuses, { name, id, ttlMs })
+      return reply
+    }
     const reply = await pollQuorum<QuorumNode, RenewReply, RenewReply>(
       this.nodes,
       async (node, index) => {
-        const reply = await node.request(proposedUs, (store) => {
-          const token = attempt?.tally.getYieldedToken(index) ?? 0
-          // Release a yielded grant first, in the same script call. Otherwise it would be renewed.
-          if (attempt !== undefined && token > 0) store.releaseGrant(attempt.tally.request, token).catch(() => undefined)
-          return store.renew(name, id, ttlMs, holder)
-        })
-        statuses[index] = reply.status
-        if (reply.status === 'held') {
-          attempt?.tally.recordRenewal(index, holder?.fencingToken ?? 0, reply.validUntilMs)
-          this.restorer.onHeld(node, id)
-        } else {
-          attempt?.tally.clearVote(index)
-        }
-        if (decision !== undefined) this.reconcile(index, decision, statuses, { name, id, ttlMs })
-        return reply
+        const isGrantDue = attempt !== undefined && this.acquirer.isGrantDue(attempt, index)
+        const reply = await renewOn(node, index)
+        if (reply.status === 'held' || !isGrantDue || decision !== undefined) return reply
+        // The renewal may have overtaken the release that frees this node. Its vote is needed if one of the first has failed since.
+        await sleep(this.clock, PUSH_WINDOW_MS)
+        return decision === undefined ? renewOn(node, index) : reply
       },
       (replies) => {
         const held = replies.values.filter((value) => value?.status === 'held')
@@ -222,20 +234,26 @@ export class QuorumStore implements LockStore {
 
   query(filter: StoreFilter): Promise<StoreSnapshot> {
     const proposedUs = this.hybridClock.next()
-    return this.pollAll(
+    const { majority, clock } = this
+    return pollQuorum<QuorumNode, StoreSnapshot, StoreSnapshot>(
+      this.nodes,
       (node) => node.request(proposedUs, (store) => store.query(filter)),
-      (snapshots) => mergeSnapshots(snapshots, this.majority),
-      // `restore()` looks up an owner in this way, and its lease must not run out because of a slow node.
-      (snapshots, pendingCount) => filter.holdersOnly === true && areHoldersDecided(snapshots, pendingCount, this.majority),
+      ({ received, pendingCount }) => {
+        // `restore()` looks up an owner with `holdersOnly`, and its lease must not run out because of a slow node.
+        const isComplete = pendingCount === 0 || (filter.holdersOnly === true && areHoldersDecided(received, pendingCount, majority))
+        return isComplete && received.length >= majority ? mergeSnapshots(received, majority) : undefined
+      },
+      { clock, graceMs: TOKEN_GRACE_MS, isFinal: ({ received }) => areTokensDecided(received, majority) },
     )
   }
 
   forceRelease(name: string, id?: string): Promise<number> {
     const proposedUs = this.hybridClock.next()
-    return this.pollAll(
+    return pollQuorum<QuorumNode, number, number>(
+      this.nodes,
       (node) => node.request(proposedUs, (store) => store.forceRelease(name, id)),
-      // Count only holders that were removed on a majority.
-      (removed) => removed.sort((a, b) => b - a)[this.majority - 1] as number,
+      // Waits for every node that may still reply, and counts only holders that were removed on a majority.
+      ({ received, pendingCount }) => (pendingCount === 0 ? received.sort((a, b) => b - a)[this.majority - 1] : undefined),
     )
   }
 
@@ -244,19 +262,6 @@ export class QuorumStore implements LockStore {
     for (const unwatch of this.unwatch) unwatch()
     this.acquirer.close()
     await Promise.all(this.nodes.map((node) => node.close()))
-  }
-
-  /** Waits for every node that may still reply, unless `isDecided` is true. For administrative requests, which need a complete result. */
-  private pollAll<T, R>(
-    request: (node: QuorumNode) => Promise<T>,
-    merge: (values: T[]) => R,
-    isDecided?: (values: T[], pendingCount: number) => boolean,
-  ): Promise<R> {
-    return pollQuorum(this.nodes, request, ({ values, pendingCount }) => {
-      const received = values.filter((value) => value !== undefined)
-      const isComplete = received.length >= this.majority && (pendingCount === 0 || isDecided?.(received, pendingCount))
-      return isComplete ? merge(received) : undefined
-    })
   }
 
   /** After a renewal: if a node disagrees with the majority, acquires or releases the lock on that node. */

@@ -1,0 +1,48 @@
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { QuorumNode } from '../../../../../src/store/redis/quorum/quorum-node.js'
+import { QuorumStore } from '../../../../../src/store/redis/quorum/quorum-store.js'
+import { VoterAdmission } from '../../../../../src/store/redis/quorum/voter-admission.js'
+import { FakeClock } from '../../../../../src/testing/fake-clock.js'
+import { FakeClient } from '../../../../support/clients/fake-client.js'
+import { createRequest } from '../../../../support/store/claims.js'
+
+/** Returns a quorum of three servers. Each sends its list of replies, one for each request, and is silent after that. */
+function open(replies: Record<'a' | 'b' | 'c', object[]>) {
+  const clock = new FakeClock()
+  vi.spyOn(VoterAdmission.prototype, 'announceLease').mockReturnValue(undefined)
+  vi.spyOn(QuorumNode.prototype, 'request').mockImplementation(function (this: QuorumNode) {
+    const reply = replies[this.label as 'a'].shift()
+    return reply === undefined ? new Promise(() => {}) : Promise.resolve(reply)
+  })
+  const nodes = Object.keys(replies).map((label) => ({ label, client: new FakeClient() }))
+  const store = new QuorumStore({ nodes, prefix: 'p:', clock })
+  onTestFinished(() => void vi.restoreAllMocks())
+  return { clock, store }
+}
+
+test('a renewal that overtook the grant of one server asks it again if another has failed', async () => {
+  const validUntilMs = Number.MAX_SAFE_INTEGER
+  const [granted, held] = [
+    { status: 'granted', fencingToken: 7_000, validUntilMs },
+    { status: 'held', validUntilMs },
+  ]
+  const waiting = { status: 'waiting', ticket: 1, nextEndMs: validUntilMs, waiters: 1 }
+  const { clock, store } = open({ a: [granted, held], b: [granted], c: [waiting, { status: 'lost' }, held] })
+  expect(await store.acquire(createRequest('s.1'))).toMatchObject({ status: 'granted' })
+  const onRenewed = vi.fn()
+  void store.renew('k', 's.1', 30_000).then(onRenewed)
+  await clock.advance(40)
+  expect(onRenewed).toHaveBeenCalledWith(held)
+})
+
+test.each([
+  [7, 0],
+  [9, 100],
+])('if two servers have the tokens 7 and %i, the lookup of a holder waits %i ms for a silent one', async (token, waitMs) => {
+  const [a = [], b = []] = [7, token].map((fencingToken) => [{ held: [{ id: 's.1', fencingToken, expiresInMs: 1_000 }], pending: [] }])
+  const { clock, store } = open({ a, b, c: [] })
+  const [startMs, onResult] = [clock.now(), vi.fn()]
+  void store.query({ name: 'k', holdersOnly: true }).then(({ held }) => onResult(held[0]?.fencingToken, clock.now() - startMs))
+  await clock.advance(1_000)
+  expect(onResult).toHaveBeenCalledWith(token, waitMs)
+})
