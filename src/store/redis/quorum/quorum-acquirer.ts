@@ -61,6 +61,8 @@ export class QuorumAttempt {
   reportedAtMs = 0
   /** Whether the chosen token is being written to the nodes. */
   isRaisingToken = false
+  /** The round trip of the last refused token. A reader's next one is this far ahead, or faster readers would overtake it every time. */
+  tokenLeadMs = 0
   hasEnded = false
   expiresAtMs = 0
   /** The hints received since the last request, as `<node index> <hint>`. */
@@ -279,7 +281,8 @@ export class QuorumAcquirer {
     const { tally } = attempt
     const { name, id, info, mode } = tally.request
     const proposedUs = this.hybridClock.next()
-    const fencingToken = mode === 'exclusive' ? grant.fencingToken : proposedUs
+    const fencingToken = mode === 'exclusive' ? grant.fencingToken : proposedUs + Math.ceil(attempt.tokenLeadMs * 1_000)
+    const sentAtMs = this.clock.now()
     const raising = pollQuorum(
       this.nodes,
       async (node, index) => {
@@ -287,6 +290,7 @@ export class QuorumAcquirer {
         const reply = await node.request(proposedUs, (store) => store.renew(name, id, 1, { fencingToken, info }))
         if (reply.status === 'lost') tally.clearVote(index)
         else tally.recordRenewal(index, reply.tokenRefused ? 0 : fencingToken, reply.validUntilMs)
+        if (reply.status === 'held' && reply.tokenRefused) attempt.tokenLeadMs = this.clock.now() - sentAtMs
         return true
       },
       (replies) => (replies.pendingCount === 0 || tally.getQuorumGrant(this.clock.now())?.isTokenConfirmed ? true : undefined),

@@ -1,9 +1,10 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { HybridClock } from '../../../../../src/store/redis/quorum/hybrid-clock.js'
 import { QuorumAcquirer } from '../../../../../src/store/redis/quorum/quorum-acquirer.js'
 import type { QuorumNode } from '../../../../../src/store/redis/quorum/quorum-node.js'
 import { type ClaimReply, type ClaimRequest, StoreFailure } from '../../../../../src/store/store.js'
 import { FakeClock } from '../../../../../src/testing/fake-clock.js'
+import { sleep } from '../../../../../src/util/async/timeout.js'
 
 const TTL_MS = 30_000
 const REQUEST: ClaimRequest = {
@@ -88,6 +89,29 @@ test('reports unresponsive servers 500 ms after each claim starts', async () => 
   expect(warnings.map(({ atMs }) => atMs - startedMs).slice(0, 2)).toEqual([500, 900])
   expect(warnings[0]?.message).toContain('a: no response')
   acquirer.close()
+})
+
+test('a reader whose token was refused proposes one that is a round trip ahead', async () => {
+  const clock = new FakeClock()
+  const leadsUs: number[] = []
+  let lastToken = 0
+  const request = (proposedUs: number, send: (store: object) => unknown) => {
+    const validUntilMs = clock.now() + TTL_MS
+    const acquire = async () => ({ status: 'granted', fencingToken: (lastToken += 100), validUntilMs })
+    const renew = async (_name: string, _id: string, _ttlMs: number, { fencingToken }: { fencingToken: number }) => {
+      leadsUs.push(fencingToken - proposedUs)
+      await sleep(clock, 600)
+      return { status: 'held', validUntilMs, tokenRefused: fencingToken < proposedUs + 300_000 }
+    }
+    return send({ acquire, yieldGrant: acquire, renew })
+  }
+  const nodes = ['a', 'b', 'c'].map((label) => ({ label, request })) as unknown as QuorumNode[]
+  const [ignore, onGranted] = [async () => {}, vi.fn()]
+  const acquirer = new QuorumAcquirer(nodes, clock, new HybridClock(), onGranted, ignore, ignore)
+  void acquirer.acquire({ ...REQUEST, mode: 'counted', queue: true })
+  await clock.advance(2_000)
+  expect([...new Set(leadsUs)]).toEqual([0, 600_000])
+  expect(onGranted).toHaveBeenCalledOnce()
 })
 
 test('a claim that is resent to a server has the ticket of its first request', () => {
