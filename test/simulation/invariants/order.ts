@@ -86,6 +86,8 @@ export const ORDER: Record<string, Invariant> = {
 
   *'order of arrival'(history) {
     if (history.scenario.handOverLimit !== 0 || dependsOnWrongClock(history)) return
+    // A crashed holder's lease then ends at different times on the servers. The first waiter gives up its place to resolve the split vote.
+    if (history.scenario.store === 'quorum' && history.clockChanges.length > 0) return
     const queued = history.requests.filter(
       ({ names, method, holds }) => holds.length > 0 && names.length === 1 && names[0] !== 'job' && !['steal', 'restore'].includes(method),
     )
