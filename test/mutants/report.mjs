@@ -72,7 +72,7 @@ export function reportPage(results, total, reasonFor) {
 Of ${total.toLocaleString('en')} possible mutants of the Lua scripts and the TypeScript core, a fixed sample of ${results.length} is tested, with the quick tests
 only. The database backends, the Redis clients, lock files and the command line are not mutated.
 
-${FIRST_SCORE} That is the estimate for code outside the sample.
+${FIRST_SCORE} These are the estimates for code outside the sample.
 
 With the tests that were then written for its survivors, ${results.length - survivors.length} are killed (${(getScore(results) * 100).toFixed(1)} %). \`test/mutants/README.md\` explains how to run more.
 
