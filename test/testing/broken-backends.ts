@@ -1,7 +1,8 @@
 /** Record backends with one mistake each. */
 
 import type { RecordBackend, RecordReservation, RecordWrite, StoredRecord } from '../../src/store/index.js'
-import type { MemoryDatabase, MemoryRecord } from '../stores/records/memory-records.js'
+import type { MemoryDatabase } from '../stores/records/memory-records.js'
+import type { MemoryRecord } from '../support/store/record-table.js'
 
 /** Returns the methods that differ from those of the correct backend. */
 export type Mistake = (correct: RecordBackend, database: MemoryDatabase) => Partial<RecordBackend>

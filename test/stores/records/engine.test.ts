@@ -2,23 +2,20 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { createRecordStore, type RecordBackend, type RecordWrite, StoreFailure } from '../../../src/store/index.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../../support/locksmiths.js'
+import { RecordTable } from '../../support/store/record-table.js'
 import { until } from '../../support/util/until.js'
 
 // The engine on a backend in memory, which lets a test act between two steps.
 
 const createLocksmith = useLocksmiths()
-let records: Map<string, RecordWrite & { reservedUntilMs: number }>
-beforeEach(() => void (records = new Map()))
+let records: RecordTable
+beforeEach(() => void (records = new RecordTable()))
 
-async function write(writes: readonly RecordWrite[]): Promise<number> {
-  const matching = writes.filter(({ key, expectedVersion }) => (records.get(key)?.version ?? 0) === expectedVersion)
-  for (const record of matching) records.set(record.key, { ...record, reservedUntilMs: 0 })
-  return matching.length
-}
+const write = async (writes: readonly RecordWrite[]) => records.write(writes)
 
 function open(options: object = { checkEveryMs: 50 }) {
   const backend = {
-    read: vi.fn<RecordBackend['read']>(async (keys) => ({ records: keys.flatMap((key) => records.get(key) ?? []), nowMs: Date.now() })),
+    read: vi.fn<RecordBackend['read']>(async (keys) => ({ records: records.find(keys), nowMs: Date.now() })),
     write: vi.fn(write),
     reserve: vi.fn<RecordBackend['reserve']>(async () => true),
     scan: async () => [...records.values()],

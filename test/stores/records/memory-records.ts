@@ -1,13 +1,12 @@
 /** A correct `RecordBackend` in memory. */
 
 import { setImmediate } from 'node:timers/promises'
-import type { RecordBackend, RecordReservation, RecordWrite, StoredRecord } from '../../../src/store/index.js'
-
-export type MemoryRecord = RecordWrite & StoredRecord & { readonly reservation?: RecordReservation }
+import type { RecordBackend, RecordReservation } from '../../../src/store/index.js'
+import { RecordTable } from '../../support/store/record-table.js'
 
 /** What the backends of all processes share. */
 export class MemoryDatabase {
-  readonly records = new Map<string, MemoryRecord>()
+  readonly records = new RecordTable()
 
   constructor(
     readonly now: () => number = Date.now,
@@ -29,15 +28,10 @@ export function openMemoryBackend(database: MemoryDatabase): Required<Omit<Recor
   return {
     read: (keys, withTime) =>
       database.execute(() => ({
-        records: keys.flatMap((key) => records.get(key) ?? []),
+        records: records.find(keys),
         nowMs: withTime ? Math.floor(database.now()) : undefined,
       })),
-    write: (writes) =>
-      database.execute(() => {
-        const matching = writes.filter(({ key, expectedVersion }) => expectedVersion === (records.get(key)?.version ?? 0))
-        for (const write of matching) records.set(write.key, { ...write, reservedUntilMs: 0 })
-        return matching.length
-      }),
+    write: (writes) => database.execute(() => records.write(writes)),
     reserve: (key, reservation) =>
       database.execute(() => {
         const record = records.get(key)

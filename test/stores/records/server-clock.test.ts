@@ -3,34 +3,29 @@ import { openRecordStore } from '../../../src/store/engine/records/record-engine
 import { createRecordStore, type RecordBackend, type RecordWrite } from '../../../src/store/index.js'
 import { systemClock } from '../../../src/util/time/clock.js'
 import { expectGrant } from '../../support/store/claims.js'
+import { RecordTable } from '../../support/store/record-table.js'
 
 // Late requests and changes of the server's clock. Time passes only when a test says so.
 
 const TTL_MS = 4_000
 const READER = { ttlMs: TTL_MS, mode: 'counted', limit: 0 } as const
 
-let records: Map<string, RecordWrite & { reservedUntilMs: number }>
+let records: RecordTable
 let localMs: number
 let offsetMs: number
 
 beforeEach(() => {
-  ;[records, localMs, offsetMs] = [new Map(), systemClock.now(), Date.now()]
+  ;[records, localMs, offsetMs] = [new RecordTable(), systemClock.now(), Date.now()]
   vi.spyOn(systemClock, 'now').mockImplementation(() => (localMs += 0.001))
   onTestFinished(() => void vi.restoreAllMocks())
 })
 
-const find = (keys: readonly string[]) => keys.flatMap((key) => records.get(key) ?? [])
-
-async function write(writes: readonly RecordWrite[]): Promise<number> {
-  const matching = writes.filter(({ key, expectedVersion }) => (records.get(key)?.version ?? 0) === expectedVersion)
-  for (const record of matching) records.set(record.key, { ...record, reservedUntilMs: 0 })
-  return matching.length
-}
+const write = async (writes: readonly RecordWrite[]) => records.write(writes)
 
 /** Opens a store that has been used before, and has to read the clock again. */
 async function open() {
   const backend = {
-    read: vi.fn<RecordBackend['read']>(async (keys) => ({ records: find(keys), nowMs: localMs + offsetMs })),
+    read: vi.fn<RecordBackend['read']>(async (keys) => ({ records: records.find(keys), nowMs: localMs + offsetMs })),
     write: vi.fn(write),
     reserve: async () => true,
     scan: async () => [],
@@ -63,7 +58,7 @@ async function open() {
       backend.read.mockImplementationOnce(async (keys) => {
         const nowMs = localMs + offsetMs
         await step()
-        return { records: find(keys), nowMs }
+        return { records: records.find(keys), nowMs }
       }),
   }
 }
@@ -89,7 +84,7 @@ test.each([
   ['has no keepMs', 0],
 ])('a time that is truncated to milliseconds does not revive a result that %s', async (_, keepMs) => {
   const [runner, other] = [await open(), await open()]
-  other.backend.read.mockImplementationOnce(async (keys) => ({ records: find(keys), nowMs: localMs + offsetMs - 0.9 }))
+  other.backend.read.mockImplementationOnce(async (keys) => ({ records: records.find(keys), nowMs: localMs + offsetMs - 0.9 }))
   await expectGrant(runner.store, 'a.1')
   await runner.store.release('k', 'a.1', { outcome: { text: 'result', keepMs } })
   if (keepMs > 0) await runner.store.forget?.('k')

@@ -1,12 +1,13 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import type { GuardBackend, RecordWrite } from '../../../../../src/store/engine/records/backend.js'
+import type { GuardBackend } from '../../../../../src/store/engine/records/backend.js'
 import { openRecordStore } from '../../../../../src/store/engine/records/record-engine.js'
 import { createRequest, expectGrant } from '../../../../support/store/claims.js'
+import { RecordTable } from '../../../../support/store/record-table.js'
 
 /** The guard records of MySQL and MongoDB, on a backend in memory. */
 
 function open() {
-  const records = new Map<string, RecordWrite & { reservedUntilMs: number }>()
+  const records = new RecordTable()
   const guard = {
     dialect: 'mysql' as const,
     table: 'locks',
@@ -16,12 +17,8 @@ function open() {
   }
   const store = openRecordStore(
     {
-      read: async (keys) => ({ records: keys.flatMap((key) => records.get(key) ?? []), nowMs: Date.now() }),
-      async write(writes) {
-        const matching = writes.filter(({ key, expectedVersion }) => (records.get(key)?.version ?? 0) === expectedVersion)
-        for (const record of matching) records.set(record.key, { ...record, reservedUntilMs: 0 })
-        return matching.length
-      },
+      read: async (keys) => ({ records: records.find(keys), nowMs: Date.now() }),
+      write: async (writes) => records.write(writes),
       reserve: async () => true,
       scan: async () => [],
       close: async () => {},
