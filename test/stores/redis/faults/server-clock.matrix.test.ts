@@ -16,8 +16,8 @@ const stepBack = ({ redis, keys, name }: FaultFixture, byMs = HOUR_MS) => stepCl
 const stepForward = (fixture: FaultFixture) => stepBack(fixture, -HOUR_MS)
 
 /**
- * A step for locks that are renewed afterward, whose holders would take a shifted token for another grant. Call it before acquiring them: it
- * shifts the tokens at once, and returns a function that shifts the times.
+ * A step for held locks, whose holders would take a shifted token for another grant when they renew or verify them. Call it before acquiring
+ * them: it shifts the tokens at once, and returns a function that shifts the times.
  */
 async function prepareStepBack(fixture: FaultFixture, byMs: number): Promise<() => Promise<void>> {
   await (await fixture.createLocksmith()).using(fixture.name, () => {})
@@ -44,12 +44,16 @@ const HOLDERS: Record<string, AcquireLocks> = {
 for (const [label, acquireLocks] of Object.entries(HOLDERS)) {
   test.concurrent(`back an hour: without renewals, ${label} can be acquired again after the lease, and tokens increase`, async (context) => {
     const fixture = await openFixture(context)
-    const [locks, next] = [await acquireLocks(fixture), await fixture.createLocksmith()]
+    const step = await prepareStepBack(fixture, HOUR_MS)
+    const next = await fixture.createLocksmith()
     await fixture.warmUp(next)
-    await stepBack(fixture)
+    const earliestEndMs = Date.now() + TTL_MS
+    const locks = await acquireLocks(fixture)
+    await step()
     const lastToken = Number((await fixture.state()).token)
     expect(lastToken).toBeGreaterThan((Date.now() + HOUR_MS / 2) * 1_000)
     const lock = await settles(next.acquire(fixture.name))
+    expect(Date.now()).toBeGreaterThanOrEqual(earliestEndMs)
     // The stored token of counted holders already includes their reserved tokens.
     expect(lock.fencingToken).toBe(lastToken + (label === 'a mutex' ? HANDOFF_TOKENS : 0) + 1)
     for (const lost of locks) expect(lost.state).toBe('lost')
@@ -60,19 +64,22 @@ for (const [label, acquireLocks] of Object.entries(HOLDERS)) {
 
   test.concurrent(`back an hour while a claim waits for ${label}: the claim is granted after the lease`, async (context) => {
     const fixture = await openFixture(context)
+    const step = await prepareStepBack(fixture, HOUR_MS)
     const next = await fixture.createLocksmith()
     // Connect before the leases start, because they must not expire before the clock step.
     await fixture.warmUp(next)
+    const earliestEndMs = Date.now() + TTL_MS
     const locks = await acquireLocks(fixture)
     const waiting = next.acquire(fixture.name, { ttlMs: TTL_MS })
     await fixture.events.waitFor('waiting')
-    await stepBack(fixture)
+    await step()
     // The first request detects the clock step. Its reply says that the lock is busy, with an upper bound for the leases.
     expect(await next.tryAcquire(fixture.name)).toBeNull()
     const { held } = await next.query({ name: fixture.name })
     expect(held).toHaveLength(locks.length)
     for (const { expiresInMs } of held) expect(expiresInMs).toBeLessThanOrEqual(TTL_MS)
     const lock = await settles(waiting)
+    expect(Date.now()).toBeGreaterThanOrEqual(earliestEndMs)
     for (const { fencingToken } of locks) expect(lock.fencingToken).toBeGreaterThan(fencingToken)
   })
 }
