@@ -105,3 +105,13 @@ test('a quorum node skips the spare tokens of a force-released holder', async ()
   const [first, , next] = await (await createVoterRunner())(acquireOperation('h.1'), 'F', acquireOperation('n.1'))
   expect(getToken(next)).toBe(getToken(first) + SPARE_TOKENS + 1)
 })
+
+test.each([
+  [2_499, 2],
+  [2_500, 0],
+])('a lease of %i ms causes %i notifications if the first waiter leaves: the second must learn of a short one', async (leaseMs, count) => {
+  await (await redis.connect()).subscribe(`p:inbox:${sha1('w')}`, () => {})
+  await call(acquireOperation('h.1'), acquireOperation('w.1', { wake: 'p' }), acquireOperation('w.2', { wake: 'p' }))
+  const { calls } = await redis.countCommands(() => call(`L h.1 ${leaseMs - 1} 0 0`, 'L w.1 0 1 0'))
+  expect(calls.publish ?? 0).toBe(count)
+})

@@ -7,12 +7,13 @@
 -- Appended to the id of a released holder that keeps the lock unavailable for `keep` ms.
 local RETAINED_SUFFIX = '.kept'
 
--- Removes a waiter. If there is none, the claim's request may still be in flight, so writes a tombstone that rejects the id.
+-- Removes a waiter and returns true. If there is none, the claim's request may still be in flight, so writes a tombstone that rejects
+-- the id.
 local function cancel(state, id)
   local record = redis.call('HGET', state.waiters, id)
   if record then
     dequeue(state, id, queue_member(parse_waiter(record).ticket, id))
-    return
+    return true
   end
   local expires = now + TOMBSTONE_TTL_MS
   state.gone = math.min(state.gone or expires, expires)
@@ -48,18 +49,21 @@ local function release(key, fields)
     if state.ticket then notify_short_lease(state, holder.lease) end
     return '1'
   end
+  local was_waiting
   if held then
     -- Delete first: deletions are allowed when the server is out of memory.
     redis.call('HDEL', state.key, id)
     state.used, state.holder, state.dirty = state.used - holder.permits, nil, true
     record_token(state, tonumber(token))
   elseif not holder and should_cancel == '1' then
-    cancel(state, id)
+    was_waiting = cancel(state, id)
   end
   -- Ignore queue errors: the release must succeed, and the waiters get the errors on their next poll.
   pcall(function()
     remove_expired(state)
     grant_waiters(state, nil, nil, held and id)
+    -- This waiter may have been the only one that knew of a short lease.
+    if was_waiting and state.ticket and state.ends then notify_short_lease(state, state.ends - now) end
   end)
   save_state(state)
   return held and '1' or '0'
