@@ -1,4 +1,4 @@
-// Verifies the behavior that the guides by running their examples in several processes against a real server.
+// Verifies the behavior that the guides describe, by running their examples in several processes against a real server.
 
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
