@@ -34,7 +34,11 @@ const FAULTS: Record<string, Fault> = {
   'waiters of once() do not get its result': [DATABASES, 'effectiveTicket <= cachedResult.maxTicket', 'false'],
   'a scheduled job ignores missed ticks': [DATABASES, '(missedTicks + 1 - ', '(1 - '],
   'local handoffs are not counted': [DATABASES, 'this.handoffCount += 1', ''],
-  'a crashed waiter is assigned its full lease': [DATABASES, 'Math.min(claimWindowMs, waiter.claim.ttlMs)', 'waiter.claim.ttlMs'],
+  'a crashed waiter is assigned its full lease': [
+    { ...DATABASES, workloads: ['crashes'] },
+    'Math.min(claimWindowMs, waiter.claim.ttlMs)',
+    'waiter.claim.ttlMs',
+  ],
   'a reservation lasts at most 2 s': [DATABASES, 'MAX_RESERVATION_MS = 3800', 'MAX_RESERVATION_MS = 2e3'],
   'a new connection does not subscribe again': [
     REDIS,

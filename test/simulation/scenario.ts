@@ -7,7 +7,7 @@ import type { Dice } from './world/dice.js'
 export const STORES = ['mysql', 'mongodb', 'postgres', 'redis', 'quorum'] as const
 
 /** How many of 100 seeds run each workload of `workload/programs.ts`. The last four take about ten times as long as the others. */
-export const WORKLOADS = { mixed: 80, lateRequests: 10, occasional: 2, busyLock: 3, slowProcess: 3, manyNames: 1, longWait: 1 }
+export const WORKLOADS = { mixed: 79, crashes: 1, lateRequests: 10, occasional: 2, busyLock: 3, slowProcess: 3, manyNames: 1, longWait: 1 }
 
 const PROCESS_FAULTS = ['pause', 'preempt', 'suspend', 'freeze', 'kill', 'close', 'partition', 'setProcessClock'] as const
 const SERVER_FAULTS = ['outage', 'setServerClockBack'] as const
@@ -149,6 +149,11 @@ function getOverrides(dice: Dice, mixed: Scenario): Partial<Scenario> {
   switch (mixed.workload) {
     case 'mixed':
       return {}
+    case 'crashes': {
+      // Any other fault would excuse a late grant. The lease must be longer than the claim window.
+      const contended = { names: ['a'], processCount: 4, taskCount: 1, maxIdleMs: 300, maxLatencyMs: 2, durationMs: 40_000 }
+      return { ...calm, ...contended, operations: ['mutex'], features: ['longWork'], eventFaults: ['kill'], meanFaultIntervalMs: 4_000 }
+    }
     case 'lateRequests': {
       const contended = { names: ['a'], taskCount: 1, leasesMs: [8_000], faultCorrelation: 0.8 }
       const messageFaults = { delay: dice.between(0.05, 0.2), loss: 0, reset: dice.pick([0, 0.05]), lostNotification: 0.8 }

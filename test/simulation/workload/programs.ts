@@ -37,6 +37,7 @@ const runRandomOperations: Program = (application) => {
 
 export const PROGRAMS: Record<Workload, Program> = {
   mixed: runRandomOperations,
+  crashes: runRandomOperations,
   lateRequests: runRandomOperations,
   occasional: runRandomOperations,
 
