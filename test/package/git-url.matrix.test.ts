@@ -28,7 +28,8 @@ describe('installed from a git URL', () => {
     expect(await runWithEnv({ REDIS_URL: redis.url }, app, ...getRuntimeCommand('Node.js 20', true), program)).toBe('done\n')
   })
 
-  test('Yarn 1 builds the package', async ({ expect }) => {
+  // Yarn downloads all development dependencies into an empty cache, which takes minutes.
+  test('Yarn 1 builds the package', { timeout: 900_000 }, async ({ expect }) => {
     const project = join(dir, 'yarn')
     await cp(join(app, 'exports.mjs'), join(project, 'exports.mjs'))
     await writeFile(join(project, 'package.json'), '{ "private": true }')
