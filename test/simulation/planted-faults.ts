@@ -67,7 +67,11 @@ const FAULTS: Record<string, Fault> = {
     'this.yieldedTokens[index] = vote.fencingToken;',
     'return vote.fencingToken;',
   ],
-  'a quorum counts the longest lease of any server': [QUORUM, 'validUntilMs: expiries[majority - 1],', 'validUntilMs: expiries[0],'],
+  'a quorum counts the longest lease of any server': [
+    { ...QUORUM, ...LATE },
+    'validUntilMs: expiries[majority - 1],',
+    'validUntilMs: expiries[0],',
+  ],
   'a token is used before a majority has it': [QUORUM, 'isTokenConfirmed: confirmedToken !== void 0', 'isTokenConfirmed: true'],
   'a server that has lost its data votes at once': [
     { ...QUORUM, ...LATE },

@@ -171,7 +171,13 @@ function getOverrides(dice: Dice, mixed: Scenario): Partial<Scenario> {
         features: ['longWork' as const],
       }
       const eventFaults = dice.subset(['outage', 'partitionServer'] as const, 0.6)
-      return { ...contended, ...load, redis, eventFaults, faultCorrelation: 0.02, messageFaults: { ...messageFaults, lostNotification: 0 } }
+      // With a long lease, a pushed vote whose confirmation is lost expires before the first renewal.
+      const [leaseMs, loss] = dice.pick<[number, number]>([
+        [8_000, 0],
+        [30_000, 0.05],
+      ])
+      const faults = { eventFaults, faultCorrelation: 0.02, messageFaults: { ...messageFaults, loss, lostNotification: 0 } }
+      return { ...contended, ...load, ...faults, redis, leasesMs: [leaseMs] }
     }
     case 'occasional':
       // Unused names are pruned, and their keys expire, after an hour.
