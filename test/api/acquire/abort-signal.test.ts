@@ -6,7 +6,7 @@ import { createBuiltinClient } from '../../../src/store/redis/clients/builtin/cl
 import { RedisStore } from '../../../src/store/redis/redis-store.js'
 import { getRejection, waitForWaiters } from '../../support/locksmiths.js'
 import { describeEachStore } from '../../support/stores.js'
-import { until } from '../../support/util/until.js'
+import { eventually, until } from '../../support/util/until.js'
 
 /** Returns a seeded generator of pseudorandom numbers between 0 and 1. */
 function createRandom(seed: number): () => number {
@@ -141,7 +141,8 @@ describeEachStore((store) => {
       }
       expect(counts.granted).toBeGreaterThan(0)
       expect(counts.aborted).toBeGreaterThan(0)
-      expect(await a.query()).toEqual({ held: [], pending: [] })
+      // The last cancellation may still be in flight. An abandoned grant would last for the claim window of 5 s.
+      await eventually(async () => expect(await a.query()).toEqual({ held: [], pending: [] }), { timeoutMs: 4_000 })
     })
   })
 })
