@@ -102,7 +102,8 @@ export const RECIPES: readonly Recipe[] = [
           checks.fail('cron would send mail', exit)
       }
     },
-    isExpected: (entry, checks) => entry.code === 75 && checks.isDisturbed(entry),
+    // 69: SQLite was blocked after the grant, before the lock had its lease. The command is not started then.
+    isExpected: (entry, checks) => (entry.code === 69 || entry.code === 75) && checks.isDisturbed(entry),
   },
   {
     name: 'token',
