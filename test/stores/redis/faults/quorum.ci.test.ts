@@ -66,6 +66,8 @@ test('restores the lock of an owner without waiting for a server that hangs', as
   const { servers, createLocksmith } = await startQuorumServers(3, skip)
   // Shorter than the timeout of a new connection.
   const lock = await createLocksmith().acquire('cart', { owner: 'run', ttlMs: 4_000 })
+  // The lock is granted as soon as any two servers have it.
+  for (const server of servers) await until(async () => (await server.command('EXISTS', '__halocksmith:{cart}')) === 1)
   await lock.extend()
   await at(servers, 2).pause()
   expect(await settles(createLocksmith().restore({ name: 'cart', owner: 'run' }))).toMatchObject({ fencingToken: lock.fencingToken })
