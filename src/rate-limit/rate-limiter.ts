@@ -136,11 +136,11 @@ class Limiter {
         }
         call.signal?.throwIfAborted()
         // Nothing may be awaited between this check and the callback.
-        const short = permits.filter(([quota, lock]) => !quota.covers(lock))
-        if (short.length === 0) break
+        if (permits.every(([quota, lock]) => quota.covers(lock))) break
         if (attempt >= MAX_LATE_ATTEMPTS && (call.isTry || Number(call.getOptions().waitMs) <= 1)) throw this.createLateError()
         let hasFailed = false
-        const extending = Promise.all(short.map(([quota, lock]) => quota.extend(lock, attempt))).catch(() => (hasFailed = true))
+        // All permits, because the extension of one would use up the margin of the other.
+        const extending = Promise.all(permits.map(([quota, lock]) => quota.extend(lock, attempt))).catch(() => (hasFailed = true))
         await waitAtMost(STEP_MS, systemClock, extending)
         if (!hasFailed) continue
         // A permit has expired, or the store has failed. The next attempt starts over.

@@ -126,6 +126,18 @@ test('a call starts although taking its second quota takes longer than the windo
   expect(started).toEqual(['slow 0'])
 })
 
+test('a single attempt starts although extending one permit takes longer than the margin of the other', async () => {
+  const { acquire, renew } = TestStore.prototype
+  const late = <T>(reply: Promise<T>, ms: number) => reply.then((value) => new Promise<T>((resolve) => setTimeout(resolve, ms, value)))
+  const startMs = performance.now()
+  store.acquire = (...args) => late(acquire.apply(store, args), 6)
+  // The store gets slower as fast as the margins grow.
+  store.renew = (...args) => late(renew.apply(store, args), performance.now() - startMs)
+  await call(create({ maxCalls: 1, maxWeight: 1 }), 'slow', { waitMs: 0 })
+  await vi.advanceTimersByTimeAsync(1_000)
+  expect(started).toEqual(['slow 0'])
+})
+
 test.each([
   [{ maxCalls: 1, windowMs: undefined }, 'windowMs'],
   [{ maxCalls: 1, windowMs: 60 }, 'windowMs'],
