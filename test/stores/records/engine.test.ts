@@ -57,6 +57,32 @@ test('retries of many contended names do not pile up on the connection', async (
   expect(mostPending).toBeLessThanOrEqual(2)
 })
 
+/** Extends a lock while its process waits for another. The writes lose until `isDone()`. Resolves to the number of polls before each. */
+async function countPollsDuringRenewal(checkEveryMs: number, isDone: (pollCounts: number[]) => boolean): Promise<number[]> {
+  const { backend, locksmith } = open({ checkEveryMs })
+  const other = await open().locksmith.acquire('awaited')
+  const [lock, waiting] = [await locksmith.acquire('held'), locksmith.acquire('awaited')]
+  await waitForWaiters(locksmith, 'awaited')
+  const pollCounts: number[] = []
+  backend.write.mockImplementation(async (writes) => {
+    if (!writes.some(({ key }) => key === 'held') || isDone(pollCounts)) return write(writes)
+    pollCounts.push(backend.read.mock.calls.filter(([keys, withTime]) => keys.join() === 'awaited' && !withTime).length)
+    return 0
+  })
+  await lock.extend()
+  await other.release()
+  await waiting
+  return pollCounts
+}
+
+test('does not poll while a renewal competes for its write, because both may share one connection', async () => {
+  expect(new Set(await countPollsDuringRenewal(60_000, ({ length }) => length === 15)).size).toBe(1)
+})
+
+test('still polls every checkEveryMs if that takes long', async () => {
+  expect(new Set(await countPollsDuringRenewal(50, (pollCounts) => new Set(pollCounts).size === 3)).size).toBe(3)
+})
+
 test('does not write after another process has taken its reservation', async () => {
   const { backend, locksmith } = open()
   await locksmith.using('k', () => {})

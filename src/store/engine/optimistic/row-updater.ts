@@ -61,12 +61,18 @@ export class RowUpdater {
   )
   /** For each key whose update waits for its next round, a function that ends the wait. */
   private readonly pauses = new Map<string, () => void>()
+  /** The updates with a renewal that have lost a round, and are not settled yet. */
+  private readonly retriedRenewals = new Set<BatchEntry>()
   private closed = false
 
   constructor(
     private readonly storage: RowStorage,
     private readonly serverClock: ServerClock,
   ) {}
+
+  get isRetryingRenewal(): boolean {
+    return this.retriedRenewals.size > 0
+  }
 
   /** See `DocumentBackend.update()`. */
   update<Result>(key: string, apply: Apply<Result>, operations: OperationBatch): Promise<Result> {
@@ -90,6 +96,8 @@ export class RowUpdater {
     this.collect(entries)
     await this.runRound(entries)
     for (const entry of entries) {
+      if (entry.isSettled) this.retriedRenewals.delete(entry)
+      else if (entry.job.operations.renewalCount > 0) this.retriedRenewals.add(entry)
       if (entry.isSettled) this.batcher.finish(entry.key)
       else void this.retry(entry)
     }

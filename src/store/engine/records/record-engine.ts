@@ -75,6 +75,7 @@ class RecordEngine implements DocumentBackend, RowStorage {
       checkEveryMs,
       read: async (keys) => orderBy(keys, (await this.readRecords(keys, true)).records).map(decodeRecord),
       getServerTimeMs: () => this.nowMs,
+      isRetryingRenewal: () => this.updater.isRetryingRenewal,
       onChange: (key, row) => this.updater.onPolled(key, this.toReadRow(row)),
     })
   }

@@ -40,12 +40,14 @@ class Group {
   timer: Timer | undefined
   /** -Infinity while a poll is in flight. */
   dueMs = Number.POSITIVE_INFINITY
+  polledAtMs = Number.NEGATIVE_INFINITY
 }
 
 interface WatcherContext {
   readonly checkEveryMs: number
   read(keys: readonly string[]): Promise<readonly RecordRow[]>
   getServerTimeMs(): number
+  isRetryingRenewal(): boolean
   onChange(key: string, row: RecordRow): void
 }
 
@@ -144,7 +146,11 @@ export class RecordWatcher {
     this.schedule(group, Math.max(delayMs, minDelayMs))
   }
 
-  private async readAll({ watches }: Group): Promise<void> {
+  private async readAll(group: Group): Promise<void> {
+    const { watches } = group
+    // A connection may run one statement at a time. Each statement of the renewal would then wait for a poll.
+    if (this.context.isRetryingRenewal() && systemClock.now() - group.polledAtMs < this.context.checkEveryMs) return
+    group.polledAtMs = systemClock.now()
     if ([...this.listeners.values()].every((listener) => listener.isIdle?.())) watches.clear()
     const snapshot = [...watches]
     for (let start = 0; start < snapshot.length; start += MAX_KEYS_PER_READ) {
