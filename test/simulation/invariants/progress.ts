@@ -51,7 +51,7 @@ export const PROGRESS: Record<string, Invariant> = {
       const { request, startMs, lostAtMs, releasedAtMs, lossReason } = hold
       const { caller, options } = request
       if (lostAtMs >= releasedAtMs || options.autoExtend === false || options.maxHoldMs !== undefined) continue
-      const isHealthy = suitsNetwork(options.ttlMs, [caller]) && isUndisturbed(history, [caller], startMs, lostAtMs)
+      const isHealthy = suitsNetwork(getDecisiveLeaseMs(history, hold), [caller]) && isUndisturbed(history, [caller], startMs, lostAtMs)
       if (isHealthy && !mayBeRevoked(history, hold, lostAtMs) && !mayLackVotes(history, hold))
         yield [lostAtMs, `${request.label}: ${lossReason}`]
     }
@@ -72,6 +72,17 @@ export const PROGRESS: Record<string, Invariant> = {
         yield [calledAtMs, `guard() rejects ${request.label}`]
     }
   },
+}
+
+/** On a database, the renewals of another process stop waiting for a reservation before their own lease expires. The shortest lease counts. */
+function getDecisiveLeaseMs({ scenario, holds }: History, { request, lostAtMs }: Hold): number {
+  const { ttlMs } = request.options
+  if (scenario.store === 'redis' || scenario.store === 'quorum') return ttlMs
+  const renewing = holds
+    .filter(({ startMs, releasedAtMs }) => startMs < lostAtMs && releasedAtMs > lostAtMs - ttlMs)
+    .map((other) => other.request)
+    .filter((other) => other.caller !== request.caller && other.options.autoExtend !== false && sharesName(other, request))
+  return Math.min(ttlMs, ...renewing.map(({ options }) => options.ttlMs))
 }
 
 /** A bare majority may have granted the lock. If one of those servers fails before two renewals have restored the others, it is lost. */
