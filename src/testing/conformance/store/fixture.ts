@@ -96,6 +96,11 @@ export class StoreFixture {
     while (this.now() < untilMs) await delay(Math.max(1, untilMs - this.now()))
   }
 
+  /** Waits until a period of `ms` that the store has started must have ended, even if it is too long by {@link requestsMs}. */
+  outlast(ms: number): Promise<void> {
+    return this.advance(Math.ceil(ms + this.requestsMs) + 20)
+  }
+
   /**
    * Waits until a pushed grant must be limited to the claim window. For a twentieth of that window after a waiter's request, a store may
    * assume that the waiter is alive, and push the full lease.

@@ -136,7 +136,7 @@ export const cachedResultCases = skipUnless('cachesResults', [
       const slow = await remote.claimQueued('work', ACCEPT_CACHED_RESULT)
       await fixture.ageWaiters()
       await fixture.store.release('work', first.id, { outcome: { text: 'first', keepMs: 0 } })
-      await fixture.advance(fixture.store.claimWindowMs + 20)
+      await fixture.outlast(fixture.store.claimWindowMs)
       const second = await local.claimGranted('work', ACCEPT_CACHED_RESULT)
       await fixture.store.release('work', second.id, { outcome: { text: 'second', keepMs: 0 } })
       assert.deepEqual(await remote.resend(slow), { status: 'known', outcome: 'second' })

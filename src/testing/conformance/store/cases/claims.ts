@@ -246,7 +246,7 @@ export const claimCases: StoreCase[] = [
       await fixture.runBefore(reply.validUntilMs, () => dead.claimQueued('limits', countedClaim(3, 3)))
       await dead.unsubscribe()
       // Send no request before the lease expires: it would make the store scan the queue.
-      await fixture.advance(ttlMs + 10)
+      await fixture.outlast(ttlMs)
       await session.claimGranted('limits', READER)
     },
   },

@@ -76,7 +76,7 @@ export const stealCases = skipUnless('canSteal', [
       const ttlMs = fixture.scaleLeaseMs(60)
       const stealer = await remote.claimGranted('loot', { ...STEAL, ttlMs })
       const next = await fixture.runBefore(stealer.reply.validUntilMs, () => local.claimQueued('loot'))
-      await fixture.advance(ttlMs + 20)
+      await fixture.outlast(ttlMs)
       // The store has not noticed the expiry yet, because there has been no request since.
       const resent = await remote.send({ ...stealer.request, ttlMs: LONG_LEASE_MS })
       assert.ok(resent.reply.status === 'granted' && resent.reply.fencingToken > stealer.reply.fencingToken, 'expected a new grant')
