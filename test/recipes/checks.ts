@@ -137,7 +137,10 @@ export class Checks {
     const endMs = end?.atMs ?? this.select('exit').find(({ id }) => id === start.id)?.atMs ?? Number.POSITIVE_INFINITY
     const kill = this.select('kill').find(({ id, atMs }) => id === start.id && atMs < endMs + LATENCY_MS)
     const isOwn = ({ id, name }: Entry) => id === start.id && name === start.name
-    const loss = this.select('lost').find((entry) => isOwn(entry) && entry.atMs >= start.atMs && entry.atMs < endMs + SETTLE_MS)
+    // A process that is paused before it has stored the result learns of the loss only when it continues.
+    const pauses = this.select('pause').filter(({ id, atMs }) => id === start.id && atMs < endMs + LATENCY_MS)
+    const toldByMs = Math.max(endMs, ...pauses.map(getEndMs)) + SETTLE_MS
+    const loss = this.select('lost').find((entry) => isOwn(entry) && entry.atMs >= start.atMs && entry.atMs < toldByMs)
     const causes = loss === undefined ? [] : this.findLossCauses(loss).filter(({ atMs }) => atMs < endMs + LATENCY_MS)
     // In an outage, the holder is told in time unless its event loop is blocked. A pause or a forced release gives no notice.
     const lateMs = causes.map(({ type, atMs }) => {
