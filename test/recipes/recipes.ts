@@ -98,7 +98,7 @@ export const RECIPES: readonly Recipe[] = [
       checks.oncePerInterval('nightly', CRON_INTERVAL_MS)
       // A process that waits through an outage reports it.
       for (const exit of checks.select('exit')) {
-        if (exit.code === 0 && !/^(cleared|no cached|$)/.test(`${exit.text}`) && !checks.wasDisturbedSince(exit, 70_000))
+        if (exit.code === 0 && !/^(cleared|nightly has no cached|$)/.test(`${exit.text}`) && !checks.wasDisturbedSince(exit, 70_000))
           checks.fail('cron would send mail', exit)
       }
     },
