@@ -4,7 +4,7 @@ import { FakeClock, TestStore } from '../../src/testing/index.js'
 import { findCodeBlocks } from '../support/doc-examples.js'
 import { getRejection } from '../support/locksmiths.js'
 
-// The function in the section "Failing open" of docs/locks.md, as it is written there.
+// The function in docs/failing-open.md, as it is written there.
 
 const [source] = findCodeBlocks().flatMap(({ code }) => code.match(/^async function usingIfAvailable[\s\S]*?^}/m) ?? [])
 

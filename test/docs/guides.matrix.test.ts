@@ -41,20 +41,20 @@ async function runProcesses(code: string, processes: number): Promise<string[]> 
 }
 
 test('CPU-bound work: runs to completion', async () => {
-  expect(await runProcesses(getGuideExample('locks', 'CPU-bound work'), 1)).toEqual(['5000000050000000'])
+  expect(await runProcesses(getGuideExample('cpu-bound-work', 'Renewing from a thread'), 1)).toEqual(['5000000050000000'])
 })
 
 test('Scheduled job: a late instance reruns a failed job', async () => {
-  const failing = getGuideExample('jobs', 'Scheduled jobs', {
+  const failing = getGuideExample('scheduled-jobs', 'A nightly job', {
     "console.log('running the nightly job')": "throw new Error('not now')",
   })
   expect(await start(failing).exited).toMatchObject({ code: 1, stderr: expect.stringContaining('not now') })
-  expect(await runProcesses(getGuideExample('jobs', 'Scheduled jobs'), 1)).toEqual(['running the nightly job'])
+  expect(await runProcesses(getGuideExample('scheduled-jobs', 'A nightly job'), 1)).toEqual(['running the nightly job'])
 })
 
 test('A leader flag: follows the lock', async () => {
   const locksmith = makeLocksmith()
-  const program = start(getGuideExample('jobs', 'A leader flag', { '1_000': '20' }))
+  const program = start(getGuideExample('leader-election', 'A leader flag', { '1_000': '20' }))
   const untilPrinted = (text: string) => until(() => mergeOutput(program).at(-1) === text, { timeoutMs: 30_000 })
   await untilPrinted('leading')
   await locksmith.locks.request('leader', { steal: true }, () => untilPrinted('on standby'))
@@ -72,19 +72,19 @@ const MIGRATING = "console.log('applying pending migrations')"
 
 test('Migration: a failure exits with an error and releases the lock', async () => {
   const { code, stderr } = await start(
-    getGuideExample('locks', 'Database migrations', { [MIGRATING]: "throw new Error('no such column')" }),
+    getGuideExample('migrations', 'Migrating before the server starts', { [MIGRATING]: "throw new Error('no such column')" }),
   ).exited
   expect([code, stderr]).toEqual([1, expect.stringContaining('no such column')])
   expect(await makeLocksmith().tryAcquire('migration')).not.toBeNull()
 })
 
 test('Leader: an instance that hangs during shutdown steps down, and another takes over', async () => {
-  const hanging = getGuideExample('jobs', 'Leader election', {
+  const hanging = getGuideExample('leader-election', 'Running a task on the leader', {
     "console.log('leading')": "console.log('leading'); setInterval(() => {}, 1_000); await new Promise(() => {})",
   })
   const first = start(hanging)
   await until(() => first.lines.length > 0, { description: 'the first instance leads', timeoutMs: 30_000 })
-  const second = start(getGuideExample('jobs', 'Leader election'))
+  const second = start(getGuideExample('leader-election', 'Running a task on the leader'))
   await until(async () => (await makeLocksmith().query({ name: 'leader' })).pending.length === 1, {
     description: 'the second instance is waiting',
     timeoutMs: 30_000,
@@ -97,13 +97,13 @@ test('Leader: an instance that hangs during shutdown steps down, and another tak
 })
 
 test('Webhook: an event is handled again after a failure', async () => {
-  const failing = getGuideExample('jobs', 'Webhook deduplication', {
+  const failing = getGuideExample('webhooks', 'Webhook deduplication', {
     "console.log('handling', event.id)": "console.log('handling', event.id); throw new Error('not now')",
     'await Promise.all(': 'for (const { reason } of await Promise.allSettled(',
     "'evt_1' })])": "'evt_1' })])) console.log(reason.code ?? reason.message)",
   })
   expect(await runProcesses(failing, 1)).toEqual(['handling evt_1', 'not now', 'LOCK_ONCE_FAILED'])
-  expect(await runProcesses(getGuideExample('jobs', 'Webhook deduplication'), 1)).toEqual(['handling evt_1'])
+  expect(await runProcesses(getGuideExample('webhooks', 'Webhook deduplication'), 1)).toEqual(['handling evt_1'])
 })
 
 test('Hot reload: the reloaded module reuses the locksmith', async () => {
@@ -111,7 +111,7 @@ test('Hot reload: the reloaded module reuses the locksmith', async () => {
   onTestFinished(() => rmSync(dir, { recursive: true }))
   mkdirSync(join(dir, 'node_modules'))
   symlinkSync(root, join(dir, 'node_modules/halocksmith'), 'junction')
-  writeFileSync(join(dir, 'locksmith.mjs'), getGuideExample('frameworks', 'Hot reload'))
+  writeFileSync(join(dir, 'locksmith.mjs'), getGuideExample('http-servers', 'Hot reload'))
   const module = JSON.stringify(new URL(`file://${dir}/locksmith.mjs`))
   const output = await runProcesses(
     `const [first, second] = [await import(${module}), await import(${module} + '?again')]
@@ -126,20 +126,23 @@ test('Failing open: the work runs without the lock', async () => {
   const brokenServer = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1')
   onTestFinished(() => void brokenServer.close())
   await once(brokenServer, 'listening')
-  const program = start(getGuideExample('locks', 'Failing open'), `redis://127.0.0.1:${(brokenServer.address() as AddressInfo).port}`)
+  const program = start(
+    getGuideExample('failing-open', 'Continuing without the lock'),
+    `redis://127.0.0.1:${(brokenServer.address() as AddressInfo).port}`,
+  )
   expect(await program.exited).toMatchObject({ code: 0, stderr: expect.stringContaining('Continuing without a lock') })
   expect(mergeOutput(program)).toEqual(['creating thumbnails'])
 })
 
 test('Failing open: a busy lock is still an error', async () => {
   await makeLocksmith().acquire('thumbnails')
-  const program = start(getGuideExample('locks', 'Failing open', { '3_000': '1_000' }))
+  const program = start(getGuideExample('failing-open', 'Continuing without the lock', { '3_000': '1_000' }))
   expect(await program.exited).toMatchObject({ code: 1, stderr: expect.stringContaining('LOCK_TIMEOUT') })
   expect(program.lines).toEqual([])
 })
 
 test('Failing open: the work does not run again if it throws LOCK_UNAVAILABLE itself', async () => {
-  const code = getGuideExample('locks', 'Failing open', {
+  const code = getGuideExample('failing-open', 'Continuing without the lock', {
     '{ createLocksmith, isLockError }': '{ createLocksmith, isLockError, LockUnavailableError }',
     "console.log('creating thumbnails')": "{ console.log('creating thumbnails'); throw new LockUnavailableError('inner lock') }",
   })

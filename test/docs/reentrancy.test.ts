@@ -13,6 +13,6 @@ test.for([
   const steps: string[] = []
   const checkOut = () => setImmediate().then(() => steps.push('checked out'))
   const addItem = () => cart.using(() => steps.push('added'))
-  await runGuideAlternative('locks', 'Reentrancy', alternative, { cart, checkOut, addItem })
+  await runGuideAlternative('reentrancy', 'Nested calls without a callback', alternative, { cart, checkOut, addItem })
   expect(steps).toEqual(expected)
 })

@@ -88,6 +88,6 @@ describe('examples/nestjs', () => {
   })
 
   test('matches the documentation', () => {
-    expect(read('docs/frameworks.md')).toContain(`\`\`\`ts\n${read(source)}\`\`\``)
+    expect(read('docs/nestjs.md')).toContain(`\`\`\`ts\n${read(source)}\`\`\``)
   })
 })

@@ -5,7 +5,7 @@ import { read } from '../tidy/project-files.js'
 import { requireRedis } from './required-servers.js'
 import { run } from './run.js'
 
-// Runs the `navigator.locks` snippet from docs/locks.md on each Node.js version. Node.js 21 added `navigator`, and 24 added
+// Runs the `navigator.locks` snippet from docs/web-locks.md on each Node.js version. Node.js 21 added `navigator`, and 24 added
 // `navigator.locks`.
 
 const redis = requireRedis()
@@ -14,7 +14,7 @@ beforeEach(() => {
 })
 
 /** The lines between the creation of the locksmith and its first use. */
-const [, snippet = ''] = /^const locksmith = .*\n((?:.+\n)*.*\bnavigator\b.*\n)\n/m.exec(read('docs/locks.md')) ?? []
+const [, snippet = ''] = /^const locksmith = .*\n((?:.+\n)*.*\bnavigator\b.*\n)\n/m.exec(read('docs/web-locks.md')) ?? []
 
 const USE = `
 async function main() {

@@ -30,12 +30,12 @@ export async function GET() {
   })
 }`
 
-/** The files that docs/frameworks.md shows. Each starts with a comment that contains its path. */
+/** The files that docs/nextjs.md shows. Each starts with a comment that contains its path. */
 const [POSTGRES_MODULE, HANDLER] = Array.from(
-  read('docs/frameworks.md').matchAll(/^```js\n\/\/ (\S+)\n([\s\S]*?)^```/gm),
+  read('docs/nextjs.md').matchAll(/^```js\n\/\/ (\S+)\n([\s\S]*?)^```/gm),
   ([, path = '', code = '']) => ({ path, code }),
 )
-const REDIS_MODULE = { path: 'lib/locksmith.js', code: getGuideExample('frameworks', 'Hot reload') }
+const REDIS_MODULE = { path: 'lib/locksmith.js', code: getGuideExample('http-servers', 'Hot reload') }
 
 /** Writes the documented application to `app/<store>/`, so that one build tests both stores. */
 function writeDocumentedApp(project: string, store: string, locksmithModule: typeof HANDLER): void {

@@ -16,7 +16,7 @@ import type { Recipe, RecipeServer } from './recipes.js'
 
 export const TTL_MS = 8_000
 const FLEET_SIZE = 3
-/** What docs/frameworks.md tells users to configure in their process manager. */
+/** What docs/graceful-shutdown.md tells users to configure in their process manager. */
 const KILL_TIMEOUT_MS = 15_000
 const PRELOAD = new URL('instance.mjs', import.meta.url).href
 

@@ -18,6 +18,24 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 const PEERS = ['pg', 'mysql2', 'mongodb', '@photostructure/sqlite', '@nestjs/common', '@nestjs/core']
 const STORE_OPTION = /(?<=(?:createLocksmith|forRoot)\(\{ )url: [^,}]+/
 
+/** Where the manuals of 3.3.0 and earlier have the examples that have moved since, as `page#heading`. */
+const FORMER_SECTIONS: Readonly<Record<string, string>> = {
+  'graceful-shutdown#Finishing the running job': 'frameworks#Graceful shutdown',
+  'http-servers#Express': 'frameworks#Express',
+  'http-servers#Fastify': 'frameworks#Fastify',
+  'leader-election#Running a task on the leader': 'jobs#Leader election',
+  'leader-election#Slow shutdown': 'jobs#Slow shutdown',
+  'migrations#Migrating before the server starts': 'locks#Database migrations',
+  'nestjs#Locking a method': 'frameworks#NestJS',
+  'queue-workers#A limit per customer': 'jobs#Queue workers',
+  'scheduled-jobs#A nightly job': 'jobs#Scheduled jobs',
+  'scheduled-jobs#Scheduling with node-cron': 'jobs#Scheduling with node-cron',
+  'semaphores#Limiting concurrency': 'locks#Semaphores',
+  'single-flight#Cache invalidation': 'jobs#Cache invalidation',
+  'single-flight#Token refresh': 'jobs#Token refresh',
+  'webhooks#Webhook deduplication': 'jobs#Webhook deduplication',
+}
+
 export interface Projects {
   readonly current: string
   /** The same programs with the latest release, from which the fleets upgrade. */
@@ -30,12 +48,7 @@ export interface Projects {
 export async function createProjects(dir: string, selected: readonly Recipe[], commit: string | undefined): Promise<Projects> {
   const release = commit === undefined ? RELEASES.at(-1) : RELEASES.find((candidate) => candidate.commit === commit)
   if (release === undefined) throw new Error(`--release must be one of ${RELEASES.map((each) => each.commit).join(', ')}`)
-  const readPage =
-    commit === undefined ? read : (file: string) => execFileSync('git', ['show', `${commit}:${file}`], { cwd: root }).toString()
-  const getExample: GetExample = (page, heading, replacements = {}, language = 'js', index = 0) => {
-    const code = getGuideBlock(page, heading, language, index, readPage).replace(STORE_OPTION, '...fleet.options')
-    return replaceInExample(code, replacements, `the example under "${heading}" in docs/${page}.md`)
-  }
+  const getExample = createExampleReader(commit)
   // The manual of a release lacks the later recipes.
   const recipes = selected.filter((recipe) => commit === undefined || canBuild(recipe, getExample))
   const app = join(dir, 'app')
@@ -46,6 +59,19 @@ export async function createProjects(dir: string, selected: readonly Recipe[], c
   const previous = await createProject(current)
   useRelease(previous, release)
   return { current: commit === undefined ? current : previous, previous, getExample, recipes }
+}
+
+/** @param commit a release, whose manual is read instead of the current one */
+function createExampleReader(commit: string | undefined): GetExample {
+  const git = (...args: string[]) => execFileSync('git', args, { cwd: root }).toString()
+  const readPage = commit === undefined ? read : (file: string) => git('show', `${commit}:${file}`)
+  const isSplit = commit === undefined || git('ls-tree', commit, 'docs/scheduled-jobs.md') !== ''
+  return (currentPage, currentHeading, replacements = {}, language = 'js', index = 0) => {
+    const former = isSplit ? undefined : FORMER_SECTIONS[`${currentPage}#${currentHeading}`]
+    const [page = currentPage, heading = currentHeading] = former?.split('#') ?? []
+    const code = getGuideBlock(page, heading, language, index, readPage).replace(STORE_OPTION, '...fleet.options')
+    return replaceInExample(code, replacements, `the example under "${heading}" in docs/${page}.md`)
+  }
 }
 
 function canBuild(recipe: Recipe, getExample: GetExample): boolean {

@@ -62,7 +62,7 @@ function createHttpRecipe(name: string, heading: string, pinned: string): Recipe
   return {
     name,
     getFiles: (getExample) => ({
-      'main.mjs': getExample('frameworks', heading, { '() => `report ${params.id}`': work, 3000: 'fleet.port' }),
+      'main.mjs': getExample('http-servers', heading, { '() => `report ${params.id}`': work, 3000: 'fleet.port' }),
     }),
     packages: [pinned],
     sendTraffic: sendRequests,
@@ -74,7 +74,7 @@ export const RECIPES: readonly Recipe[] = [
   {
     name: 'scheduled',
     getFiles: (getExample) => ({
-      'main.mjs': getExample('jobs', 'Scheduled jobs', {
+      'main.mjs': getExample('scheduled-jobs', 'A nightly job', {
         '86_400_000': `${INTERVAL_MS}`,
         // The promise also holds for a user who does return the result.
         "console.log('running the nightly job')": "return fleet.work('cron:nightly', { locksmith })",
@@ -119,14 +119,14 @@ export const RECIPES: readonly Recipe[] = [
   {
     name: 'token',
     getFiles: (getExample) => ({
-      'main.mjs': getExample('jobs', 'Token refresh', {
+      'main.mjs': getExample('single-flight', 'Token refresh', {
         "console.log('requesting a token')": `const note = randomUUID()\n await fleet.work('api-token', { locksmith, note })`,
         'randomUUID(), expires_in: 3_600': `note, expires_in: ${60 + TOKEN_KEEP_MS / 1_000}`,
         "const token = await getToken()\nconsole.log('token', token.access_token)": `await fleet.repeat(1_000, async () => {
           const token = await getToken()
           fleet.record('used', { note: token.access_token })
           if (token.access_token > '5') return // The provider has revoked the other tokens.
-          ${getExample('jobs', 'Cache invalidation')}
+          ${getExample('single-flight', 'Cache invalidation')}
           fleet.record('used', { note: newToken.access_token })
         })`,
       }),
@@ -145,7 +145,7 @@ export const RECIPES: readonly Recipe[] = [
   {
     name: 'webhooks',
     getFiles: (getExample) => ({
-      'main.mjs': getExample('jobs', 'Webhook deduplication', {
+      'main.mjs': getExample('webhooks', 'Webhook deduplication', {
         "console.log('handling', event.id)": 'return fleet.work(`webhook:${event.id}`, { locksmith })',
         // Every instance receives each event twice.
         "await Promise.all([onWebhook({ id: 'evt_1' }), onWebhook({ id: 'evt_1' })])":
@@ -161,7 +161,7 @@ export const RECIPES: readonly Recipe[] = [
     name: 'leader',
     limitsShutdown: true,
     getFiles: (getExample) => ({
-      'main.mjs': getExample('jobs', 'Leader election', {
+      'main.mjs': getExample('leader-election', 'Running a task on the leader', {
         "console.log('leading')": `await fleet.work('leader', { ${RARE_FAILURES}, signal: lock.signal })`,
         '1_000': '10',
       }),
@@ -172,7 +172,7 @@ export const RECIPES: readonly Recipe[] = [
   {
     name: 'slow-leader',
     getFiles: (getExample) => ({
-      'main.mjs': getExample('jobs', 'Slow shutdown', {
+      'main.mjs': getExample('leader-election', 'Slow shutdown', {
         "console.log('batch started')": '',
         'delay(5_000)': `fleet.work('leader', { ${RARE_FAILURES} })`,
         "console.log('batch finished')": '',
@@ -183,7 +183,7 @@ export const RECIPES: readonly Recipe[] = [
   {
     name: 'semaphore',
     getFiles: (getExample) => ({
-      'main.mjs': getExample('locks', 'Semaphores', {
+      'main.mjs': getExample('semaphores', 'Limiting concurrency', {
         "'encoders', 2": "'encoders', fleet.limit",
         "console.log('begin', file)\n  await delay(100)\n  console.log('end', file)": "return fleet.work('encoders', { locksmith })",
         "await Promise.all(['a.mov', 'b.mov', 'c.mov'].map((file) => ": 'await (fleet.repeat(2_000, (file) => ',
@@ -225,7 +225,7 @@ export const RECIPES: readonly Recipe[] = [
     tickMs: 20_000,
     getFiles: (getExample) => ({
       // Migration tools are often run with execSync(), which here can outlast the lease.
-      'main.mjs': getExample('locks', 'Database migrations', {
+      'main.mjs': getExample('migrations', 'Migrating before the server starts', {
         "console.log('applying pending migrations')": "await fleet.work('migration', { maxBlockMs: 1.5 * fleet.options.ttlMs })",
       }),
     }),
@@ -236,7 +236,7 @@ export const RECIPES: readonly Recipe[] = [
     name: 'shutdown',
     limitsShutdown: true,
     getFiles: (getExample) => ({
-      'main.mjs': getExample('frameworks', 'Graceful shutdown', {
+      'main.mjs': getExample('graceful-shutdown', 'Finishing the running job', {
         "['first', 'second', 'third']": 'fleet.countForever()',
         "console.log(job, 'started')": '',
         'delay(500, undefined, { signal: lock.signal })': `fleet.work('jobs', { ${RARE_FAILURES}, signal: lock.signal })`,
@@ -265,7 +265,7 @@ export const RECIPES: readonly Recipe[] = [
           await sleep(100)
         }`,
       }
-      return { 'main.mts': getExample('frameworks', 'NestJS', replacements, 'ts') }
+      return { 'main.mts': getExample('nestjs', 'Locking a method', replacements, 'ts') }
     },
     check: checkExclusive,
     // Nest ends the process with the signal that it received.
@@ -277,14 +277,14 @@ export const RECIPES: readonly Recipe[] = [
     packages: ['bullmq', 'node-cron'],
     getFiles: (getExample) => ({
       'main.mjs': "await Promise.all([import('./worker.mjs'), import('./scheduler.mjs')])",
-      'worker.mjs': getExample('jobs', 'Queue workers', {
+      'worker.mjs': getExample('queue-workers', 'A limit per customer', {
         'delay(500, undefined, { signal: lock.signal })': 'fleet.work(lock.name, { locksmith, signal: lock.signal, note: job.id })',
         "worker.on('error', console.error)": `worker.on('error', fleet.recordError).on('failed', (job, error) => {
           fleet.recordError(error)
           fleet.record('failed', { note: job.id, text: error.message })
         })`,
       }),
-      'scheduler.mjs': getExample('jobs', 'Scheduling with node-cron', {
+      'scheduler.mjs': getExample('scheduled-jobs', 'Scheduling with node-cron', {
         'await queue.addBulk': "await fleet.work('cron:exports', { locksmith })\n  await queue.addBulk",
         "['ann', 'bob']": "['ann', 'ann', 'ann', 'ann', 'bob']",
         '86_400_000': `${INTERVAL_MS}`,
