@@ -1,4 +1,4 @@
-// Runs the short recipes of docs/rate-limits.md as they are written there, on a fake clock.
+// Runs the short recipes of docs/rate-limits.md and docs/rate-limit-recipes.md as they are written there, on a fake clock.
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { createLocksmith } from '../../src/index.js'
@@ -12,7 +12,7 @@ const AsyncFunction = (async () => {}).constructor as FunctionConstructor
 
 type Send = () => unknown
 
-function createFixture() {
+function createFixture(page = 'rate-limits') {
   const clock = new FakeClock()
   const locksmith = createLocksmith({ store: new TestStore({ clock }), onWarning: ({ message }) => warnings.push(message) })
   const warnings: string[] = []
@@ -26,7 +26,7 @@ function createFixture() {
   /** Runs the example under a heading, and resolves to the value of the expression `result`. */
   function run<T>(heading: string, result: string, variables = {}, replacements = {}): Promise<T> {
     const scope = { locksmith, createRateLimiter, delay, console: { log }, ...variables }
-    const code = getGuideExample('rate-limits', heading, replacements).replace(/^import .*/gm, '')
+    const code = getGuideExample(page, heading, replacements).replace(/^import .*/gm, '')
     return new AsyncFunction(...Object.keys(scope), `${code}\nreturn ${result}`)(...Object.values(scope))
   }
   return { clock, locksmith, log, run }
@@ -81,7 +81,7 @@ test.for([
   ['keeps both limits after a pause', {}, 30],
   ['would exceed the outer limit without the longer window', { ' + waitMs': '' }, 60],
 ] as const)('Per minute and per day: %s', async ([, replacements, mostPerDay]) => {
-  const { clock, run } = createFixture()
+  const { clock, run } = createFixture('rate-limit-recipes')
   const { search, perMinute } = await run<{ search(send: Send): Promise<unknown>; perMinute: ControllableRateLimiter }>(
     'Per minute and per day',
     '{ search, perMinute }',
@@ -97,7 +97,7 @@ test.for([
 })
 
 test('A quota that resets at midnight: refuses until midnight', async () => {
-  const { clock, run } = createFixture()
+  const { clock, run } = createFixture('rate-limit-recipes')
   const offsetMs = Date.parse('2030-05-01T23:00:00Z') - clock.now()
   class FakeDate extends Date {
     constructor() {
@@ -115,7 +115,7 @@ test('A quota that resets at midnight: refuses until midnight', async () => {
 })
 
 test('Per key and overall: keeps both limits behind a backlog, also if calls fail', async () => {
-  const { clock, run } = createFixture()
+  const { clock, run } = createFixture('rate-limit-recipes')
   const post = await run<(chatId: number, send: Send) => Promise<unknown>>('Per key and overall', 'post')
   const starts: { chatId: number; atMs: number }[] = []
   const chatIds = [...Array.from({ length: 70 }, (_, i) => i + 1), 0, 0, 0, 0]

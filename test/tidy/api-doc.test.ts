@@ -116,16 +116,21 @@ function exported(entry: string): Extract {
   return (page) => getCodeSpans(getSection(page, 'Exports').split(`\n- \`${entry}\``)[1]?.split('\n- ')[0])
 }
 
-/** These are described in upgrading.md. */
+/** These are described in v2-api.md. */
 const V2_EXPORTS = ['default', 'HALocksmith']
 
 const storeOptions = cells('createLocksmith()', 'Store', 1)
 const storeExports = getExports('src/store/index.ts', store)
 
+const entryPoints = Object.keys(JSON.parse(read('package.json')).exports)
+  .filter((path) => /^\.(\/[\w-]+)?$/.test(path))
+  .map((path) => path.replace('.', 'halocksmith'))
+
 type Check = [what: string, actual: readonly string[], documented: Extract]
 
 const CHECKS: Record<string, Check[]> = {
   'api.md': [
+    ['entry points', entryPoints, cells('Entry points', 'Import from')],
     ['exports of halocksmith', getExports('src/index.ts', main), exported('halocksmith')],
     [
       'exports of halocksmith/memory',
@@ -206,7 +211,7 @@ const CHECKS: Record<string, Check[]> = {
     ['error codes', ERROR_CODES, codeHeadings('Error codes')],
     ['warning codes', warnings, codeHeadings('Warning codes')],
   ],
-  'monitoring.md': [
+  'events.md': [
     [
       'channels and their fields',
       events.map(({ channel, fields }) => `${channel}: ${sorted(fields)}`),
@@ -216,7 +221,7 @@ const CHECKS: Record<string, Check[]> = {
     ['fields', events.flatMap(({ fields }) => fields), cells('Fields', 'Field')],
   ],
   'custom-stores.md': [['deprecated aliases', deprecated, (page) => captureAll(getSection(page, 'Deprecated aliases'), /`(\w+)` →/g)]],
-  'upgrading.md': [
+  'v2-api.md': [
     [
       'functions and classes',
       [main.default.name, main.HALocksmith.name],
