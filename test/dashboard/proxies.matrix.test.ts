@@ -8,6 +8,7 @@ import type { HeldLock } from '../../src/index.js'
 import { MemoryStore } from '../../src/memory.js'
 import { useBrowser } from '../support/dashboard/browser.js'
 import { useHttpServer } from '../support/dashboard/http.js'
+import { getGuideBlock, replaceInExample } from '../support/guides.js'
 import { useLocksmiths } from '../support/locksmiths.js'
 import { PASSWORD, USER, useNginx } from '../support/servers/nginx.js'
 import { useRedis } from '../support/servers/redis.js'
@@ -56,9 +57,11 @@ describe('nginx with its default configuration', () => {
     held.assertHeld()
   })
 
-  test('allows a release once the Host header is forwarded', async () => {
+  test('allows a release once the Host header is forwarded, as in the manual', async () => {
     const { held, url } = await serveHeld()
-    const port = await startNginx(`location /locks/ { proxy_pass ${url}; ${HOST_DIRECTIVE}; }`)
+    const location = getGuideBlock('dashboard', 'Reverse proxies', 'nginx')
+    expect(location).toContain(HOST_DIRECTIVE)
+    const port = await startNginx(replaceInExample(location, { 'http://127.0.0.1:7420': url }, 'the location'))
     await release(await openPage(`http://tools.test:${port}/locks/`))
     await expectLost(held)
   })

@@ -6,6 +6,7 @@ import { createTempDir } from '../support/file/temp-dir.js'
 import { getGuideBlock, getGuideExample, replaceInExample } from '../support/guides.js'
 import { type Program, usePrograms } from '../support/processes/programs.js'
 import { until } from '../support/util/until.js'
+import { writeExampleProject } from './example-project.js'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const startProgram = usePrograms()
@@ -24,6 +25,7 @@ async function startProvider(replacements: Record<string, string> = {}) {
   const url = `file:${createTempDir()}`
   return {
     url,
+    modelUrl: env.MODEL_URL,
     ask: (changes: Record<string, string> = {}) =>
       startNode(getGuideExample('rate-limits', HEADING, { "'file:.locks'": JSON.stringify(url), ...changes }), env),
     getArrivalsMs: () => provider.lines.slice(1).map((line) => Date.parse(line.split(' ', 1)[0] as string)),
@@ -31,13 +33,14 @@ async function startProvider(replacements: Record<string, string> = {}) {
 }
 
 test('three processes share the limit, and all get their answers', async () => {
-  const { ask, getArrivalsMs } = await startProvider({ "'3'": "'0.2'" })
+  const { modelUrl, getArrivalsMs } = await startProvider({ "'3'": "'0.2'" })
+  const cwd = createTempDir()
   // The provider's window is 3 seconds. The margin is large, because the first fetch() of a process is slow on a busy machine.
-  const programs = [1, 2, 3].map(() => ask({ '61_000': '6_000' }))
-  for (const { exited, lines } of programs) {
-    expect(await exited).toEqual({ code: 0, stderr: '' })
-    expect(lines).toEqual(Array(12).fill('A summary'))
-  }
+  writeExampleProject(cwd, { 'ask.mjs': getGuideExample('rate-limits', HEADING, { '61_000': '6_000' }) })
+  const commands = replaceInExample(getGuideBlock('rate-limits', HEADING, 'sh'), { 'http://127.0.0.1:8080': modelUrl }, 'the commands')
+  const { exited, lines } = startProgram('sh', ['-c', commands], { cwd, isGroup: true })
+  expect(await exited).toEqual({ code: 0, stderr: '' })
+  expect(lines).toEqual(Array(36).fill('A summary'))
   await until(() => getArrivalsMs().length === 37)
   const arrivalsMs = getArrivalsMs()
   for (const [index, atMs] of arrivalsMs.slice(30).entries()) expect(atMs - (arrivalsMs[index] as number)).toBeGreaterThan(3_000)

@@ -1,10 +1,22 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { inject, test } from 'vitest'
+import { getGuideExample } from '../support/guides.js'
 import { createProject } from './project.js'
 import { runNode } from './run.js'
 
-// Mounts the dashboard in frameworks that the project does not depend on, mostly as shown in docs/monitoring.md.
+// Mounts the dashboard in frameworks that the project does not depend on, with the code of docs/dashboard.md if it shows them.
+
+const [CREATE, ...MOUNTS] = getGuideExample('dashboard', 'Mounting in a framework', {
+  '(locksmith)': '(locksmith, { allowRelease: true })',
+}).split('\n\n')
+
+/** Returns the paragraph of the example whose comment starts with the framework's name. */
+function getMount(framework: string): string {
+  const code = MOUNTS.find((paragraph) => paragraph.startsWith(`// ${framework}`))
+  if (code === undefined) throw new Error(`docs/dashboard.md has no example for ${framework}`)
+  return code
+}
 
 /** Loads the page, queries the locks and releases one through the framework, which must not log any error. */
 const COMMON = `
@@ -15,7 +27,7 @@ import { MemoryStore } from 'halocksmith/memory'
 
 const locksmith = createLocksmith({ store: new MemoryStore() })
 await locksmith.acquire('a')
-const dashboard = createDashboard(locksmith, { allowRelease: true })
+${CREATE}
 
 console.error = (error) => {
   throw error
@@ -40,17 +52,14 @@ async function check(port) {
 const EXPRESS = `import express from 'express'
   const app = express()
   app.use(express.json())
-  app.use('/locks', dashboard)
+  ${getMount('Express')}
   const server = app.listen(0, '127.0.0.1', () => check(server.address().port))`
 
 const HONO = `import { Hono } from 'hono'
   import { serve } from '@hono/node-server'
   import { RESPONSE_ALREADY_SENT } from '@hono/node-server/utils/response'
   const app = new Hono()
-  app.all('/locks/*', (c) => {
-    dashboard(c.env.incoming, c.env.outgoing)
-    return RESPONSE_ALREADY_SENT
-  })
+  ${getMount('Hono')}
   serve({ fetch: app.fetch, port: 0, hostname: '127.0.0.1' }, ({ port }) => check(port))`
 
 const PROGRAMS: Record<string, { readonly packages: readonly string[]; readonly code: string }> = {
@@ -60,10 +69,7 @@ const PROGRAMS: Record<string, { readonly packages: readonly string[]; readonly 
     packages: ['fastify'],
     code: `import { fastify as create } from 'fastify'
       const fastify = create()
-      fastify.all('/locks/*', (request, reply) => {
-        reply.hijack()
-        dashboard(request.raw, reply.raw)
-      })
+      ${getMount('Fastify')}
       await fastify.listen({ port: 0, host: '127.0.0.1' })
       await check(fastify.server.address().port)`,
   },
