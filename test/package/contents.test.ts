@@ -1,8 +1,10 @@
-import { readFileSync } from 'node:fs'
+import { execFile } from 'node:child_process'
+import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { promisify } from 'node:util'
 import { expect, inject, test } from 'vitest'
 import { read } from '../tidy/project-files.js'
-import { run } from './run.js'
+import { run, userEnv } from './run.js'
 
 const LIBRARY = /^(dist\/.*\.(js|cjs|mjs|d\.ts|d\.cts|d\.mts)|package\.json|LICENSE)$/
 // test/tidy/package.test.ts checks the exact list and the links.
@@ -30,4 +32,19 @@ test('installing the package adds no dependencies and runs no install scripts', 
   const { packages } = JSON.parse(readFileSync(join(inject('app'), 'package-lock.json'), 'utf8'))
   expect(Object.keys(packages)).toContain('node_modules/halocksmith')
   expect(Object.entries<any>(packages).filter(([, { hasInstallScript }]) => hasInstallScript)).toEqual([])
+})
+
+test('the packed manifest is package.json without the script `prepare`', () => {
+  const manifest = JSON.parse(read('package.json'))
+  const { prepare, ...scripts } = manifest.scripts
+  expect(prepare).toBeDefined()
+  expect(JSON.parse(readFileSync(join(inject('app'), 'node_modules/halocksmith/package.json'), 'utf8'))).toEqual({ ...manifest, scripts })
+})
+
+test('the packed file installs without a warning, also if npm forbids install scripts', async () => {
+  const cwd = mkdtempSync(`${inject('app')}-strict-`)
+  writeFileSync(join(cwd, 'package.json'), '{ "private": true }')
+  const args = ['install', '--offline', '--install-links', '--strict-allow-scripts', '--no-audit', '--loglevel=warn', inject('tarball')]
+  const { stderr } = await promisify(execFile)('npm', args, { cwd, env: userEnv() })
+  expect(stderr.split('\n').filter((line) => line.includes('halocksmith'))).toEqual([])
 })

@@ -11,6 +11,8 @@ import { npm, run } from './run.js'
 
 declare module 'vitest' {
   interface ProvidedContext {
+    /** The packed file. */
+    tarball: string
     /** The paths in the packed package. */
     packed: string[]
     /** A project that contains only the package and the programs in `app/`. */
@@ -42,7 +44,7 @@ async function install(project: TestProject, dir: string): Promise<void> {
   const [app, tools] = [join(dir, 'app'), join(dir, 'tools')]
   await cp(join(here, 'tools'), tools, { recursive: true })
   const packing = npm(root, 'pack', '--json', '--pack-destination', dir).then((output) => JSON.parse(output)[0])
-  const [{ files }] = await Promise.all([
+  const [{ files, filename: tarball }] = await Promise.all([
     packing,
     packing.then(({ filename }) => installApp(app, join(dir, filename))),
     npm(tools, 'ci', '--ignore-scripts', '--prefer-offline'),
@@ -55,6 +57,7 @@ async function install(project: TestProject, dir: string): Promise<void> {
   const appWithTools = join(tools, 'app')
   await cp(app, appWithTools, { recursive: true })
 
+  project.provide('tarball', join(dir, tarball))
   project.provide('packed', files.map(({ path }: { path: string }) => path).sort())
   project.provide('app', app)
   project.provide('appWithTools', appWithTools)

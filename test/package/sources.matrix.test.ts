@@ -1,10 +1,10 @@
-import { existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { delimiter, dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest'
 import { createRepository } from './install.js'
-import { npm, run, runNode } from './run.js'
+import { npm, run, runNode, runWithEnv } from './run.js'
 
 // Tests packing from a source checkout, which has no dist/ and therefore has to build it.
 // git-url.matrix.test.ts installs them from a git URL.
@@ -31,6 +31,28 @@ describe('in a fresh clone, npm pack', () => {
   test('packs the same files as in the working tree', async () => {
     symlinkSync(join(root, 'node_modules'), join(clone, 'node_modules'), 'junction')
     expect(await pack()).toEqual(inject('packed'))
+  })
+
+  // Each of these versions comes with another major version of npm.
+  test.each(['Node.js 20', 'Node.js 26'] as const)('removes `prepare` from the packed manifest on %s', async (runtime) => {
+    const cwd = join(dir, runtime)
+    mkdirSync(join(cwd, 'out'), { recursive: true })
+    const env = { PATH: dirname(inject('runtimes')[runtime]) + delimiter + process.env.PATH }
+    const [{ filename }] = JSON.parse(await runWithEnv(env, cwd, 'npm', 'pack', clone, '--json', '--pack-destination', 'out'))
+    const { scripts } = JSON.parse(await run(cwd, 'tar', '-xzOf', join('out', filename), 'package/package.json'))
+    expect(scripts).toHaveProperty('build')
+    expect(scripts).not.toHaveProperty('prepare')
+  })
+
+  test('writes the same file when it runs twice at once, and leaves the sources unchanged when it fails', async () => {
+    const packTo = async (destination: string) => {
+      const [{ filename }] = JSON.parse(await npm(clone, 'pack', '--json', '--pack-destination', destination))
+      return readFileSync(join(destination, filename))
+    }
+    const [first, second] = await Promise.all([packTo(mkdtempSync(`${clone}-`)), packTo(mkdtempSync(`${clone}-`))])
+    expect(first.equals(second)).toBe(true)
+    await expect(packTo(join(dir, 'missing'))).rejects.toThrow('ENOENT')
+    expect(await run(clone, 'git', 'status', '--porcelain', '--untracked-files=no')).toBe('')
   })
 
   test('rebuilds only when the inputs change or dist/ is missing', async () => {
