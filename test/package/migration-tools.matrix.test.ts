@@ -78,7 +78,7 @@ test('drizzle-kit push creates the tables, and then finds nothing to change', as
 
 test("MikroORM's schema diff leaves the lock table alone with the documented option", async () => {
   const url = await createDatabaseUrl(postgres)
-  const [option] = /^schemaGenerator: .*/m.exec(read('docs/postgres.md'))!
+  const [option] = /^schemaGenerator: .*/m.exec(read('docs/postgres-table.md'))!
   const program = `import { EntitySchema, MikroORM } from '@mikro-orm/postgresql'
     const Book = new EntitySchema({ name: 'Book', properties: { id: { type: 'number', primary: true } } })
     const orm = await MikroORM.init({ clientUrl: process.env.DATABASE_URL, entities: [Book], ${option} })

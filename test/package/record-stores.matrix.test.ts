@@ -163,7 +163,7 @@ describe.each(RECORD_SERVERS)('%s', (name) => {
   if (name !== 'mongodb-standalone') {
     test("runs the page's example of guard() in a minified bundle", async () => {
       if (page === 'mysql') await (target.server as MysqlServer).query('CREATE TABLE stock (id INT, amount INT)')
-      const example = getGuideExample('fencing', page === 'mysql' ? 'MySQL' : 'MongoDB')
+      const example = getGuideExample('transactions', page === 'mysql' ? 'MySQL' : 'MongoDB')
       const [project, dir] = [await createExample([driver], example), createTempDir()]
       const output = { file: join(dir, 'bundle.mjs'), minify: true, codeSplitting: false }
       await build({ input: join(project, 'first.mjs'), platform: 'node', logLevel: 'silent', output })

@@ -218,7 +218,7 @@ function createYear(dice: Dice, mixed: Scenario, counted: readonly Operation[]):
   }
 }
 
-/** docs/redis.md: wait for the quarantine to end, and then for the longest lease. A process finds the server within a renewal. */
+/** docs/redis-topologies.md: wait for the quarantine to end, and then for the longest lease. A process finds the server within a renewal. */
 function getRestartStepMs(leaseMs: number): number {
   return 3_000 + leaseMs / 3 + Math.max(QUARANTINE_MS, leaseMs + 1_000) + leaseMs
 }

@@ -3,16 +3,20 @@ import { CLIENTS, type Topology } from '../../scripts/client-matrix.mjs'
 import { CLUSTER_LIBRARIES, LIBRARIES, SENTINEL_LIBRARIES } from '../support/clients/libraries.js'
 import { read } from './project-files.js'
 
-/** Checks that the client matrix, the table in docs/redis.md and the tested clients agree. */
+/** Checks that the client matrix, the tables in docs/redis-clients.md and the tested clients agree. */
 
-test('the table in docs/redis.md matches the client matrix', () => {
+test('the tables in docs/redis-clients.md match the client matrix', () => {
   const rows = CLIENTS.map(({ packages, on }) => {
     const cells = [on.server, on.sentinel, on.cluster].map((support) =>
       typeof support === 'string' ? 'no' : support.wake === 'none' ? 'polls' : 'yes',
     )
     return `| ${[packages, ...cells].join(' | ')} |`
   })
-  expect(read('docs/redis.md').match(/^\| .* \| (?:yes|no|polls) \|$/gm)).toEqual([...new Set(rows)])
+  expect(
+    read('docs/redis-clients.md')
+      .match(/^\| .* \| (?:yes|no|polls) \|$/gm)
+      ?.sort(),
+  ).toEqual([...new Set(rows)].sort())
 })
 
 test.each([

@@ -1,4 +1,4 @@
-/** How each library in docs/fencing.md connects and runs a statement. The table on that page supplies the rest. */
+/** How each library in docs/orms.md connects and runs a statement. The table on that page supplies the rest. */
 
 export interface Library {
   /** The row of the table, if it differs from the key. */

@@ -1,14 +1,14 @@
 import { cp, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeAll, expect, inject, test } from 'vitest'
-import { getGuideSection } from '../../support/guides.js'
+import { getGuideExample, getGuideSection } from '../../support/guides.js'
 import type { TestPostgres } from '../../support/servers/postgres.js'
 import { createProject } from '../project.js'
 import { requirePostgres } from '../required-servers.js'
 import { runWithEnv } from '../run.js'
 import { LIBRARIES, type Library } from './libraries.js'
 
-const TABLE = getGuideSection('fencing', 'Libraries')
+const TABLE = getGuideSection('orms', 'Libraries')
 /** The code in each row of the table of libraries, except for the rows that link to another database. */
 const ROWS = new Map(
   Array.from(TABLE.matchAll(/^\| ([\w.-]+) \| `(\{.*?\})`.* \| `(.*?guard\(.*?)`/gm), ([, name = '', options = '', line = '']) => [
@@ -78,5 +78,15 @@ export function testLibraries(tier: 'ci' | 'matrix'): void {
     const env = { DATABASE_URL: await createDatabaseUrl(postgres) }
     const output = await runWithEnv(env, project, inject('runtimes')['Node.js 24'], 'scenarios.mjs', JSON.stringify(STATEMENTS))
     expect(JSON.parse(output)).toEqual(EXPECTED)
+  })
+
+  if (tier === 'ci') return
+
+  test('the documented example commits its write', async () => {
+    await postgres.run('CREATE TABLE stock (id integer, amount integer)', 'INSERT INTO stock VALUES (7, 10)')
+    const project = await createProject(inject('app'), ['pg', 'drizzle-orm'])
+    await writeFile(join(project, 'example.mjs'), getGuideExample('orms', 'A guarded transaction'))
+    expect(await runWithEnv({ DATABASE_URL: postgres.url }, project, inject('runtimes')['Node.js 24'], 'example.mjs')).toBe('Committed\n')
+    expect(await postgres.run('SELECT * FROM stock')).toEqual(['7|9'])
   })
 }

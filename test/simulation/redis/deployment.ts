@@ -12,7 +12,7 @@ import type { LuaHost } from './lua-host.js'
 import { RedisServer } from './server.js'
 import { SimulatedSocket } from './socket.js'
 
-/** docs/redis.md, for leases of up to 30 seconds. It begins when a process finds the server without its data. */
+/** docs/redis-topologies.md, for leases of up to 30 seconds. It begins when a process finds the server without its data. */
 export const QUARANTINE_MS = 31_000
 
 export class RedisDeployment implements SimulatedStore {

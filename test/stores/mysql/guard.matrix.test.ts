@@ -74,7 +74,9 @@ describe.each([
     const rollBack = () =>
       transactOnPool(client)(({ handle }) => locksmith.using('b', (lock) => guard(lock, handle)).then(() => Promise.reject('undone')))
     const run = (alternative: 'Wrong' | 'Right') =>
-      transactOnPool(client)(({ handle }) => runGuideAlternative('fencing', 'MySQL', alternative, { locksmith, guard, connection: handle }))
+      transactOnPool(client)(({ handle }) =>
+        runGuideAlternative('isolation-levels', 'Several locks on MySQL', alternative, { locksmith, guard, connection: handle }),
+      )
     await locksmith.using('a', (lock) => transactOnPool(client)(({ handle }) => guard(lock, handle)))
     await expect(rollBack()).rejects.toBe('undone')
     await expect(run('Wrong')).rejects.toMatchObject({ code: 'LOCK_LOST', key: 'b' })

@@ -1,14 +1,14 @@
 import { beforeEach, expect, test } from 'vitest'
 import { createLocksmith } from '../../../src/index.js'
 import type { PostgresOptions } from '../../../src/store/postgres/options.js'
+import { getGuideBlock } from '../../support/guides.js'
 import { usePostgres } from '../../support/servers/postgres.js'
-import { read } from '../../tidy/project-files.js'
 
-/** Runs the statements in docs/postgres.md verbatim: they are enough for a role with no other privileges to acquire locks. */
+/** Runs the statements of the PostgreSQL pages verbatim: they are enough for a role with no other privileges to acquire locks. */
 
 const postgres = usePostgres()
-const [createAndGrant = '', createSchema] = Array.from(read('docs/postgres.md').matchAll(/^```sql\n([^`]*)\n```/gm), ([, sql = '']) => sql)
-const [createTable, grant] = createAndGrant.split(/\n(?=GRANT SELECT)/)
+const createSchema = getGuideBlock('postgres-table', 'Migration tools', 'sql')
+const [createTable, grant] = getGuideBlock('postgres', 'Privileges', 'sql').split(/\n(?=GRANT SELECT)/)
 
 beforeEach(async () => {
   await postgres.run(
@@ -36,7 +36,7 @@ test('works with a table created by another role once the privileges are granted
 })
 
 test('works with a dedicated schema', async () => {
-  await postgres.run(createSchema as string)
+  await postgres.run(createSchema)
   expect(await lock({ table: 'locks.halocksmith' })).toBe('held')
   expect(await postgres.run("SELECT schemaname FROM pg_tables WHERE tablename = 'halocksmith'")).toEqual(['locks'])
 })

@@ -1,12 +1,12 @@
 import { beforeAll, beforeEach, expect, test } from 'vitest'
-import { getGuideSection } from '../../support/guides.js'
+import { getGuideExample } from '../../support/guides.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { until } from '../../support/util/until.js'
 
 /** Runs the SQL statements from the documentation verbatim on a real server. */
 
-const section = getGuideSection('fencing', 'Data in another database')
-const [create, raise, write] = Array.from(section.matchAll(/^```sql\n([\s\S]*?)^```/gm), ([, sql]) => sql) as [string, string, string]
+const example = getGuideExample('fencing-tokens', 'A fence in a column')
+const [create, raise, write] = Array.from(example.matchAll(/`([^`]+)`/g), ([, sql]) => sql) as [string, string, string]
 const postgres = usePostgres()
 
 /** Runs statements in a session in which the documented statements are prepared. */

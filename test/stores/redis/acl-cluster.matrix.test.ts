@@ -7,7 +7,7 @@ import { ACL_RULES, COMMAND_PERMISSIONS, getDenials, getExtraPermissions, isPatt
 import { useCluster } from '../../support/servers/cluster.js'
 import { until } from '../../support/util/until.js'
 
-/** On a Cluster: the ACL user from docs/redis.md, and grants acknowledged by replicas. */
+/** On a Cluster: the ACL user from docs/redis-acl.md, and grants acknowledged by replicas. */
 
 const require = createRequire(import.meta.url)
 // The long timeout keeps a busy machine from triggering a failover.

@@ -6,7 +6,7 @@ import { getRejection, waitForWaiters } from '../../support/locksmiths.js'
 import { ACL_RULES, COMMAND_PERMISSIONS, getDenials, getExtraPermissions, isPattern } from '../../support/servers/acl-rules.js'
 import { useReplicaSet } from '../../support/servers/replicas.js'
 
-/** The ACL user from docs/redis.md on multi-node topologies: a quorum, a primary with replicas, and Sentinel. */
+/** The ACL user from docs/redis-acl.md on multi-node topologies: a quorum, a primary with replicas, and Sentinel. */
 
 const LOGIN = { username: 'locks', password: 'a secret of this test' }
 const cleanups: (() => unknown)[] = []

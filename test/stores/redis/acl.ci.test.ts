@@ -9,7 +9,7 @@ import { useRedis } from '../../support/servers/redis.js'
 import { useReplicaSet } from '../../support/servers/replicas.js'
 import { until } from '../../support/util/until.js'
 
-/** The ACL user in docs/redis.md: every feature works with exactly these permissions, and every permission is needed. */
+/** The ACL user in docs/redis-acl.md: every feature works with exactly these permissions, and every permission is needed. */
 
 const PASSWORD = 'a secret of this test'
 

@@ -1,10 +1,8 @@
 import { readFileSync } from 'node:fs'
 
-const page = readFileSync(new URL('../../../docs/redis.md', import.meta.url), 'utf8')
-/** Skips earlier sections, whose tables contain the same words. */
-const guide = page.slice(page.indexOf('## ACL rules'))
+const guide = readFileSync(new URL('../../../docs/redis-acl.md', import.meta.url), 'utf8')
 
-/** The rules of the `ACL SETUSER` command in docs/redis.md, after the user name and password. */
+/** The rules of the `ACL SETUSER` command in docs/redis-acl.md, after the user name and password. */
 export const ACL_RULES: readonly string[] = /^ACL SETUSER locks on >\S+ ([^`]+)```/m.exec(guide)?.[1]?.trim().split(/\s+/) ?? []
 
 /** Whether a rule is something other than a command permission. */
@@ -15,7 +13,7 @@ export const COMMAND_PERMISSIONS = ACL_RULES.filter((rule) => !isPattern(rule))
 /** Returns the additional permissions that a use case needs, according to the table in the docs. */
 export function getExtraPermissions(useCase: string): string[] {
   const row = guide.split('\n').find((line) => line.startsWith(`| ${useCase}`))
-  if (row === undefined) throw new Error(`docs/redis.md has no table row for ${useCase}`)
+  if (row === undefined) throw new Error(`docs/redis-acl.md has no table row for ${useCase}`)
   return [...row.matchAll(/(?<=[`\s])[+&][a-z\\|+-]+/g)].map(([permission]) => permission.replaceAll('\\', ''))
 }
 

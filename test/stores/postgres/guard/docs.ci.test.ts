@@ -1,16 +1,14 @@
 import { AsyncResource } from 'node:async_hooks'
 import { execFile } from 'node:child_process'
-import { mkdirSync, readFileSync, symlinkSync } from 'node:fs'
-import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import createSql from 'postgres'
-import { expect, onTestFinished, test } from 'vitest'
+import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { guard } from '../../../../src/fence/index.js'
 import { createLocksmith } from '../../../../src/index.js'
+import { TestStore } from '../../../../src/testing/index.js'
 import { createAppRole, getAppUrl, LIBRARIES, useLibrary } from '../../../support/databases/libraries.js'
-import { createTempDir } from '../../../support/file/temp-dir.js'
-import { runGuideAlternative } from '../../../support/guides.js'
+import { getGuideExample, runGuideAlternative } from '../../../support/guides.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
 
 /** Runs the `guard()` examples from the documentation verbatim. */
@@ -19,18 +17,54 @@ const root = fileURLToPath(new URL('../../../..', import.meta.url))
 const postgres = usePostgres()
 useLibrary(postgres, LIBRARIES.pg!)
 
-test('the example commits its write and exits', async () => {
-  await postgres.run('CREATE TABLE stock (id text, amount integer)', "INSERT INTO stock VALUES ('7', 10)")
-  await createAppRole(postgres, 'ALL ON stock', 'CREATE ON SCHEMA public')
-  const [, program = ''] = /^```js\n([\s\S]*?)^```/m.exec(readFileSync(join(root, 'docs/fencing.md'), 'utf8')) ?? []
-  const cwd = createTempDir('program')
-  mkdirSync(join(cwd, 'node_modules'))
-  symlinkSync(root, join(cwd, 'node_modules/halocksmith'), 'junction')
-  symlinkSync(join(root, 'node_modules/pg'), join(cwd, 'node_modules/pg'), 'junction')
+beforeEach(async () => {
+  await postgres.run('DROP TABLE IF EXISTS stock', 'CREATE TABLE stock (id integer, amount integer)', 'INSERT INTO stock VALUES (7, 10)')
+})
+
+/** Runs the first example of docs/transactions.md as a program, and resolves to its output. */
+function runProgram(replacements: Record<string, string> = {}) {
+  const args = ['--input-type=module', '-e', getGuideExample('transactions', 'PostgreSQL', replacements)]
   const env = { ...process.env, DATABASE_URL: getAppUrl(postgres) }
-  const { stderr } = await promisify(execFile)(process.execPath, ['--input-type=module', '-e', program], { cwd, env, timeout: 50_000 })
-  expect(stderr).toBe('')
+  return promisify(execFile)(process.execPath, args, { cwd: root, env, timeout: 50_000 })
+}
+
+/** Returns the variables that the examples of docs/isolation-levels.md use. */
+function createScope() {
+  const sql = createSql(postgres.url)
+  const locksmith = createLocksmith({ url: postgres.url, postgres: { table: 'public.isolation' } })
+  onTestFinished(async () => void (await Promise.all([locksmith.close(), sql.end()])))
+  return { sql, locksmith, guard }
+}
+
+test('the example commits its write, unless another holder has acquired the lock', async () => {
+  await createAppRole(postgres, 'ALL ON stock', 'CREATE ON SCHEMA public')
+  expect(await runProgram()).toEqual({ stdout: 'Committed\n', stderr: '' })
   expect(await postgres.run('SELECT * FROM stock')).toEqual(['7|9'])
+
+  const begin = "await client.query('BEGIN')"
+  const takeOver = "const other = createLocksmith({ client: pool }); await other.forceRelease('stock:7'); await other.acquire('stock:7')"
+  await expect(runProgram({ [begin]: `${takeOver}; ${begin}` })).rejects.toMatchObject({ stderr: expect.stringContaining('LOCK_LOST') })
+  expect(await postgres.run('SELECT * FROM stock')).toEqual(['7|9'])
+})
+
+test('guard() rejects the lock of a TestStore, so a unit test has to replace it', async () => {
+  await using locksmith = createLocksmith({ store: new TestStore() })
+  await expect(locksmith.using('stock:7', (lock) => guard(lock, {}))).rejects.toMatchObject({ code: 'LOCK_OPTION', option: 'lock' })
+})
+
+test('at REPEATABLE READ, only the alternative that locks before it reads commits', async () => {
+  const scope = createScope()
+  await runGuideAlternative('isolation-levels', 'Snapshots', 'Right', scope)
+  await expect(runGuideAlternative('isolation-levels', 'Snapshots', 'Wrong', scope)).rejects.toMatchObject({ code: 'LOCK_LOST' })
+  expect(await postgres.run('SELECT * FROM stock')).toEqual(['7|9'])
+})
+
+test('concurrent transactions around the callback lose no update', async () => {
+  const { sql, locksmith } = createScope()
+  const example = getGuideExample('isolation-levels', 'Transaction around the callback')
+  const sell = new Function('sql', 'locksmith', 'guard', `return (async () => { ${example} })()`)
+  await Promise.all(Array.from({ length: 3 }, () => sell(sql, locksmith, guard)))
+  expect(await postgres.run('SELECT * FROM stock')).toEqual(['7|7'])
 })
 
 test.for([
@@ -54,7 +88,7 @@ test.for([
         if (!isCommitted) await laterCall
       })
     const updateStock = (tx: typeof pool) => tx`INSERT INTO sales VALUES (1)`
-    await runGuideAlternative('fencing', 'Reentrant calls', alternative, { stock, guard, updateStock, sql: { begin } })
+    await runGuideAlternative('isolation-levels', 'Reentrant calls', alternative, { stock, guard, updateStock, sql: { begin } })
     expect(await laterCall).toBe(isCommitted ? 1 : 0)
   })
 })
