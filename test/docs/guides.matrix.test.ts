@@ -44,6 +44,21 @@ test('CPU-bound work: runs to completion', async () => {
   expect(await runProcesses(getGuideExample('cpu-bound-work', 'Renewing from a thread'), 1)).toEqual(['5000000050000000'])
 })
 
+test('CPU-bound work: assertHeld() knows of the renewals of the thread', async () => {
+  const code = getGuideExample('cpu-bound-work', 'Renewing from a thread', {
+    "'totals', () =>": "'totals', { ttlMs: 5_000 }, (lock) =>",
+    'console.log(total)': "Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 6_000); lock.assertHeld(); console.log('held')",
+  })
+  expect(await runProcesses(code, 1)).toEqual(['held'])
+})
+
+test('Graceful shutdown: the running job finishes, and the next one does not start', async () => {
+  const code = getGuideExample('graceful-shutdown', 'Finishing the running job', {
+    "console.log(job, 'started')": "console.log(job, 'started'); process.kill(process.pid, 'SIGINT')",
+  })
+  expect(await runProcesses(code, 1)).toEqual(['first started', 'first finished'])
+})
+
 test('Scheduled job: a late instance reruns a failed job', async () => {
   const failing = getGuideExample('scheduled-jobs', 'A nightly job', {
     "console.log('running the nightly job')": "throw new Error('not now')",
