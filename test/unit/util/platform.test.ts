@@ -1,13 +1,11 @@
 import { describe, expect, test, vi } from 'vitest'
+import { type FileSystemProbe, getNetworkFileSystem, isHostMount } from '../../../src/store/sqlite/directory/file-system-type.js'
 import {
-  type FileSystemProbe,
-  getNetworkFileSystem,
   getPosixShell,
   getSocketRoute,
   hasBootId,
   hasPosixProcesses,
   hasProcFileSystem,
-  isHostMount,
   stopsClockInSuspend,
 } from '../../../src/util/platform.js'
 

@@ -2,12 +2,12 @@
 
 import { existsSync, mkdirSync, rmdirSync, writeFileSync } from 'node:fs'
 import { dirname, extname, join } from 'node:path'
-import { getNetworkFileSystem, isHostMount } from '../../../util/platform.js'
 import type { Warnings } from '../../../warnings.js'
 import { getSqliteDriver } from '../driver.js'
 import { findAccessProblem, findExistingPath } from './access.js'
 import { createAccessError, createDirectoryFailure } from './failures.js'
 import { DATABASE_FILE, FILE_PATTERNS } from './file-names.js'
+import { getNetworkFileSystem, isHostMount } from './file-system-type.js'
 import { copyDirectoryPermissions, inheritParentPermissions } from './permissions.js'
 
 /** `shared` means that another operating system on the same machine may also use the directory. */
