@@ -1,8 +1,20 @@
+import { minifySync } from 'rolldown/utils'
 import { expect, test } from 'vitest'
 import { PAGE } from '../../src/dashboard/page.generated.js'
 import { read } from './project-files.js'
 
-test('the generated dashboard module contains the page files unchanged', () => {
+/** Returns what a browser acts on. */
+function withoutComments(file: string, text: string): string {
+  if (file.endsWith('.mjs')) return minifySync(file, text, { module: true, compress: false, mangle: false }).code
+  return file.endsWith('.css')
+    ? text
+        .replace(/\/\*[\s\S]*?\*\//g, '')
+        .replace(/\s+/g, ' ')
+        .trim()
+    : text
+}
+
+test('the generated dashboard module differs from the page files only in comments', () => {
   expect(PAGE.size).toBeGreaterThan(5)
-  for (const [file, { text }] of PAGE) expect(text).toBe(read(`src/dashboard/page/${file}`))
+  for (const [file, { text }] of PAGE) expect(withoutComments(file, text)).toBe(withoutComments(file, read(`src/dashboard/page/${file}`)))
 })
