@@ -6,6 +6,7 @@
 import { readFileSync } from 'node:fs'
 import { dirname, join, relative, resolve } from 'node:path'
 import { build } from 'rolldown'
+import { PARTS } from './facades.mjs'
 
 /** Modules that are started by their path, as a process or a thread. */
 const PROGRAMS = [
@@ -20,14 +21,22 @@ const COMMAND_THREAD = 'cli/process/command-thread'
 /** Bundled separately, because it is also a package of its own (scripts/pack-lockfile.mjs). */
 const LOCKFILE = 'lockfile/index'
 
+const STORES = ['redis', 'postgres', 'mysql', 'mongodb', 'sqlite']
+
 /**
  * The root modules of each chunk. A chunk also contains their static imports, unless an earlier chunk does. By default rolldown emits many
  * small chunks, which take Node longer to resolve than to run.
+ *
+ * An application's bundler includes a chunk whole. A module that several entry points share must therefore be in an earlier chunk than
+ * the stores and the command line. test/package checks what each entry point's bundle contains.
  */
 const CHUNKS = {
-  base: ['errors', 'events', 'util/lazy', 'util/time/native-timers'],
+  base: ['api'],
   'cli-start': ['cli/compile-cache', 'cli/process/inherited-files', 'cli/process/spawn'],
-  core: ['locksmith/locksmith', 'store/failure-policy', 'store/tls-settings', 'util/process/at-exit'],
+  core: ['locksmith/locksmith', 'store/store-set', 'store/failure-policy', 'store/token-time', 'util/process/at-exit', 'version'],
+  connections: ['store/database-url', 'store/url-parameters', 'store/tls-settings'],
+  ...Object.fromEntries(STORES.map((store) => [`${store}-provider`, [`store/${store}/provider`]])),
+  'all-stores': ['store/all-stores'],
   redis: ['store/redis/open'],
   nodes: ['store/redis/topology/discovering-store'],
   documents: [
@@ -72,7 +81,7 @@ export async function bundle(root, dist) {
     // Overrides `sideEffects: false` of package.json, which is meant for users' bundlers.
     treeshake: { moduleSideEffects: (_id, isExternal) => !isExternal },
     transform: { target: 'es2022' },
-    plugins: [lazyModules(src), builtinsWithoutRequire],
+    plugins: [lazyModules(src), builtinsWithoutRequire, plainExports],
     onLog: (level, log, report) => report(level === 'warn' ? 'error' : level, log),
     output: {
       dir: dist,
@@ -94,7 +103,7 @@ export async function bundle(root, dist) {
       generatedCode: { symbols: false },
     },
   })
-  await build(createOptions([...entryPoints.filter((module) => module !== LOCKFILE), ...PROGRAMS], { groups }))
+  await build(createOptions([...entryPoints.filter((module) => module !== LOCKFILE), ...Object.values(PARTS), ...PROGRAMS], { groups }))
   await build(createOptions([COMMAND_THREAD], false))
   await build({ ...createOptions([LOCKFILE], false), plugins: [lockfileBuiltins] })
 }
@@ -129,6 +138,21 @@ const builtinsWithoutRequire = {
     imports
       .filter((id) => id.startsWith('node:'))
       .reduce((text, id) => text.replaceAll(`require("${id}")`, `process.getBuiltinModule("${id}")`), code),
+}
+
+/**
+ * Assigns the exports of a chunk, for which rolldown defines getters. They would be a tenth of an application's bundle, and no exported
+ * variable is ever reassigned. rolldown has no option for this.
+ *
+ * @type {import('rolldown').Plugin}
+ */
+const plainExports = {
+  name: 'plain-exports',
+  renderChunk: (code) =>
+    code.replace(
+      /^Object\.defineProperty\(exports, ['"]([\w$]+)['"], \{\s*enumerable: true,\s*get: function ?\(\) \{\s*return ([\w$]+);\s*\}\s*\}\);/gm,
+      'exports.$1 = $2;',
+    ),
 }
 
 const REPLACEABLE_FS = '\0replaceable-fs'

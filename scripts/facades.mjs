@@ -16,6 +16,14 @@ const require = createRequire(import.meta.url)
 const BANNER = '// Written by scripts/facades.mjs.\n'
 
 /**
+ * For an entry point, a module beside it that has some of its exports and imports far less. The ES module takes those exports from there,
+ * so that a bundler can drop the rest: an error class needs no store, and `guard()` needs no Redis client.
+ *
+ * @type {Record<string, string>}
+ */
+export const PARTS = { index: 'api', 'fence/index': 'fence/guard' }
+
+/**
  * @param {string} root the package directory
  * @param {string} dist the directory that contains the compiled code and types
  */
@@ -28,34 +36,39 @@ export function writeFacades(root, dist) {
     const declared = readDeclaredExports(join(dist, `${module}.d.ts`))
     const undeclared = values.filter((name) => !declared.has(name))
     if (undeclared.length > 0) throw new Error(`${module}: exports missing from the type declarations: ${undeclared.join(', ')}`)
-    const files = declared.delete('default') ? callableFacade(entry, values, [...declared]) : esmFacade(basename(module), values)
+    const named = esmFacade(dist, module, values)
+    const files = declared.delete('default') ? callableFacade(entry, named, [...declared]) : named
     if (entry === './lockfile') Object.assign(files, inlineLockfileFacade(join(dist, `${module}.js`), values))
     for (const [file, text] of Object.entries(files)) writeFileSync(join(dist, dirname(module), file), BANNER + text)
   }
 }
 
 /**
+ * @param {string} dist
  * @param {string} module
  * @param {string[]} values
  * @returns {Record<string, string>} file name -> text
  */
-function esmFacade(module, values) {
-  const commonJs = `./${module}.js`
+function esmFacade(dist, module, values) {
+  const part = PARTS[module]
+  const getSource = (/** @type {string} */ name) => (part && name in require(join(dist, `${part}.js`)) ? part : module)
+  const statements = [...new Set(values.map(getSource))].map(
+    (source) => `export { ${values.filter((name) => getSource(name) === source).join(', ')} } from './${basename(source)}.js'\n`,
+  )
   return {
-    [`${module}.mjs`]: `export { ${values.join(', ')} } from '${commonJs}'\n`,
-    [`${module}.d.mts`]: `export * from '${commonJs}'\n`,
+    [`${basename(module)}.mjs`]: statements.join(''),
+    [`${basename(module)}.d.mts`]: `export * from './${basename(module)}.js'\n`,
   }
 }
 
 /**
  * @param {string} entry
- * @param {string[]} values the runtime exports of index.js, except the default export
+ * @param {Record<string, string>} named the facade of index.js without the default export
  * @param {string[]} declared the runtime exports and the exported types
  * @returns {Record<string, string>} file name -> text
  */
-function callableFacade(entry, values, declared) {
+function callableFacade(entry, named, declared) {
   const summary = entry === '.' ? 'Creates a lock function with the callback API of halocksmith 2' : 'The default export'
-  const named = esmFacade('index', values)
   const withDefault = `export { default } from './main.cjs'\n`
   return {
     'main.cjs': `'use strict'

@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createLocksmith } from '../locksmith/locksmith.js'
-import { PROVIDERS } from '../store/factory.js'
+import { ALL_STORES } from '../store/all-stores.js'
 import { parseCommandLine } from './args/options.js'
 import { getStoreOptions, hideArguments } from './args/store-options.js'
 import { UsageError } from './args/usage.js'
@@ -35,7 +35,7 @@ async function main(args: readonly string[]): Promise<CliResult> {
   // Only the first validation of an option emits its warning.
   validate(parsed)
   const options = getStoreOptions(parsed)
-  const locksmith = createLocksmith(options)
+  const locksmith = createLocksmith(ALL_STORES, options)
   const removeShutdownHandlers = installShutdownHandlers(() => locksmith.close())
   try {
     const result = await execute(locksmith, parsed, options)
@@ -60,7 +60,7 @@ const FLAG_NAMES: Readonly<Record<string, string>> = {
   ttlMs: '--ttl',
   sentinelName: '--sentinel-name',
   limit: '--slots',
-  ...Object.fromEntries(PROVIDERS.flatMap(({ tableOption }) => (tableOption ? [[tableOption.join('.'), '--table']] : []))),
+  ...Object.fromEntries(ALL_STORES.providers.flatMap(({ tableOption }) => (tableOption ? [[tableOption.join('.'), '--table']] : []))),
 }
 
 function toErrorResult(error: unknown): CliResult {

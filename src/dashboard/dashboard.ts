@@ -1,7 +1,7 @@
 /** The dashboard's HTTP handler. Serves the static page, `locks.json` (the data that the page polls) and `release.json` (force release, reset). */
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { isLockError, type Locksmith } from '../index.js'
+import { isLockError, type Locksmith } from '../api.js'
 import { getStoreLabel } from '../labels.js'
 import { queryLimiter, resetLimiter } from '../locks/limiter-summary.js'
 import { setImmediate } from '../util/time/native-timers.js'

@@ -1,7 +1,7 @@
 /** Validates the arguments of `createDashboard()`. */
 
+import { LockOptionError, type Locksmith } from '../api.js'
 import { checkBoolean, checkObject, readOption, rejectUnknownOptions } from '../checks.js'
-import { LockOptionError, type Locksmith } from '../index.js'
 import { normalizeHostname } from './host-names.js'
 
 /** Options for `createDashboard()`. */

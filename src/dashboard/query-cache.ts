@@ -1,6 +1,6 @@
 /** Caches the result of `query()` for the dashboard: the store is queried on demand, and at most once per second for all open pages. */
 
-import type { Locksmith } from '../index.js'
+import type { Locksmith } from '../api.js'
 import { monotonicMs } from '../util/time/native-timers.js'
 import type { HistoryPoint } from './reply.js'
 import { type Summaries, summarizeLocks } from './summaries.js'

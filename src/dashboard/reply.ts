@@ -1,6 +1,6 @@
 /** The response bodies of `locks.json`. Field names must not change: a page that an older version served may still be polling. */
 
-import type { LockInfo } from '../index.js'
+import type { LockInfo } from '../api.js'
 import type { Turn } from '../labels.js'
 import type { LimiterSummary, ProcessUsage } from '../locks/limiter-summary.js'
 

@@ -1,6 +1,6 @@
 /** Groups, searches and sorts the result of `query()` on the server, so that the browser receives only a few of thousands of locks. */
 
-import type { LockInfo } from '../index.js'
+import type { LockInfo } from '../api.js'
 import { getLimiterUsageLabel, getTurn, getUsageLabel } from '../labels.js'
 import {
   countRequests,

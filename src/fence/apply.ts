@@ -1,7 +1,7 @@
 /** Executes a fenced script on Redis: waits for the connection, handles the client's key prefix, and applies timeouts and retries. */
 
 import { createHash } from 'node:crypto'
-import { LockOptionError, LockUnavailableError } from '../index.js'
+import { LockOptionError, LockUnavailableError } from '../api.js'
 import { createView } from '../store/deprecated-names.js'
 import { ClientError, type RedisClient } from '../store/redis/clients/index.js'
 import { withTimeout } from '../util/async/timeout.js'

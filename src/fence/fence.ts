@@ -1,7 +1,7 @@
 /** `fence()`: Redis writes that check a fencing token. Each is one script call, so the server compares the token and writes atomically. */
 
+import { type HeldLock, LockOptionError } from '../api.js'
 import { checkInteger, checkWellFormed, readOption } from '../checks.js'
-import { type HeldLock, LockOptionError } from '../index.js'
 import { checkClient } from './adapter-cache.js'
 import { applyFenced, type FencedReply } from './apply.js'
 import { hasNoWritesFlag } from './script.js'

@@ -1,6 +1,6 @@
 /** The errors of `guard()`, and the server errors that cause them. Each library wraps a server error in its own way. */
 
-import { type HeldLock, LockLostError, LockOptionError, LockUnavailableError } from '../index.js'
+import { type HeldLock, LockLostError, LockOptionError, LockUnavailableError } from '../api.js'
 
 const READ_ONLY_SQL_TRANSACTION = '25006'
 const INSUFFICIENT_PRIVILEGE = '42501'

@@ -8,8 +8,8 @@
  * Writing the guard row instead would make a holder's concurrent transactions wait for each other.
  */
 
+import { type HeldLock, LockOptionError, LockUnavailableError } from '../api.js'
 import { readOption } from '../checks.js'
-import { type HeldLock, LockOptionError, LockUnavailableError } from '../index.js'
 import type { GuardRecord, GuardRow } from '../store/index.js'
 import { wallMs } from '../util/time/native-timers.js'
 import { createLostError, isMysqlWriteDenied, translateMysqlGuardError } from './guard-errors.js'

@@ -1,6 +1,6 @@
 /** `guard()`: fails a transaction if the lock has passed to another holder. The data and the locks must be on one database server. */
 
-import { type HeldLock, LockOptionError } from '../index.js'
+import { type HeldLock, LockOptionError } from '../api.js'
 import type { GuardRow } from '../store/index.js'
 import { createLostError, createRowSecurityError, translateGuardError } from './guard-errors.js'
 import { type GuardedRecord, guardRecords } from './guard-record.js'

@@ -1,7 +1,7 @@
 /** Adapts the transactions of the supported SQL libraries for `guard()`. Libraries are detected by shape, not loaded. */
 
+import { LockOptionError } from '../api.js'
 import { readOption } from '../checks.js'
-import { LockOptionError } from '../index.js'
 
 /** A statement that is split at its parameters, so there is one more fragment than there are values. */
 export interface SqlStatement {

@@ -4,6 +4,7 @@
  */
 
 import { type MessagePort, workerData } from 'node:worker_threads'
+import { ALL_STORES } from '../store/all-stores.js'
 import { openWorkerStore, type WorkerStoreConfig } from '../store/factory.js'
 import { systemClock } from '../util/time/clock.js'
 import { elapsedSinceMs, type Timestamp } from '../util/time/native-timers.js'
@@ -26,7 +27,7 @@ const { source, session, port, startedAt, startedAtMs, version } = workerData as
 // A worker script from an earlier build may have been left next to a bundle.
 if (version !== WORKER_VERSION) throw new Error(`its script has version ${WORKER_VERSION} instead of ${version}. Rebuild the bundle`)
 // The main thread uses the same store, and reports its warnings.
-const store = openWorkerStore(source, new Warnings(() => {}))
+const store = openWorkerStore(ALL_STORES, source, new Warnings(() => {}))
 
 /** How far the worker's clock is behind the main thread's. The offset is constant, even if the machine is suspended. */
 const clockOffsetMs = startedAtMs + elapsedSinceMs(startedAt) - systemClock.now()

@@ -18,6 +18,7 @@ import { checkName } from '../options/names.js'
 import type { OnceOptions } from '../options/once.js'
 import { supportsConditionalForget, supportsReleaseByHolder } from '../store/deprecated-names.js'
 import type { LockStore } from '../store/store.js'
+import type { StoreSet } from '../store/store-set.js'
 import { mapYielding } from '../util/async/yielding.js'
 import { formatAs, INSPECT } from '../util/inspect.js'
 import { lazy } from '../util/lazy.js'
@@ -199,13 +200,13 @@ export interface Locksmith extends AsyncDisposable {
   close(options?: CloseOptions): Promise<void>
 }
 
-/** Implements the public `createLocksmith()`, which is documented in index.ts. */
-export function createLocksmith(options?: LocksmithOptions, second?: unknown): Locksmith {
+/** Implements the public `createLocksmith()` of every entry point. It is documented in index.ts. */
+export function createLocksmith(stores: StoreSet, options?: LocksmithOptions, second?: unknown): Locksmith {
   // Only objects are rejected, because `clients.map(createLocksmith)` passes an index.
   if (typeof second === 'object' && second !== null) {
     throw new LockOptionError('options', second, 'must be a single object that includes the client: createLocksmith({ client, prefix, … })')
   }
-  return new StoreLocksmith(setUp(options))
+  return new StoreLocksmith(setUp(stores, options))
 }
 
 interface Setup extends LocksmithSettings {
@@ -213,18 +214,19 @@ interface Setup extends LocksmithSettings {
   readonly assertSameRequest: (() => void) | undefined
 }
 
-function setUp(options: LocksmithOptions | undefined): Setup {
+function setUp(stores: StoreSet, options: LocksmithOptions | undefined): Setup {
   const assertSameRequest = createRequestCheck()
-  const settings = resolveLocksmithOptions(options)
+  const settings = resolveLocksmithOptions(stores, options)
   return { ...settings, store: settings.storeConfig.provider.open(settings.storeConfig.settings), assertSameRequest }
 }
 
 /** Creates a locksmith with internal defaults that no public option can set. */
 export function createLocksmithWithPolicies(
+  stores: StoreSet,
   options: LocksmithOptions,
   overrides: Pick<ResolvedAcquireOptions, 'isSection' | 'policies'>,
 ): Locksmith {
-  const setup = setUp(options)
+  const setup = setUp(stores, options)
   return new StoreLocksmith({ ...setup, defaults: { ...setup.defaults, ...overrides } })
 }
 

@@ -1,7 +1,7 @@
 /** Resolves the lock names of a `@Locked` call from its arguments. A missing value throws instead of becoming part of a name. */
 
+import { LockOptionError } from '../api.js'
 import { readOption } from '../checks.js'
-import { LockOptionError } from '../index.js'
 
 /**
  * One or more lock names, or a function that computes them from the method's arguments. In a string, `{0}` is replaced with the first

@@ -1,7 +1,7 @@
 /** The `@Locked` decorator, which runs a method while holding a lock, and `currentLock()`. */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { type AcquireOptions, type HeldLock, LockOptionError, type Locksmith } from '../index.js'
+import { type AcquireOptions, type HeldLock, LockOptionError, type Locksmith } from '../api.js'
 import { compileLockNames, type LockNames } from './lock-names.js'
 import { getLocksmithPropertyKey, injectLocksmithProperty } from './tokens.js'
 

@@ -1,6 +1,6 @@
 /** The injected `Locksmith`: a proxy that forwards each call to the current instance of a {@link LocksmithRotation}. */
 
-import type { Locksmith } from '../index.js'
+import type { Locksmith } from '../api.js'
 import { LIMITER_SERVICES } from '../limiter-contract.js'
 import type { LocksmithRotation } from './locksmith-rotation.js'
 

@@ -5,7 +5,7 @@
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks'
-import { type CloseOptions, LockClosedError, type Locksmith } from '../index.js'
+import { type CloseOptions, LockClosedError, type Locksmith } from '../api.js'
 import { clearTimeout, monotonicMs, setTimeout } from '../util/time/native-timers.js'
 
 /** The maximum delay of a Node.js timer. */

@@ -1,7 +1,7 @@
 /** The options of `HalocksmithModule`, which follow the conventions of Nest's own modules. */
 
 import type { InjectionToken, ModuleMetadata, OptionalFactoryDependency, Type } from '@nestjs/common'
-import type { CloseOptions, LocksmithOptions } from '../index.js'
+import type { CloseOptions, LocksmithOptions } from '../api.js'
 
 /** The options that a factory returns: those of `createLocksmith()` and of `close()`. */
 export interface LocksmithSource extends LocksmithOptions, CloseOptions {}

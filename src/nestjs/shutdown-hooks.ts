@@ -12,7 +12,7 @@
 
 import type { Type } from '@nestjs/common'
 import type { HttpAdapterHost, ModulesContainer } from '@nestjs/core'
-import type { Locksmith } from '../index.js'
+import type { Locksmith } from '../api.js'
 import { getRotation } from './locksmith-proxy.js'
 
 /** The default `drainMs` while an HTTP server is listening: the time that requests in flight have before their signals abort. */

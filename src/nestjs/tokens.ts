@@ -1,7 +1,7 @@
 /** Dependency injection of a `Locksmith`: its token, the `@InjectLocksmith` decorator, and the hidden property that `@Locked` reads. */
 
 import { Inject } from '@nestjs/common'
-import { LockOptionError } from '../index.js'
+import { LockOptionError } from '../api.js'
 
 /** The decorator that `InjectLocksmith()` returns. Applies to a constructor parameter, a property or a class. */
 export interface InjectLocksmithDecorator {

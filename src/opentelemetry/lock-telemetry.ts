@@ -3,7 +3,7 @@
  * registrations and all installed copies of the package, because a second instance would count every lock twice.
  */
 
-import { type LockEventName, type LockEvents, onLockEvent } from '../index.js'
+import { type LockEventName, type LockEvents, onLockEvent } from '../api.js'
 import { VERSION } from '../version.generated.js'
 import { HoldTracker } from './hold-tracker.js'
 import { createHoldRecorder, createRateLimitRecorder, createWaitRecorder, type HoldRecorder, type WaitRecorder } from './metrics.js'

@@ -1,8 +1,8 @@
 /** Validates the options of the OpenTelemetry instrumentation. */
 
 import { type MeterProvider, metrics, type TracerProvider } from '@opentelemetry/api'
+import { LockOptionError } from '../api.js'
 import { checkObject, readOption, rejectUnknownOptions } from '../checks.js'
-import { LockOptionError } from '../index.js'
 
 /** Options for `instrumentLocks()` and `HalocksmithInstrumentation`. */
 export interface InstrumentLocksOptions {

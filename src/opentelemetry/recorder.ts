@@ -1,7 +1,7 @@
 /** The interface and attributes of the metric and span recorders. Keep cardinality low: every combination of values is a time series. */
 
 import { type Attributes, diag } from '@opentelemetry/api'
-import { isLockError, type LockEventName, type LockEvents } from '../index.js'
+import { isLockError, type LockEventName, type LockEvents } from '../api.js'
 import { type LimiterLockKind, parseLimiterLockName } from '../limiter-contract.js'
 import type { InstrumentLocksOptions } from './options.js'
 

@@ -2,8 +2,10 @@
 
 import { checkBoolean, checkDuration, checkInteger, checkObject, checkWaitMs, readOption, rejectUnknownOptions } from '../checks.js'
 import { LockOptionError, REDACTED } from '../errors.js'
-import { detectClient, PROVIDERS, resolveStoreOptions, STORE_OPTIONS, type StoreConfig, type StoreOptions } from '../store/factory.js'
+import { resolveStoreOptions, type StoreConfig } from '../store/factory.js'
 import { relocateMisplacedOptions, toOptionsObject } from '../store/misplaced-options.js'
+import type { StoreOptions } from '../store/store-options.js'
+import type { StoreSet } from '../store/store-set.js'
 import { type LockWarning, processWarnings, Warnings } from '../warnings.js'
 import { ACQUIRE_DEFAULTS, checkMinReplicas, checkTtlMs, type ResolvedAcquireOptions } from './acquire.js'
 import { DURATION_REPLACEMENTS } from './call-styles.js'
@@ -48,17 +50,17 @@ export interface LocksmithOptions extends StoreOptions {
   onWarning?: ((warning: LockWarning) => void) | undefined
 }
 
-export const LOCKSMITH_OPTION_NAMES = new Set<string>([
-  ...STORE_OPTIONS,
-  ...['ttlMs', 'waitMs', 'minReplicas', 'name', 'handOverLimit', 'handOverMs', 'detectDeadlocks', 'renewInThread', 'onWarning'],
-])
-const NAMES = { client: 'client', known: LOCKSMITH_OPTION_NAMES } as const
-/** Replacements for options of the v2 API, of other lock libraries and of database clients. */
-const REPLACEMENTS = {
-  ...DURATION_REPLACEMENTS,
-  timeout: 'ttlMs, in milliseconds',
-  ...Object.fromEntries(PROVIDERS.flatMap(({ replacements = {} }) => Object.entries(replacements))),
-}
+const CORE_OPTIONS = [
+  'ttlMs',
+  'waitMs',
+  'minReplicas',
+  'name',
+  'handOverLimit',
+  'handOverMs',
+  'detectDeadlocks',
+  'renewInThread',
+  'onWarning',
+]
 /** Larger values gain little: see the measurements in docs/internals/decisions.md. */
 const DEFAULT_HANDOFF_COUNT = 16
 const DEFAULT_HANDOFF_MS = 50
@@ -87,12 +89,24 @@ function resolveWarnings({ onWarning }: LocksmithOptions): Warnings {
   return new Warnings(onWarning)
 }
 
-export function resolveLocksmithOptions(options: LocksmithOptions = {}): LocksmithSettings {
-  return readOption('options', options, () => toSettings(normalize(options)))
+export function getLocksmithOptionNames(stores: StoreSet): ReadonlySet<string> {
+  return new Set([...stores.options, ...CORE_OPTIONS])
+}
+
+/** Returns replacements for options of the v2 API, of other lock libraries and of database clients. */
+function getReplacements({ providers }: StoreSet): Record<string, string> {
+  return Object.assign(
+    { ...DURATION_REPLACEMENTS, timeout: 'ttlMs, in milliseconds' },
+    ...providers.map(({ replacements }) => replacements),
+  )
+}
+
+export function resolveLocksmithOptions(stores: StoreSet, options: LocksmithOptions = {}): LocksmithSettings {
+  return readOption('options', options, () => toSettings(stores, normalize(stores, options)))
 }
 
 /** Returns the options with a misplaced client or store moved to the correct option. */
-function normalize(options: LocksmithOptions): LocksmithOptions {
+function normalize(stores: StoreSet, options: LocksmithOptions): LocksmithOptions {
   if (typeof options === 'string') throw new LockOptionError('options', REDACTED, 'must be an object. For a URL, use { url: … }')
   if (typeof options === 'number')
     throw new LockOptionError('options', options, `must be an object. For a port, use { nodes: [${options}] }`)
@@ -101,11 +115,12 @@ function normalize(options: LocksmithOptions): LocksmithOptions {
     throw new LockOptionError('options', options, 'must be an object. Use { client: … } or { nodes: […] }')
   }
   checkObject('options', options)
-  return relocateMisplacedOptions(toOptionsObject(options, NAMES, detectClient), NAMES, detectClient)
+  const names = { client: 'client', known: getLocksmithOptionNames(stores) } as const
+  return relocateMisplacedOptions(toOptionsObject(options, names, stores.detectClient), names, stores.detectClient)
 }
 
-function toSettings(options: LocksmithOptions): LocksmithSettings {
-  rejectUnknownOptions(options, LOCKSMITH_OPTION_NAMES, 'createLocksmith()', REPLACEMENTS)
+function toSettings(stores: StoreSet, options: LocksmithOptions): LocksmithSettings {
+  rejectUnknownOptions(options, getLocksmithOptionNames(stores), stores.factoryName, getReplacements(stores))
   const { ttlMs, waitMs, minReplicas, name, handOverLimit, handOverMs, detectDeadlocks = true } = options
   if (name !== undefined && (typeof name !== 'string' || name.length > 256)) {
     throw new LockOptionError('name', name, 'must be a string of at most 256 characters')
@@ -126,7 +141,7 @@ function toSettings(options: LocksmithOptions): LocksmithSettings {
   if (handoffLimits.maxCount === 0 && handOverMs !== undefined) {
     warnings.warnOnce('NO_EFFECT', 'The handOverMs option has no effect with handOverLimit: 0, which disables local handoff. Remove it')
   }
-  const storeConfig = resolveStoreOptions(options, warnings)
+  const storeConfig = resolveStoreOptions(stores, options, warnings)
   const renewInThread = resolveRenewInThread(options.renewInThread, options, storeConfig, warnings)
   return {
     defaults,

@@ -2,7 +2,8 @@
 
 import { checkBoolean } from '../checks.js'
 import { LockOptionError } from '../errors.js'
-import type { StoreConfig, StoreOptions, WorkerStoreConfig } from '../store/factory.js'
+import type { StoreConfig, WorkerStoreConfig } from '../store/factory.js'
+import type { StoreOptions } from '../store/store-options.js'
 import { IS_WORKERD } from '../util/runtime.js'
 import type { Warnings } from '../warnings.js'
 

@@ -1,7 +1,7 @@
 /** One call of a rate limiter: its arguments, its deadline, and the event about its wait. */
 
+import { type AcquireOptions, LockOptionError } from '../api.js'
 import { hasSubscribers, type LockEvents, publish } from '../events.js'
-import { type AcquireOptions, LockOptionError } from '../index.js'
 import type { LimiterServices } from '../limiter-contract.js'
 import { getAbortReason, raceWithSignal } from '../util/async/abort.js'
 import { waitAtMost } from '../util/async/timeout.js'

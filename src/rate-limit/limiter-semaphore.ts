@@ -1,6 +1,6 @@
 /** One of the semaphores of a rate limiter, and its access to the locksmith. */
 
-import type { Locksmith, Semaphore, SemaphoreOptions } from '../index.js'
+import type { Locksmith, Semaphore, SemaphoreOptions } from '../api.js'
 import { LIMITER_REQUEST, LIMITER_SERVICES, type LimiterLockKind, type LimiterRequest, type LimiterServices } from '../limiter-contract.js'
 
 export class LimiterSemaphore {

@@ -1,7 +1,7 @@
 /** Runs the calls of a rate limiter. A call takes its concurrency slot first, so that calls with quota do not bunch up behind it. */
 
+import { type HeldLock, isLockError, LockOptionError, type Locksmith, type LockTimeoutError } from '../api.js'
 import { MAX_PERMITS } from '../checks.js'
-import { type HeldLock, isLockError, LockOptionError, type Locksmith, type LockTimeoutError } from '../index.js'
 import type { LimiterLock, LimiterServices } from '../limiter-contract.js'
 import { type LimiterEntries, type LimiterSummary, summarizeLimiter } from '../locks/limiter-summary.js'
 import { withTimeout } from '../util/async/timeout.js'

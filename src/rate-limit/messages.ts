@@ -1,6 +1,6 @@
 /** The errors of a rate limiter. They name the limiter and its limits, where those of the locksmith would name a lock and its holders. */
 
-import { isLockError, LockClosedError, type LockInfo, LockTimeoutError, LockUnavailableError } from '../index.js'
+import { isLockError, LockClosedError, type LockInfo, LockTimeoutError, LockUnavailableError } from '../api.js'
 import { parseLimiterLockName } from '../limiter-contract.js'
 import type { LimiterSummary } from '../locks/limiter-summary.js'
 import type { RateLimiterOptions } from './options.js'

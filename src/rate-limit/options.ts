@@ -1,5 +1,6 @@
 /** The options of a rate limiter and of its calls. */
 
+import { LockOptionError } from '../api.js'
 import {
   checkDuration,
   checkInteger,
@@ -11,7 +12,6 @@ import {
   readOption,
   rejectUnknownOptions,
 } from '../checks.js'
-import { LockOptionError } from '../index.js'
 import type { LimiterServices } from '../limiter-contract.js'
 
 /** Options of `createRateLimiter()`. At least one of `maxCalls` and `maxWeight` is required. */

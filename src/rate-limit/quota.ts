@@ -3,7 +3,7 @@
  * until one window after its call has started. The permits in use therefore cover all calls of the last window.
  */
 
-import type { AcquireOptions, HeldLock, Locksmith } from '../index.js'
+import type { AcquireOptions, HeldLock, Locksmith } from '../api.js'
 import { isShortWindow, type LimiterLock, PERMIT_OWNER } from '../limiter-contract.js'
 import { DRIFT, safetyMarginMs } from '../util/time/lease-timing.js'
 import { getLedger, type Ledger } from './ledger.js'

@@ -1,7 +1,7 @@
 /** The public interface of a rate limiter. */
 
+import { LockOptionError, type Locksmith } from '../api.js'
 import { readOption } from '../checks.js'
-import { LockOptionError, type Locksmith } from '../index.js'
 import { Limiter } from './limiter.js'
 import { checkCapacity, checkLimiterOptions, type RateLimitCallOptions, type RateLimiterOptions } from './options.js'
 

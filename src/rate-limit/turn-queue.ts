@@ -3,7 +3,7 @@
  * that have the first quota would be ahead of any priority, and their permits would expire while they wait for the second.
  */
 
-import type { HeldLock, Locksmith } from '../index.js'
+import type { HeldLock, Locksmith } from '../api.js'
 import { CallPermits } from './call-permits.js'
 import { LimiterSemaphore } from './limiter-semaphore.js'
 

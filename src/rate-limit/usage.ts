@@ -1,6 +1,6 @@
 /** Reads the holders and waiters of a limiter's locks. */
 
-import type { LockInfo, Locksmith } from '../index.js'
+import type { LockInfo, Locksmith } from '../api.js'
 import { PAUSE_OWNER } from '../limiter-contract.js'
 import type { LimiterEntries } from '../locks/limiter-summary.js'
 import { type Clock, storeClock } from '../util/time/clock.js'

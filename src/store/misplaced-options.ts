@@ -5,7 +5,7 @@
 
 import { LockOptionError, REDACTED } from '../errors.js'
 
-type Options = Readonly<Record<string, unknown>>
+export type Options = Readonly<Record<string, unknown>>
 
 /** Returns `client` for a supported client, a reason for an unsupported object of a client library, and undefined for any other object. */
 export type ClientDetector = (value: object) => 'client' | { readonly reason: string } | undefined
@@ -18,12 +18,6 @@ export interface OptionNames {
 
 /** Options other than the client that select the store. `sentinels` is not among them, because sentinels store no locks. */
 const STORE_SELECTORS = ['url', 'nodes', 'redis', 'store']
-/** Connection options of the client libraries. */
-const CONNECTION_OPTIONS = [
-  ...['url', 'host', 'port', 'path', 'socket', 'family', 'connectTimeout', 'tls', 'ssl', 'user', 'username', 'password', 'auth_pass'],
-  ...['db', 'database', 'credentialsProvider', 'name', 'connectionName', 'clientInfoTag', 'disableClientInfo', 'RESP', 'readonly'],
-  ...['pingInterval', 'commandsQueueMaxLength', 'disableOfflineQueue', 'commandOptions', 'clientSideCache', 'maintNotifications'],
-]
 /** Options that specify a server. */
 const SERVER_OPTIONS = ['url', 'host', 'path', 'socket', 'nodes', 'sentinels', 'redisClient', 'store']
 const STORE_METHODS = ['listen', 'acquire', 'renew', 'release', 'query', 'forceRelease']
@@ -75,26 +69,10 @@ export function relocateMisplacedOptions(options: Options, names: OptionNames, d
 }
 
 /**
- * Validates the `redis` option. Unless another option specifies the server, inherited getters count as options too.
- *
- * @throws {LockOptionError} if it is not an object with connection options, or one of them is a client or a store
- */
-export function checkConnectionOptions(redis: object, isServerNamed: boolean, detectClient: ClientDetector): Options {
-  const options = checkInstance('redis', redis, CONNECTION_OPTIONS)
-  for (const [name, value] of Object.entries(options)) {
-    const kind = classify(value, detectClient)
-    if (kind === undefined) continue
-    const reason = typeof kind === 'string' ? `is a ${kind}: use the top-level ${kind} option` : kind.reason
-    throw new LockOptionError(`redis.${name}`, value, reason)
-  }
-  return isServerNamed ? options : copyInheritedOptions(options)
-}
-
-/**
  * Copies options that are inherited getters. Spread syntax skips them, so the default server would silently be used. Options that specify a
  * server in an own property are returned unchanged, because 3.0.0 ignored the getters.
  */
-export function copyInheritedOptions(options: Options, names: Iterable<string> = CONNECTION_OPTIONS): Options {
+export function copyInheritedOptions(options: Options, names: Iterable<string>): Options {
   if (SERVER_OPTIONS.some((name) => Object.hasOwn(options, name) && options[name] !== undefined)) return options
   const inherited = [...names].filter((name) => name in options && !Object.hasOwn(options, name))
   return inherited.length === 0 ? options : { ...options, ...Object.fromEntries(inherited.map((name) => [name, options[name]])) }
@@ -105,14 +83,15 @@ export function findMissingStoreMethod(value: object): string | undefined {
   return STORE_METHODS.find((method) => typeof (value as Options)[method] !== 'function')
 }
 
-function classify(value: unknown, detectClient: ClientDetector): 'store' | ReturnType<ClientDetector> {
+/** Returns undefined if the value is neither a store nor an object of a client library. */
+export function classify(value: unknown, detectClient: ClientDetector): 'store' | ReturnType<ClientDetector> {
   // Most options are plain data, which needs no client detection.
   if (typeof value !== 'object' || value === null || !hasMethods(value)) return undefined
   return findMissingStoreMethod(value) === undefined ? 'store' : detectClient(value)
 }
 
 /** @throws {LockOptionError} if the value is a URL, or a class instance without any known option, such as a client of an unknown library */
-function checkInstance(option: string, value: object, known: Iterable<string>): Options {
+export function checkInstance(option: string, value: object, known: Iterable<string>): Options {
   if (isUrl(value)) throw new LockOptionError(option, REDACTED, 'must be an object. For a URL, use the url option')
   if (hasMethods(Object.getPrototypeOf(value)) && ![...known].some((name) => name in value)) {
     const hint = option === 'redis' ? '' : '. Pass connection options as redis, or a client instance as client'

@@ -26,7 +26,7 @@ export interface CommonStoreOptions {
   prefix?: string | undefined
 }
 
-/** What any store accepts, for the errors of the default store: it also gets the values that were meant for another. */
+/** What the stores of an entry point accept, for the errors of the default store: it also gets the values that were meant for another. */
 export interface SupportedSources {
   readonly schemes: string
   readonly clients: string

@@ -5,10 +5,11 @@ import { LockOptionError, REDACTED } from '../errors.js'
 import { createLocksmithWithPolicies, type Locksmith } from '../locksmith/locksmith.js'
 import { checkTtlMs } from '../options/acquire.js'
 import { warnIfLongLease, warnIfShortWait } from '../options/unit-warning.js'
-import { detectClient, findUrlProvider } from '../store/factory.js'
+import { ALL_STORES } from '../store/all-stores.js'
 import { copyInheritedOptions, isUrl, relocateMisplacedOptions, toOptionsObject } from '../store/misplaced-options.js'
 import type { NodeAddress } from '../store/redis/options/targets.js'
 import type { LockStore } from '../store/store.js'
+import { findUrlProvider } from '../store/store-set.js'
 import { processWarnings } from '../warnings.js'
 
 /** Options of the v2 API, `halocksmith(options)`. Numeric options also accept strings, such as environment variables. */
@@ -92,7 +93,7 @@ export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings 
     if (normalized[option] !== undefined)
       throw new LockOptionError(option, REDACTED, `is not an option of halocksmith(). Use ${replacement}`)
   }
-  const options: HalocksmithOptions = relocateMisplacedOptions(normalized, NAMES, detectClient)
+  const options: HalocksmithOptions = relocateMisplacedOptions(normalized, NAMES, ALL_STORES.detectClient)
   const { timeout = 120, retries = 100, retryTimeout = 1000, redisClient, ...rest } = options
   const { nodes, sentinels, sentinelName, failover, failoverAfterMs, protocol, prefix, store, ...redis } = rest
   const ttlMs = toTtlMs(coerceNumber(timeout))
@@ -101,14 +102,14 @@ export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings 
   warnIfShortWait('retryTimeout', retryMs, processWarnings)
   // Infinity × 0 would be NaN.
   const waitMs = retryMs === 0 ? 0 : attempts * retryMs
-  const nonRedisUrl = [redis.url, ...(nodes ?? [])].find(findUrlProvider) as string | undefined
+  const nonRedisUrl = [redis.url, ...(nodes ?? [])].find((url) => findUrlProvider(ALL_STORES, url)) as string | undefined
   // An address option that is present but undefined would cause a warning.
   const addresses = { ...(nodes !== undefined && { nodes }), ...(sentinels !== undefined && { sentinels }) }
   const serverOptions = nonRedisUrl === undefined ? { ...addresses, sentinelName, failover, failoverAfterMs, redis } : { url: nonRedisUrl }
   const connection = redisClient === undefined ? serverOptions : { client: redisClient }
   const polling = protocol === 'setnx' && { pollMs: Math.max(MIN_POLL_MS, retryMs) }
   const storeOptions = { ...connection, ...(prefix !== undefined && { prefix }), protocol, ...polling }
-  const locksmith = createLocksmithWithPolicies(store === undefined ? storeOptions : { store }, V2_DEFAULTS)
+  const locksmith = createLocksmithWithPolicies(ALL_STORES, store === undefined ? storeOptions : { store }, V2_DEFAULTS)
   const usesSetnxProtocol = store === undefined && protocol === 'setnx'
   return { locksmith, ttlMs, waitMs: waitMs > MAX_DURATION_MS ? Number.POSITIVE_INFINITY : waitMs, usesSetnxProtocol }
 }
@@ -133,7 +134,7 @@ function normalize(input: V2OptionsInput | undefined): HalocksmithOptions {
   if (isUrl(input)) return { nodes: [input.href] }
   if (Array.isArray(input)) return { nodes: input }
   if (typeof input !== 'object') throw new LockOptionError('options', input, "must be an object, 'host:port', a port or an array of nodes")
-  const flattened = copyInheritedOptions(toOptionsObject(input, NAMES, detectClient), NAMES.known)
+  const flattened = copyInheritedOptions(toOptionsObject(input, NAMES, ALL_STORES.detectClient), NAMES.known)
   const { nodes, host, port, ...rest } = flattened as HalocksmithOptions & { host?: string; port?: number }
   const indexKeys = Object.keys(rest).filter((key) => /^\d+$/.test(key))
   const options: HalocksmithOptions = Object.fromEntries(Object.entries(rest).filter(([key]) => !/^\d+$/.test(key)))

@@ -7,8 +7,9 @@ import * as memory from '../../src/memory.js'
 import * as nestjs from '../../src/nestjs/index.js'
 import * as opentelemetry from '../../src/opentelemetry/index.js'
 import { ACQUIRE_DEFAULTS } from '../../src/options/acquire.js'
-import { LOCKSMITH_OPTION_NAMES } from '../../src/options/locksmith.js'
+import { getLocksmithOptionNames } from '../../src/options/locksmith.js'
 import * as rateLimit from '../../src/rate-limit/index.js'
+import { ALL_STORES } from '../../src/store/all-stores.js'
 import * as store from '../../src/store/index.js'
 import * as clients from '../../src/store/redis/clients/index.js'
 import * as testing from '../../src/testing/index.js'
@@ -170,7 +171,7 @@ const CHECKS: Record<string, Check[]> = {
 
     [
       'options of createLocksmith()',
-      [...LOCKSMITH_OPTION_NAMES],
+      [...getLocksmithOptionNames(ALL_STORES)],
       (page) => [...cells('createLocksmith()', 'Option')(page), ...storeOptions(page)],
     ],
     [

@@ -4,6 +4,12 @@ import { read } from './project-files.js'
 
 /** Keeps a snapshot of the public declarations, so that every change to them shows in a diff. Update it with `npx vitest run declarations -u`. */
 
+/** Returns a file and those whose exports it repeats with `export *`. */
+const withStarExports = (file: string): string[] => [
+  file,
+  ...[...read(file).matchAll(/^export \* from '(\..*)\.js';/gm)].map(([, from]) => posix.join(posix.dirname(file), `${from}.d.ts`)),
+]
+
 /** Returns the top-level statements of a file from tsc, without comments and private members. */
 const readStatements = (file: string): string[] =>
   read(file)
@@ -30,9 +36,12 @@ test('the public declarations match their snapshot', async () => {
   const lists = Object.entries<any>(JSON.parse(read('package.json')).exports).flatMap(([subpath, entry]) => {
     const file = entry.import?.types.replace('./', '').replace('.d.mts', '.d.ts')
     if (file === undefined) return []
-    const exported = read(file).matchAll(/^export (?:type )?\{(.*?)\}|^export (?:declare )?\w+ (\w+)/gm)
-    const names = [...exported].flatMap(([, list, name = '']) => list?.match(/\b(?!type\b|as\b)\w+/g) ?? name).filter(Boolean)
-    for (const name of names) collect(file, name, found)
+    const names = withStarExports(file).flatMap((source) => {
+      const exported = read(source).matchAll(/^export (?:type )?\{(.*?)\}|^export (?:declare )?\w+ (\w+)/gm)
+      const own = [...exported].flatMap(([, list, name = '']) => list?.match(/\b(?!type\b|as\b)\w+/g) ?? name).filter(Boolean)
+      for (const name of own) collect(source, name, found)
+      return own
+    })
     return [`// ${posix.join('halocksmith', subpath)}\n${[...new Set(names)].sort().join('\n')}`]
   })
   const declarations = [...new Set([...found.values()].map((overloads) => overloads.join('\n')))].filter(Boolean).sort()

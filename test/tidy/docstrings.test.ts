@@ -41,8 +41,10 @@ function findUndocumented(name: string, text: string): string[] {
 const { exports } = JSON.parse(read('package.json'))
 const entries = Object.values<any>(exports).flatMap((entry) => entry.import?.types.replace('./', '').replace('.d.mts', '.d.ts') ?? [])
 
-test.each(entries)('every export of %s has a docstring', (entry) => {
-  const names = parseNameLists(read(entry)).flatMap((list) => (list.isExport ? list.names : []))
+// Several entry points have `export *` from api.d.ts.
+test.each([...entries, 'dist/api.d.ts'])('every export of %s has a docstring', (entry) => {
+  const functions = read(entry).match(/(?<=^export declare function )\w+/gm) ?? []
+  const names = [...functions, ...parseNameLists(read(entry)).flatMap((list) => (list.isExport ? list.names : []))]
   expect(names).not.toEqual([])
   const problems = names.flatMap((name) => {
     const declaringFile = findDeclaringFile(name, entry)

@@ -9,7 +9,8 @@ const LAYERS: readonly (readonly string[])[] = [
   // The CLI, built on everything else.
   ['cli/'],
   // The package's exports.
-  ['index.ts', 'memory.ts'],
+  ['index.ts', 'entry-points/', 'memory.ts'],
+  ['api.ts'],
   // The halocksmith 2 API, implemented on a locksmith.
   ['v2/'],
   // The facade that applications create. It wires the lower layers together.
@@ -21,6 +22,8 @@ const LAYERS: readonly (readonly string[])[] = [
   ['options/'],
   // Selects the store from the options.
   ['store/factory.ts'],
+  // The list of all stores, and the type of their options.
+  ['store/all-stores.ts', 'store/store-options.ts'],
   // Redis: store and client selection, topology discovery and primary tracking.
   ['store/redis/provider.ts'],
   ['store/redis/open.ts'],
@@ -52,7 +55,7 @@ const LAYERS: readonly (readonly string[])[] = [
 const OUTER_RING = ['dashboard/', 'fence/', 'nestjs/', 'opentelemetry/', 'rate-limit/', 'testing/']
 /** The only import of the outer ring: the CLI serves the dashboard. */
 const CLI_EXCEPTIONS = ['dashboard/index.ts']
-const PUBLIC_API = ['index.ts', 'memory.ts', 'store/index.ts', 'store/redis/clients/index.ts']
+const PUBLIC_API = ['index.ts', 'api.ts', 'memory.ts', 'store/index.ts', 'store/redis/clients/index.ts']
 /** Internals that the outer ring may also import: timers, yielding, validation and labels (for consistent messages), the version, and aliases. */
 const SHARED_INTERNALS = [
   'util/time/native-timers.ts',
@@ -73,7 +76,7 @@ const SHARED_INTERNALS = [
   'store/deprecated-names.ts',
 ]
 
-/** The core reaches the stores only through `store/factory.ts`. */
+/** The core gets its stores from an entry point. */
 const CORE = ['acquire/', 'lease/', 'locks/', 'locksmith/', 'options/']
 
 /** Returns the directory of the store that a file belongs to. */
@@ -163,6 +166,38 @@ const readCode = (file: string): string => (file.endsWith('.generated.ts') ? '' 
 const actual: Imports = Object.fromEntries(
   listFiles('src', '.ts').map((file) => [relativeToSrc(file), parseImports(file, readCode(file)).map(relativeToSrc)]),
 )
+
+/** Like `actual`, without the imports of types, which add no code to a bundle. */
+const runtimeImports: Imports = Object.fromEntries(
+  listFiles('src', '.ts').map((file) => {
+    const code = readCode(file).replace(/^(import|export) type \{[^}]*\} from .*$/gm, '')
+    return [relativeToSrc(file), parseImports(file, code).map(relativeToSrc)]
+  }),
+)
+
+/** Returns the stores whose code these files import, directly or indirectly. */
+function findIncludedStores(roots: readonly string[]): string[] {
+  const files = new Set(roots)
+  for (const file of files) for (const target of runtimeImports[file] ?? []) files.add(target)
+  return [...new Set([...files].flatMap((file) => getStore(file) ?? []))].sort()
+}
+
+const STORES = ['mongodb', 'mysql', 'postgres', 'redis', 'sqlite']
+
+test.each([...CORE, 'api.ts', 'dashboard/', 'opentelemetry/', 'rate-limit/', 'fence/guard.ts'])('%s includes no store', (part) => {
+  // The worker script of `renewInThread` is a program of its own.
+  const files = Object.keys(actual).filter((file) => file.startsWith(part) && file !== 'lease/halocksmith-thread.ts')
+  expect(files).not.toEqual([])
+  expect(findIncludedStores(files)).toEqual([])
+})
+
+test.each(STORES)('the entry point of %s includes only that store', (store) => {
+  expect(findIncludedStores([`entry-points/${store}.ts`])).toEqual([store])
+})
+
+test('the main entry point includes all stores', () => {
+  expect(findIncludedStores(['index.ts'])).toEqual(STORES)
+})
 
 test('files import only from lower layers', () => {
   expect(findViolations(actual)).toEqual([])

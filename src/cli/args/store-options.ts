@@ -2,7 +2,8 @@
 
 import { readSync } from 'node:fs'
 import { type LocksmithOptions, resolveLocksmithOptions } from '../../options/locksmith.js'
-import { findUrlProvider, PROVIDERS } from '../../store/factory.js'
+import { ALL_STORES } from '../../store/all-stores.js'
+import { findUrlProvider } from '../../store/store-set.js'
 import { monotonicMs } from '../../util/time/native-timers.js'
 import { sleepSync } from '../output/terminal.js'
 import type { ParsedArgs } from './options.js'
@@ -16,7 +17,7 @@ const READ_TIMEOUT_MS = 10_000
 export function getStoreOptions(parsed: ParsedArgs): LocksmithOptions {
   const options = readOptions(parsed)
   try {
-    resolveLocksmithOptions(options)
+    resolveLocksmithOptions(ALL_STORES, options)
     return options
   } catch (error) {
     const { option = '', message } = error as { option?: string; message: string }
@@ -46,7 +47,7 @@ function readOptions({ values }: ParsedArgs): LocksmithOptions {
   const envUrl = halocksmithUrl || (redisUrl ?? halocksmithUrl)
   if (sentinels !== undefined) {
     // Sentinels provide the primary's address, but not its credentials.
-    const credentialsUrl = [halocksmithUrl, redisUrl].find((candidate) => candidate && findUrlProvider(candidate) === undefined)
+    const credentialsUrl = [halocksmithUrl, redisUrl].find((candidate) => candidate && findUrlProvider(ALL_STORES, candidate) === undefined)
     const credentials = credentialsUrl && { redis: { url: credentialsUrl } }
     return { ...shared, ...getTableOption(table), sentinels: parseServerList('sentinels', sentinels), ...credentials }
   }
@@ -56,15 +57,15 @@ function readOptions({ values }: ParsedArgs): LocksmithOptions {
 
 function getTableOption(table: string | undefined, url?: string): LocksmithOptions {
   if (table === undefined) return {}
-  const path = findUrlProvider(url)?.tableOption
+  const path = findUrlProvider(ALL_STORES, url)?.tableOption
   if (path !== undefined) return { [path[0]]: { [path[1]]: table } }
-  const stores = PROVIDERS.filter(({ tableOption }) => tableOption !== undefined).map(({ name }) => name)
+  const stores = ALL_STORES.providers.filter(({ tableOption }) => tableOption !== undefined).map(({ name }) => name)
   throw new UsageError(`--table applies only to ${stores.join(', ')}. Select the store with --url`)
 }
 
 function parseServerList(option: string, text: string): string[] {
   const list = text.split(',').map((entry) => entry.trim())
-  const provider = list.map(findUrlProvider).find(Boolean)
+  const provider = list.map((url) => findUrlProvider(ALL_STORES, url)).find(Boolean)
   // The message leaves out the address, which may have a password.
   if (provider !== undefined) throw new UsageError(`--${option} expects Redis servers. Use --url for ${provider.name}`)
   return list

@@ -2,6 +2,7 @@
 
 import type { Locksmith, QueryFilter } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
+import { ALL_STORES } from '../../store/all-stores.js'
 import { resolveStoreOptions } from '../../store/factory.js'
 import { processWarnings } from '../../warnings.js'
 import { printMessage } from '../output/terminal.js'
@@ -10,7 +11,7 @@ type Snapshot = Awaited<ReturnType<Locksmith['query']>>
 
 /** If the options select a store that does not exist, returns a message that says so. */
 export function describeMissingStore(options: LocksmithOptions): string | undefined {
-  const { provider, settings } = resolveStoreOptions(options, processWarnings)
+  const { provider, settings } = resolveStoreOptions(ALL_STORES, options, processWarnings)
   return provider.describeMissing?.(settings)
 }
 

@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { createLocksmith } from '../../locksmith/locksmith.js'
+import { ALL_STORES } from '../../store/all-stores.js'
 import { setTimeout } from '../../util/time/native-timers.js'
 import { type OptionSpecs, type ParsedArgs, parseCommandLine } from '../args/options.js'
 import { getStoreOptions } from '../args/store-options.js'
@@ -52,7 +53,7 @@ async function findNames([, command = '', ...words]: readonly string[], getSpecs
   const options = getStoreOptions(parsed)
   // A query would create the store.
   if (describeMissingStore(options) !== undefined) return []
-  const locksmith = createLocksmith(options)
+  const locksmith = createLocksmith(ALL_STORES, options)
   try {
     const timeout = new Promise<undefined>((resolve) => void setTimeout(() => resolve(undefined), QUERY_TIMEOUT_MS).unref())
     const snapshot = await Promise.race([locksmith.query(prefix === '' ? {} : { prefix }), timeout])

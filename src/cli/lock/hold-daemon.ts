@@ -6,6 +6,7 @@ import type { LockTimeoutError } from '../../errors.js'
 import { onLockEvent } from '../../events.js'
 import type { HeldLock } from '../../locks/held-lock.js'
 import { createLocksmith, type Locksmith } from '../../locksmith/locksmith.js'
+import { ALL_STORES } from '../../store/all-stores.js'
 import { hasPosixProcesses } from '../../util/platform.js'
 import { AbortController, setTimeout } from '../../util/time/native-timers.js'
 import type { HoldArgs } from '../args/run-args.js'
@@ -30,7 +31,7 @@ const reply = (message: HoldReply): Promise<void> =>
 async function holdLock({ args, lease, pid, options, isVerbose, isInteractive }: HoldRequest): Promise<void> {
   if (!isInteractive) muteRoutineWarnings()
   const script = new CallingProcess(pid)
-  const locksmith = createLocksmith(options)
+  const locksmith = createLocksmith(ALL_STORES, options)
   // Not earlier, because `hold` has printed the warnings about the options.
   printWarnings()
   if (isVerbose) printGrants()

@@ -9,6 +9,7 @@
 import type { HeldLock } from '../../locks/held-lock.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
+import { ALL_STORES } from '../../store/all-stores.js'
 import { resolveStoreOptions } from '../../store/factory.js'
 import { withProcessAlive } from '../../util/process/keep-alive.js'
 import { monotonicMs, setTimeout } from '../../util/time/native-timers.js'
@@ -38,7 +39,7 @@ const SUSPENDED_LEASE_MS = 86_400_000
 
 /** Returns undefined unless the store's locks end with their process. */
 export function getFileStoreContext(options: LocksmithOptions, locksmith: Locksmith): FileStoreContext | undefined {
-  const { provider, settings } = resolveStoreOptions(options, processWarnings)
+  const { provider, settings } = resolveStoreOptions(ALL_STORES, options, processWarnings)
   return provider.getTransferUrl && { options: { url: provider.getTransferUrl(settings), prefix: options.prefix }, locksmith }
 }
 

@@ -4,11 +4,12 @@
  */
 
 import { createLocksmith } from '../../locksmith/locksmith.js'
+import { ALL_STORES } from '../../store/all-stores.js'
 import { FORWARDED_SIGNALS } from '../signals/probe.js'
 import { TRANSFER_ENV_VAR, type TransferredLock } from './lock-transfer.js'
 
 async function takeOver({ options, lock }: TransferredLock): Promise<void> {
-  const locksmith = createLocksmith(options)
+  const locksmith = createLocksmith(ALL_STORES, options)
   const stdinClosed = new Promise<void>((resolve) => void process.stdin.once('end', resolve).once('error', resolve).resume())
   const held = await locksmith.restore(lock)
   await stdinClosed

@@ -4,6 +4,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { Lease } from '../../../src/lease/lease.js'
 import { RenewalWorkerClient } from '../../../src/lease/renewal-worker-client.js'
 import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
+import { ALL_STORES } from '../../../src/store/all-stores.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { WORKER_VERSION } from '../../../src/version.js'
 import { processWarnings } from '../../../src/warnings.js'
@@ -31,7 +32,10 @@ vi.mock('node:worker_threads', async (importOriginal) => {
   return { ...(await importOriginal<object>()), Worker: FakeWorker }
 })
 
-const { storeConfig: source } = resolveLocksmithOptions({ url: 'unix:///nowhere/at/all.sock', renewInThread: true }).renewInThread
+const { storeConfig: source } = resolveLocksmithOptions(ALL_STORES, {
+  url: 'unix:///nowhere/at/all.sock',
+  renewInThread: true,
+}).renewInThread
 
 let clock: FakeClock
 let client: RenewalWorkerClient

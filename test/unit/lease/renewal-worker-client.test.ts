@@ -5,6 +5,7 @@ import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { Lease } from '../../../src/lease/lease.js'
 import { RenewalWorkerClient } from '../../../src/lease/renewal-worker-client.js'
 import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
+import { ALL_STORES } from '../../../src/store/all-stores.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { processWarnings } from '../../../src/warnings.js'
 import { createSharedGrant } from '../../support/lease/shared-grants.js'
@@ -12,7 +13,10 @@ import { until } from '../../support/util/until.js'
 
 /** RenewalWorkerClient: the lifecycle of the worker and the messages sent to it. Locks are released before the worker would connect to a store. */
 
-const { storeConfig: source } = resolveLocksmithOptions({ url: 'unix:///nowhere/at/all.sock', renewInThread: true }).renewInThread
+const { storeConfig: source } = resolveLocksmithOptions(ALL_STORES, {
+  url: 'unix:///nowhere/at/all.sock',
+  renewInThread: true,
+}).renewInThread
 const workers: Worker[] = []
 const onWorker = (worker: Worker) => workers.push(worker)
 

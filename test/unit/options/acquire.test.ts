@@ -3,9 +3,10 @@ import { MAX_DURATION_MS } from '../../../src/checks.js'
 import { ACQUIRE_DEFAULTS, checkLimit, checkPermits, resolveAcquireOptions } from '../../../src/options/acquire.js'
 import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
 import { checkNames } from '../../../src/options/names.js'
+import { ALL_STORES } from '../../../src/store/all-stores.js'
 import { expectOptionError } from '../../support/option-error.js'
 
-const DEFAULTS = resolveLocksmithOptions().defaults
+const DEFAULTS = resolveLocksmithOptions(ALL_STORES).defaults
 const resolve = (options: object) => resolveAcquireOptions(options, DEFAULTS)
 const YEAR = String(MAX_DURATION_MS)
 const INVALID_NUMBERS = [Number.NaN, '100', 2 ** 53, Number.NEGATIVE_INFINITY, null, true, [], 10n, Symbol('s')]
@@ -25,7 +26,7 @@ describe('numeric acquire options', () => {
 
   test('suggests Number() for a numeric string, such as an environment variable', () => {
     expect(expectOptionError(() => resolve({ ttlMs: '30000' })).message).toContain('not a string. Use Number("30000"); got "30000"')
-    expect(expectOptionError(() => resolveLocksmithOptions({ waitMs: '5' as never })).message).toContain('Number("5")')
+    expect(expectOptionError(() => resolveLocksmithOptions(ALL_STORES, { waitMs: '5' as never })).message).toContain('Number("5")')
     const { message } = expectOptionError(() => resolve({ ttlMs: '30s' }))
     expect(message).toContain('ttlMs must be a number of milliseconds from 20 to')
     expect(message).not.toContain('Number(')
@@ -206,7 +207,7 @@ describe('resolveAcquireOptions()', () => {
     revoke()
     expect(expectOptionError(() => resolve(proxy)).cause).toBeInstanceOf(TypeError)
     expect(expectOptionError(() => checkNames(proxy)).option).toBe('names')
-    expect(expectOptionError(() => resolveLocksmithOptions(proxy as object)).option).toBe('options')
+    expect(expectOptionError(() => resolveLocksmithOptions(ALL_STORES, proxy as object)).option).toBe('options')
   })
 
   test('accepts frozen options and does not mutate them', () => {

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { ACQUIRE_DEFAULTS } from '../../../src/options/acquire.js'
 import { type LocksmithOptions, resolveLocksmithOptions } from '../../../src/options/locksmith.js'
+import { ALL_STORES } from '../../../src/store/all-stores.js'
 import { MemoryStore } from '../../../src/store/memory/memory-store.js'
 import { DiscoveringStore } from '../../../src/store/redis/topology/discovering-store.js'
 import { expectOptionError } from '../../support/option-error.js'
@@ -8,7 +9,7 @@ import { FakeStore } from '../../support/store/fake-store.js'
 
 /** Resolves the options and opens the store, as `createLocksmith()` does. */
 function setUp(options: LocksmithOptions) {
-  const { storeConfig, ...settings } = resolveLocksmithOptions(options)
+  const { storeConfig, ...settings } = resolveLocksmithOptions(ALL_STORES, options)
   return { ...settings, store: storeConfig.provider.open(storeConfig.settings), ownsStore: storeConfig.ownsStore }
 }
 

@@ -3,6 +3,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../../src/index.js'
 import { getLockContext } from '../../../src/locksmith/section/lock-context.js'
 import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
+import { ALL_STORES } from '../../../src/store/all-stores.js'
 import { TestStore } from '../../../src/testing/index.js'
 import { expectOptionError } from '../../support/option-error.js'
 
@@ -10,7 +11,7 @@ import { expectOptionError } from '../../support/option-error.js'
 
 const emitted = vi.spyOn(process, 'emitWarning')
 const work = () => 'result'
-const resolve = (options: object) => resolveLocksmithOptions(options)
+const resolve = (options: object) => resolveLocksmithOptions(ALL_STORES, options)
 let store: TestStore
 let locksmith: Locksmith
 /** The locksmith as an untyped program sees it. */
@@ -56,8 +57,9 @@ describe('warnings', () => {
     await quiet.tryOnce('c', work)
     await quiet.close()
     const options = await import('../../../src/options/locksmith.js')
-    options.resolveLocksmithOptions({ url: undefined, redis: { host: '127.0.0.1' } })
-    for (const url of ['/no/such/redis.sock', 'sqlite:6379', 'locks', 'locks/1', 'src']) options.resolveLocksmithOptions({ url })
+    options.resolveLocksmithOptions(ALL_STORES, { url: undefined, redis: { host: '127.0.0.1' } })
+    for (const url of ['/no/such/redis.sock', 'sqlite:6379', 'locks', 'locks/1', 'src'])
+      options.resolveLocksmithOptions(ALL_STORES, { url })
     expect(emitted).not.toHaveBeenCalled()
   })
 })

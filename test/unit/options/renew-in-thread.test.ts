@@ -2,10 +2,11 @@ import { createServer } from 'node:net'
 import { URL } from 'node:url'
 import { expect, test } from 'vitest'
 import { type LocksmithOptions, resolveLocksmithOptions } from '../../../src/options/locksmith.js'
+import { ALL_STORES } from '../../../src/store/all-stores.js'
 import { expectOptionError } from '../../support/option-error.js'
 import { FakeStore } from '../../support/store/fake-store.js'
 
-const resolve = (options: LocksmithOptions) => resolveLocksmithOptions(options).renewInThread
+const resolve = (options: LocksmithOptions) => resolveLocksmithOptions(ALL_STORES, options).renewInThread
 const source = (options: LocksmithOptions) => resolve({ ...options, renewInThread: true }).storeConfig
 
 test.each([
@@ -43,10 +44,10 @@ test.each([
   [{ redis: { tls: { checkServerIdentity: () => undefined } } }, 'cannot be combined with checkServerIdentity'],
   [{ redis: { tls: { secureContext: createServer() } } }, 'cannot be combined with secureContext'],
 ])('rejects options that cannot be sent to the worker, with the reason: %#', (options, reason) => {
-  const error = expectOptionError(() => resolveLocksmithOptions({ ...(options as LocksmithOptions), renewInThread: true }))
+  const error = expectOptionError(() => resolveLocksmithOptions(ALL_STORES, { ...(options as LocksmithOptions), renewInThread: true }))
   expect(error.option).toBe('renewInThread')
   expect(error.message).toContain(reason)
-  expect(() => resolveLocksmithOptions({ ...(options as LocksmithOptions), renewInThread: false })).not.toThrow()
+  expect(() => resolveLocksmithOptions(ALL_STORES, { ...(options as LocksmithOptions), renewInThread: false })).not.toThrow()
 })
 
 test('drops function options that do not affect the connection', () => {
@@ -55,5 +56,7 @@ test('drops function options that do not affect the connection', () => {
 })
 
 test.each(['true', 1, null])('rejects %o, which is not a boolean', (value) => {
-  expect(expectOptionError(() => resolveLocksmithOptions({ renewInThread: value as never })).message).toContain('must be true or false')
+  expect(expectOptionError(() => resolveLocksmithOptions(ALL_STORES, { renewInThread: value as never })).message).toContain(
+    'must be true or false',
+  )
 })

@@ -2,6 +2,7 @@ import { createRequire } from 'node:module'
 import { describe, expect, test, vi } from 'vitest'
 import { createLocksmith } from '../../../src/index.js'
 import { type LocksmithOptions, resolveLocksmithOptions } from '../../../src/options/locksmith.js'
+import { ALL_STORES } from '../../../src/store/all-stores.js'
 import { MemoryStore } from '../../../src/store/memory/memory-store.js'
 import { toRedisClient } from '../../../src/store/redis/clients/detect.js'
 import type { RedisSettings } from '../../../src/store/redis/options/redis-options.js'
@@ -16,7 +17,7 @@ import { expectOptionError } from '../../support/option-error.js'
 const require = createRequire(import.meta.url)
 useSilentServer()
 
-const resolve = (options: unknown) => resolveLocksmithOptions(options as LocksmithOptions).storeConfig.settings
+const resolve = (options: unknown) => resolveLocksmithOptions(ALL_STORES, options as LocksmithOptions).storeConfig.settings
 const resolveClient = (options: unknown) => (resolve(options) as RedisSettings).client
 const resolveServers = (options: unknown) => (resolve(options) as RedisSettings).servers?.nodes.map(({ label }) => label)
 

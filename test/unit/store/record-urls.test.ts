@@ -1,6 +1,7 @@
 import { inspect } from 'node:util'
 import { expect, test } from 'vitest'
 import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
+import { ALL_STORES } from '../../../src/store/all-stores.js'
 import { parseMysqlUrl } from '../../../src/store/mysql/url.js'
 import { processWarnings } from '../../../src/warnings.js'
 import { expectOptionError } from '../../support/option-error.js'
@@ -12,7 +13,7 @@ test.each([
   ['mongodb+srv://app:se%40cret@cluster.example', 'MongoDB', ['cluster.example']],
 ])('%s selects %s, also in the renewal thread', (url, name, servers) => {
   const own = name === 'MySQL' ? { mysql: { table: 'other.locks' } } : { mongodb: { collection: 'locks' } }
-  const { storeConfig, renewInThread } = resolveLocksmithOptions({ url, ...own, renewInThread: true })
+  const { storeConfig, renewInThread } = resolveLocksmithOptions(ALL_STORES, { url, ...own, renewInThread: true })
   expect(storeConfig.provider.describe(storeConfig.settings)).toMatchObject({ servers })
   expect(structuredClone(renewInThread.storeConfig)).toMatchObject({ name, options: own })
 })
@@ -31,7 +32,7 @@ test.each([
   [{ url: 'mongodb://db/shop', mongodb: { collection: '$cmd' } }, 'mongodb.collection'],
   [{ mongodb: {} }, 'only to MongoDB'],
 ])('rejects %j', (options, reason) => {
-  const error = expectOptionError(() => resolveLocksmithOptions(options))
+  const error = expectOptionError(() => resolveLocksmithOptions(ALL_STORES, options))
   expect(error.message).toContain(reason)
   expect(inspect(error)).not.toContain('secret')
 })

@@ -1,6 +1,7 @@
 import { inspect } from 'node:util'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
+import { ALL_STORES } from '../../../src/store/all-stores.js'
 import { parseMysqlUrl } from '../../../src/store/mysql/url.js'
 import { processWarnings } from '../../../src/warnings.js'
 import { expectOptionError } from '../../support/option-error.js'
@@ -13,7 +14,7 @@ beforeEach(() => {
 /** Validates the URL without connecting. */
 function getWarnings(url: string): string[] {
   const warnings: string[] = []
-  resolveLocksmithOptions({ url, onWarning: ({ code, message }) => warnings.push(`${code}: ${message}`) })
+  resolveLocksmithOptions(ALL_STORES, { url, onWarning: ({ code, message }) => warnings.push(`${code}: ${message}`) })
   return warnings
 }
 

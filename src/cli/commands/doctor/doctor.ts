@@ -2,7 +2,8 @@
 
 import type { Locksmith } from '../../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../../options/locksmith.js'
-import { type BuiltInProvider, resolveStoreOptions } from '../../../store/factory.js'
+import { ALL_STORES, type BuiltInProvider } from '../../../store/all-stores.js'
+import { resolveStoreOptions } from '../../../store/factory.js'
 import { withProcessAlive } from '../../../util/process/keep-alive.js'
 import { Warnings } from '../../../warnings.js'
 import type { ParsedArgs } from '../../args/options.js'
@@ -48,7 +49,7 @@ export async function doctorCommand(locksmith: Locksmith, { values }: ParsedArgs
   const warnings = new Warnings(({ code, message }) =>
     findings.push(warning(message, 'The store may not be configured as you intended.', `See docs/errors.md#${code.toLowerCase()}.`)),
   )
-  const { provider, settings } = resolveStoreOptions(options, warnings)
+  const { provider, settings } = resolveStoreOptions(ALL_STORES, options, warnings)
   findings.push(...(await withProcessAlive(() => CHECKS[provider.name as keyof typeof CHECKS](locksmith, settings as never, options))))
   const code = Math.max(...findings.map(({ level }) => EXIT_CODES[level]))
   return { code, output: values.json ? toSafeJson(findings) : findings.map(formatFinding).join('\n') }

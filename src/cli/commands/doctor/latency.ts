@@ -3,6 +3,7 @@
 import { onLockEvent } from '../../../events.js'
 import { createLocksmith, type Locksmith } from '../../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../../options/locksmith.js'
+import { ALL_STORES } from '../../../store/all-stores.js'
 import { monotonicMs, wallMs } from '../../../util/time/native-timers.js'
 import { formatDuration } from '../../args/duration.js'
 import { type Finding, note, unchecked, warning } from './finding.js'
@@ -19,7 +20,7 @@ const MEASUREMENTS = ['lock latency', 'handoff latency']
 /** Returns two findings: the latency of an uncontended acquire and release, and that of a handoff, or `slowWakeup` if that is slow. */
 export async function measureLatency(locksmith: Locksmith, options: LocksmithOptions, slowWakeup?: Finding): Promise<Finding[]> {
   const name = createTestLockName()
-  const waiter = createLocksmith(options)
+  const waiter = createLocksmith(ALL_STORES, options)
   const findings: Finding[] = []
   let unsubscribe = (): void => {}
   try {

@@ -35,7 +35,7 @@ const MISTAKES: readonly (readonly [pattern: RegExp, reason: string])[] = [
 ]
 
 /**
- * @param schemes those of all stores
+ * @param schemes those of the entry point's stores
  * @throws LockOptionError if the URL is certainly not that of a Redis server. If that is only likely, emits a warning
  */
 export function checkIntendedForRedis(url: unknown, schemes: string, warnings: Warnings, platform: Platform = process.platform): void {
@@ -54,9 +54,9 @@ export function checkIntendedForRedis(url: unknown, schemes: string, warnings: W
   else if (/^[\w.-]+$/.test(text) && /lock|\.db$/i.test(text) && stat(text) !== undefined) warnMissingScheme(text, 'a Redis host', warnings)
 }
 
-/** Rejects what may have been meant for any store: an unknown scheme, or credentials or settings before any scheme. */
+/** Rejects what may have been meant for any store: another scheme, or credentials or settings before any scheme. */
 function checkScheme(text: string, schemes: string): void {
-  if (!hasUnknownScheme(text) && !/^[^/?]*[=@]/.test(text)) return
+  if (!hasUnknownScheme(text) && !/^(file:|[^/?]*[=@])/i.test(text)) return
   const remedy = /^https?:\/\//i.test(text)
     ? 'Redis requires a TCP connection: for Upstash, use the rediss:// URL'
     : "A server's URL has the form scheme://user:password@host:port/database"

@@ -3,10 +3,11 @@
 import { checkDuration, checkInteger, checkObject, readOption } from '../../../checks.js'
 import { LockOptionError, REDACTED } from '../../../errors.js'
 import type { Warnings } from '../../../warnings.js'
-import { type ClientDetector, checkConnectionOptions, hasMethods, isUrl } from '../../misplaced-options.js'
+import { type ClientDetector, hasMethods, isUrl } from '../../misplaced-options.js'
 import type { CommonStoreOptions, SupportedSources } from '../../provider.js'
 import { explainUnknownClient } from '../../unsupported-clients.js'
 import { warnIfDefaultServerUnintended } from './default-server-warning.js'
+import { checkConnectionOptions } from './misplaced-clients.js'
 import { checkIntendedForRedis } from './mistaken-urls.js'
 import {
   getPrimaryTarget,

@@ -6,6 +6,7 @@ import { copyInheritedOptions, isUrl } from '../../misplaced-options.js'
 import { checkTls, parseConnectionOptions } from './addresses/connection-options.js'
 import { parseConnectionString } from './addresses/connection-string.js'
 import { EMPTY_VALUE_REASON, mergeSettings, type ServerSettings } from './addresses/server-settings.js'
+import { CONNECTION_OPTIONS } from './misplaced-clients.js'
 
 /**
  * The address of a Redis server: `'host:port'`, a URL, the path of a Unix socket, a port on localhost, or an object with `host`, `port` and
@@ -84,7 +85,8 @@ function parseNodeList(nodes: unknown, option: string, shared: ServerSettings): 
 /** Parses a list entry. A string may name several nodes. @param previous the settings of the preceding string, which it inherits */
 function parseNode(entry: unknown, previous: ServerSettings): ServerSettings[] {
   if (isUrl(entry)) return parseUrlOption(entry)
-  const node = typeof entry === 'object' && entry !== null ? copyInheritedOptions(entry as Record<string, unknown>) : entry
+  const node =
+    typeof entry === 'object' && entry !== null ? copyInheritedOptions(entry as Record<string, unknown>, CONNECTION_OPTIONS) : entry
   if (typeof node === 'string') return parseConnectionString(node, 'node', previous)
   if (typeof node === 'number') return [{ port: checkInteger('port', node, 1, 65_535) }]
   if (node === undefined || node === null) throw new LockOptionError('node', node, EMPTY_VALUE_REASON)

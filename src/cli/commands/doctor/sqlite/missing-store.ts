@@ -4,6 +4,7 @@ import { lstatSync, mkdtempSync, rmSync } from 'node:fs'
 import { basename, dirname, join } from 'node:path'
 import { createLocksmith, type Locksmith } from '../../../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../../../options/locksmith.js'
+import { ALL_STORES } from '../../../../store/all-stores.js'
 import { translateFileError } from '../../../../store/sqlite/directory/failures.js'
 import { shutDown } from '../../../signals/shutdown.js'
 import { describeMissingStore } from '../../missing-store.js'
@@ -32,7 +33,7 @@ export async function checkDirectory(locksmith: Locksmith, { dir }: { dir: strin
 async function checkTemporaryStore(tempDir: string, realDir: string, options: LocksmithOptions): Promise<Finding[]> {
   const dir = join(tempDir, basename(realDir))
   const tempOptions = { ...options, url: `file:${dir}` }
-  const locksmith = createLocksmith(tempOptions)
+  const locksmith = createLocksmith(ALL_STORES, tempOptions)
   const findings: Finding[] = []
   try {
     const results = await checkSqliteStore(locksmith, dir, tempOptions)
