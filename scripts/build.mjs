@@ -18,10 +18,18 @@ import { fileURLToPath } from 'node:url'
 import { writeFacades } from './facades.mjs'
 import { writeScripts } from './generate-lua.mjs'
 import { writePage } from './generate-page.mjs'
+import { pruneDeclarations } from './prune-declarations.mjs'
 import { writeIfChanged } from './write-if-changed.mjs'
 
 /** Build inputs other than src/. package.json covers the versions of the tools. */
-const CONFIG_FILES = ['package.json', 'tsconfig.json', 'scripts/build.mjs', 'scripts/bundle.mjs', 'scripts/facades.mjs']
+const CONFIG_FILES = [
+  'package.json',
+  'tsconfig.json',
+  'scripts/build.mjs',
+  'scripts/bundle.mjs',
+  'scripts/facades.mjs',
+  'scripts/prune-declarations.mjs',
+]
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const dist = join(root, 'dist')
@@ -61,6 +69,7 @@ async function build() {
   const { bundle } = await import('./bundle.mjs')
   await bundle(root, tempDir)
   writeFacades(root, tempDir)
+  pruneDeclarations(tempDir)
   const oldDir = `${tempDir}.old`
   rmSync(digestFile, { force: true })
   if (existsSync(dist)) renameSync(dist, oldDir)

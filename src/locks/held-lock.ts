@@ -103,13 +103,13 @@ export interface HeldLock extends AsyncDisposable {
   serialize(): string
 }
 
-/** The internal view of a held lock, for the code that runs critical sections. */
+/** The internal view of a held lock, for the code that runs critical sections. @internal */
 export interface ManagedLock extends HeldLock, LossState {
   /** Releases the lock unless `serialize()` has transferred it. Called at the end of a callback or block, and when the locksmith closes. */
   releaseUnlessDetached(): Promise<ReleaseOutcome>
 }
 
-/** The collaborators shared by all held locks of a locksmith. */
+/** The collaborators shared by all held locks of a locksmith. @internal */
 export interface LockServices extends SessionContext {
   readonly leaseManager: LeaseManager
   /** Only in Cloudflare Workers: throws unless the current request is the one that created the locksmith. */
@@ -118,6 +118,7 @@ export interface LockServices extends SessionContext {
   handOff(name: string, sharedGrant: SharedGrant, nowMs: number): boolean
 }
 
+/** @internal */
 export class SingleHeldLock extends PrintableLock implements ManagedLock {
   // Private fields, so that logging a lock does not reveal the client's password.
   readonly #lease: Lease
@@ -387,7 +388,7 @@ function releaseLease(lease: Lease, services: LockServices, origin: ReleaseOrigi
 
 const toUnreleased = async (reason: 'lost' | 'already released'): Promise<ReleaseOutcome> => ({ released: false, reason })
 
-/** See {@link ManagedLock.releaseUnlessDetached}. */
+/** See {@link ManagedLock.releaseUnlessDetached}. @internal */
 export async function releaseUnlessDetached(lease: Lease, services: LockServices, origin: ReleaseOrigin): Promise<ReleaseOutcome> {
   if (lease.belongsTo === 'process' || lease.state === 'released') return releaseLease(lease, services, origin)
   services.assertSameRequest?.()

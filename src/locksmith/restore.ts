@@ -21,7 +21,7 @@ export interface OwnedLock {
   owner: string
 }
 
-/** `info` is that of a holder in the store. */
+/** `info` is that of a holder in the store. @internal */
 export type RestoredPart = SerializedLock & { readonly info?: string }
 
 interface Restored {
@@ -47,7 +47,7 @@ export function checkOwnedLock(lock: OwnedLock): OwnedLock {
   })
 }
 
-/** Renews each part of the lock once. Automatic renewal must start only when all have succeeded, because a partial lock cannot be released. */
+/** Renews each part of the lock once. Automatic renewal must start only when all have succeeded, because a partial lock cannot be released. @internal */
 export async function restoreGrants(source: RestoredPart[] | OwnedLock, context: RestoreContext): Promise<Restored[]> {
   const { store, clock, session, subscription } = context
   const parts: readonly RestoredPart[] = Array.isArray(source) ? source : [await findOwnedLock(source, context)]

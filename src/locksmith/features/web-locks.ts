@@ -96,7 +96,7 @@ interface Request {
   readonly callback: WebLockCallback<unknown>
 }
 
-/** @param query lists all holders and waiters under the locksmith's prefix */
+/** @param query lists all holders and waiters under the locksmith's prefix @internal */
 export function createWebLockManager(
   manager: LockManager,
   query: () => Promise<{ held: LockInfo[]; pending: LockInfo[] }>,

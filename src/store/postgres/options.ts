@@ -32,7 +32,7 @@ const OPTION_NAMES = new Set(['table', 'create', 'listenUrl'])
 /** PostgreSQL truncates longer identifiers. */
 const MAX_IDENTIFIER_BYTES = 63
 
-/** @throws LockOptionError an option is unknown or invalid */
+/** @throws LockOptionError an option is unknown or invalid @internal */
 export function resolvePostgresOptions(
   source: { readonly url?: unknown; readonly client?: unknown },
   options: PostgresOptions = {},

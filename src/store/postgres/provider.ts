@@ -16,6 +16,7 @@ export interface PostgresStoreOptions {
   postgres?: PostgresOptions | undefined
 }
 
+/** @internal */
 export const postgresProvider: StoreProvider<PostgresStoreOptions, PostgresSettings, 'PostgreSQL'> = {
   name: 'PostgreSQL',
   options: ['postgres'],
