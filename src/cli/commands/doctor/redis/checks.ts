@@ -12,7 +12,7 @@ import { createInfoDeniedFinding, type DiscoveredServer, discoverServers } from 
 
 const MAX_REPLICA_LAG_BYTES = 1_000_000
 const MIN_REDIS_VERSION = 6
-const ACL_REMEDY = 'If a permission is missing, grant the ACL rules listed in docs/redis.md.'
+const ACL_REMEDY = 'If a permission is missing, grant the ACL rules listed in docs/redis-acl.md.'
 /** Bounds the scan for halocksmith 2 locks, because the database may contain very many other keys. */
 const SCAN_ROUNDS = 100
 const SCAN_KEYS = 1_000
