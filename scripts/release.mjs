@@ -80,7 +80,10 @@ function checkPackedFiles() {
 
 function publish() {
   const tag = version.includes('-') ? 'next' : 'latest'
-  for (const name of PACKAGES.filter((name) => !isPublished(name))) run('npm', ['publish', getFile(name), '--tag', tag, '--loglevel=warn'])
+  for (const name of PACKAGES.filter((name) => !isPublished(name))) {
+    // Without --access, npm refuses to generate provenance for a package that is not in the registry yet.
+    run('npm', ['publish', getFile(name), '--tag', tag, '--access', 'public', '--loglevel=warn'])
+  }
   console.log(`Published both packages of ${version}`)
 }
 

@@ -1,3 +1,4 @@
+# Not for the first release: a trusted publisher can only be added to a package that exists. See "Releases" in CONTRIBUTING.md.
 name: Release
 
 on:

@@ -1,7 +1,10 @@
 import { appendFileSync, copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
+import { PassThrough } from 'node:stream'
+import { json } from 'node:stream/consumers'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, inject, onTestFinished, test } from 'vitest'
+import { proxyTo, useHttpServer } from '../support/dashboard/http.js'
 import { read } from '../tidy/project-files.js'
 import { createRepository } from './install.js'
 import { locatePackage } from './project.js'
@@ -16,6 +19,7 @@ const dir = mkdtempSync(join(dirname(inject('app')), 'release-'))
 const clone = join(dir, 'clone')
 /** Has SQLite built in, so that the README's example needs no driver. */
 const node = inject('runtimes')['Node.js 24']
+const serve = useHttpServer()
 let registry: Registry
 
 const getBlocks = (page: string, language: string): string[] =>
@@ -107,9 +111,18 @@ describe('npm run release', () => {
     expect(await listPublished()).toEqual([])
   })
 
-  test('publishes both packages', async () => {
-    await release(PUBLISH, { GITHUB_REF_TYPE: 'tag', GITHUB_REF_NAME: `v${version}` })
+  // npm generates provenance for a new package only if its access is public. Verdaccio does not store the access, so a proxy records it.
+  test('publishes both packages, with public access', async () => {
+    const uploads: Promise<unknown>[] = []
+    const forward = proxyTo(registry.url)
+    const proxy = await serve((request, response) => {
+      if (request.method === 'PUT') uploads.push(json(request.pipe(new PassThrough())))
+      forward(request, response)
+    })
+    appendFileSync(join(registry.env.HOME as string, '.npmrc'), `//${new URL(proxy).host}/:_authToken=anonymous\n`)
+    await release(PUBLISH, { GITHUB_REF_TYPE: 'tag', GITHUB_REF_NAME: `v${version}`, npm_config_registry: proxy })
     expect(await listPublished()).toEqual(PACKAGES)
+    expect(await Promise.all(uploads)).toMatchObject(PACKAGES.map((name) => ({ name, access: 'public' })))
   })
 
   test('skips a package that is already published', async () => {
