@@ -9,6 +9,60 @@ import { listFiles, projectFiles, read } from './project-files.js'
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const pages = projectFiles().filter((file) => file.endsWith('.md'))
 
+/** The error and warning codes of released versions. `doctor` links a code to its heading in errors.md. */
+const RELEASED_CODES = [
+  'BACKUP',
+  'DIRECTORY_NAME',
+  'EVICTION',
+  'FAILOVER',
+  'FAILOVER_DETECTOR',
+  'FORGOTTEN',
+  'KEY_PREFIX',
+  'LOCK_CLOSED',
+  'LOCK_CONFLICT',
+  'LOCK_DEADLOCK',
+  'LOCK_LOST',
+  'LOCK_ONCE_FAILED',
+  'LOCK_OPTION',
+  'LOCK_TIMEOUT',
+  'LOCK_UNAVAILABLE',
+  'MISSING_SCHEME',
+  'NESTED',
+  'NODES',
+  'NO_CHANNEL_RIGHT',
+  'NO_EFFECT',
+  'NO_THREAD',
+  'NO_WAKE_UP',
+  'ONCE_RESULT',
+  'TWO_TABLES',
+  'UNIT',
+  'UNREACHABLE',
+  'WAITING',
+]
+
+/** The pages that messages of released versions cite, and those of their comments that still exist. Entries are only added. */
+const CITED_BY_RELEASES = [
+  'api.md',
+  'cli.md',
+  'custom-stores.md',
+  'errors.md',
+  'fence.md',
+  'fencing.md',
+  'fencing.md#privileges',
+  'mongodb.md',
+  'mysql.md',
+  'mysql.md#backups',
+  'mysql.md#login',
+  'mysql.md#versions',
+  'performance.md',
+  'postgres-transactions.md',
+  'postgres.md',
+  'redis.md',
+  'sqlite.md',
+  'upgrading.md',
+  ...RELEASED_CODES.map((code) => `errors.md#${code.toLowerCase()}`),
+]
+
 test.each(pages)('%s has no dead links', (page) => {
   expect(findDeadLinks(page, read(page), (path) => existsSync(`${root}/${path}`))).toEqual([])
 })
@@ -24,6 +78,11 @@ test('the pages and anchors that the sources cite exist', () => {
   const links = cited.map((target) => `[](${target})`).join()
   expect(cited).not.toEqual([])
   expect(findDeadLinks('README.md', links, (path) => existsSync(`${root}/${path}`))).toEqual([])
+})
+
+test('the pages and anchors that released versions cite exist', () => {
+  const links = CITED_BY_RELEASES.map((target) => `[](${target})`).join()
+  expect(findDeadLinks('docs/README.md', links, (path) => existsSync(`${root}/${path}`))).toEqual([])
 })
 
 describe('the check detects', () => {

@@ -9,8 +9,14 @@ const toAnchor = (heading: string): string =>
     .trim()
     .replaceAll(' ', '-')
 
-const getAnchors = (text: string): string[] =>
-  [...text.replace(/^```[\s\S]*?^```/gm, '').matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => toAnchor(heading))
+/** Returns the anchors of a page's headings. As on GitHub, a repeated one gets a number. */
+export function getAnchors(text: string): string[] {
+  const anchors = [...text.replace(/^```[\s\S]*?^```/gm, '').matchAll(/^#+ (.*)$/gm)].map(([, heading = '']) => toAnchor(heading))
+  return anchors.map((anchor, index) => {
+    const repeats = anchors.slice(0, index).filter((earlier) => earlier === anchor).length
+    return repeats === 0 ? anchor : `${anchor}-${repeats}`
+  })
+}
 
 /** Returns the dead links of a page. External links are not checked. */
 export function findDeadLinks(page: string, text: string, exists: (path: string) => boolean): string[] {
