@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect } from 'vitest'
-import { getGuideExample } from '../support/guides.js'
+import { getGuideExample, getGuideSection, replaceInExample } from '../support/guides.js'
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 
@@ -13,10 +13,12 @@ export async function expectToAcquire(program: string, env: Record<string, strin
   expect(output).toEqual({ stdout: 'Acquired\n', stderr: '' })
 }
 
-/** Runs the example under "Setup" on a store's page with another URL. */
+/** Runs the example under "Setup" on a store's page with another URL, also with the entry point that the page names. */
 export async function expectSetupToAcquire(page: string, url: string): Promise<void> {
   const program = getGuideExample(page, 'Setup').replace(/url: '.*?'/, () => `url: ${JSON.stringify(url)}`)
   await expectToAcquire(program)
+  const [, entryPoint] = /import from `(.+?)`/.exec(getGuideSection(page, 'Setup')) ?? []
+  await expectToAcquire(replaceInExample(program, { "'halocksmith'": `'${entryPoint}'` }, `the setup of docs/${page}.md`))
 }
 
 /** Completes an example that only creates `locksmith`. */
