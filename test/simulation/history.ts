@@ -91,7 +91,7 @@ export interface Run {
   /** When the engine scheduled the step that releases the lock. */
   lastStepAtMs: number
   /** What the owner still held after that step had succeeded, and all attempts had ended. */
-  readonly remains: { readonly name: string; readonly atMs: number; readonly isCommitted: boolean }[]
+  readonly remains: { readonly name: string; readonly atMs: number; readonly kind: 'committed' | 'provisional' | 'unknown' }[]
 }
 
 export interface GuardedTransaction {

@@ -141,19 +141,18 @@ export const OWNERS: Record<string, Invariant> = {
 
   *'no lock is left after the last step'(history) {
     for (const run of history.runs) {
-      for (const { name, atMs, isCommitted } of run.remains) {
+      for (const { name, atMs, kind } of run.remains) {
         const attempts = run.requests.filter(({ options }) => options.idempotent)
         const isCalm = isOrderly(history, run.startMs, atMs) && attempts.every(({ caller }) => caller.process.killedAtMs > atMs)
-        const isExcused = isCommitted
-          ? attempts.some((attempt) => attempt.names.includes(name) && mayAcquireLate(history, run, attempt))
-          : !isCalm
+        const isLate = attempts.some((attempt) => attempt.names.includes(name) && mayAcquireLate(history, run, attempt))
+        const isExcused = (kind !== 'provisional' && isLate) || (kind !== 'committed' && !isCalm)
         // A snapshot can bring a lock back, and so can a clock that is set back after the lease has expired. A release does not wait for
         // every server of a quorum.
         const mayReturn =
           history.clockChanges.some((change) => change.byMs < 0 && change.atMs > run.startMs && change.atMs < atMs) ||
           history.partialLossesMs.some((lossMs) => lossMs > run.startMs) ||
           run.releases.some((call) => isOnImpairedQuorum(history, call))
-        if (!isExcused && !mayReturn) yield [atMs, `"${run.owner}" still holds "${name}"${isCommitted ? '' : ' provisionally'}`]
+        if (!isExcused && !mayReturn) yield [atMs, `"${run.owner}" still holds "${name}"${kind === 'provisional' ? ' provisionally' : ''}`]
       }
     }
   },

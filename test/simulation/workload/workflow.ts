@@ -137,14 +137,19 @@ export class Workflow {
   /** Only a lock that belongs to its owner can be restored. */
   private async findRemains(): Promise<void> {
     const { engine, run } = this
+    const isHeld = async (name: string) => {
+      const snapshot = await engine.call('query', [name], () => engine.locksmith.query({ name }))
+      return snapshot?.held.some(({ owner }) => owner === run.owner)
+    }
     await engine.process.sleep(1_000)
     for (const name of run.names) {
       const atMs = engine.process.nowMs
-      const snapshot = await engine.call('query', [name], () => engine.locksmith.query({ name }))
-      if (!snapshot?.held.some(({ owner }) => owner === run.owner)) continue
+      if (!(await isHeld(name))) continue
       const holder = await this.restore(engine, name)
       holder?.finish()
-      run.remains.push({ name, atMs, isCommitted: holder !== undefined })
+      // A lock of either kind may have expired since the query.
+      const kind = holder !== undefined ? 'committed' : (await isHeld(name)) ? 'provisional' : 'unknown'
+      run.remains.push({ name, atMs, kind })
     }
   }
 
