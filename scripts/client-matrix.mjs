@@ -1,5 +1,5 @@
 // @ts-check
-/** The topologies that each client library supports. Test skips and the table in `docs/redis.md` are derived from this list. */
+/** The topologies that each client library supports. Test skips and the table in `docs/redis-clients.md` are derived from this list. */
 
 /**
  * @typedef {object} Support The behavior of one client on one topology.

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest'
-import { read } from '../tidy/project-files.js'
+import { getGuideExample } from '../support/guides.js'
 import { requirePostgres, requireRedis } from './required-servers.js'
 import { useActionWorker, useWorker } from './workerd.js'
 
-// The examples and errors of Cloudflare Workers in docs/runtimes.md. Tests that outlast a lease are in cloudflare.matrix.test.ts.
+// The examples and errors of docs/cloudflare-workers.md. Tests that outlast a lease are in cloudflare.matrix.test.ts.
 
 const redis = requireRedis()
 const postgres = requirePostgres()
@@ -15,8 +15,7 @@ describe.each([
   ['PostgreSQL in a Worker', '', {}],
   ['Durable Objects', FORWARD, { objectClass: 'Invoices' }],
 ])('the example "%s"', (heading, suffix, options) => {
-  const section = read('docs/runtimes.md').split(`\n### ${heading}\n`)[1]!
-  const source = /^```js\n([\s\S]*?)^```/m.exec(section)![1] + suffix
+  const source = getGuideExample('cloudflare-workers', heading) + suffix
   const worker = useWorker(() => ({ source, env: { REDIS_URL: redis.url, DATABASE_URL: postgres.url }, ...options }))
 
   test('serves the first request and concurrent ones, and prints nothing', async () => {

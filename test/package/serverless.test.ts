@@ -3,7 +3,7 @@ import { createProject } from './project.js'
 import { Remote, WAIT_MS } from './remote.js'
 import { requirePostgres, requireRedis } from './required-servers.js'
 
-// The function lifecycle in docs/runtimes.md: a platform freezes a process between invocations, and kills it at its timeout.
+// The function lifecycle in docs/serverless.md: a platform freezes a process between invocations, and kills it at its timeout.
 
 const TTL_MS = 3_000
 

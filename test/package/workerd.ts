@@ -10,7 +10,7 @@ import { afterAll, beforeAll, inject } from 'vitest'
 import { installPinned } from '../support/install.js'
 import { run } from './run.js'
 
-/** The oldest compatibility date that docs/runtimes.md allows, and the newest that the pinned workerd knows. */
+/** The oldest compatibility date that docs/cloudflare-workers.md allows, and the newest that the pinned workerd knows. */
 export const DATES = ['2026-04-01', '2026-12-11'] as const
 
 const RESPONSE_TIMEOUT_MS = 60_000
