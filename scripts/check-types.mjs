@@ -23,17 +23,24 @@ const ALL_FILES = [
   'narrowing.ts',
   'deprecated-names.ts',
   'rate-limit.ts',
+  'one-store.ts',
+  'one-store.mts',
 ]
 const CONFIGS = [
   { module: 'node16', moduleResolution: 'node16', files: ALL_FILES },
   // Compiled separately because it pulls in the DOM types, which the other files must not depend on.
   { module: 'node16', moduleResolution: 'node16', files: ['web-locks.ts'] },
   { module: 'nodenext', moduleResolution: 'nodenext', files: ALL_FILES },
-  { module: 'esnext', moduleResolution: 'bundler', files: ['esm.mts', 'syntax.ts', 'api.ts', 'rate-limit.ts'] },
+  { module: 'esnext', moduleResolution: 'bundler', files: ['esm.mts', 'syntax.ts', 'api.ts', 'rate-limit.ts', 'one-store.ts'] },
   // The oldest library that @types/node allows.
   { module: 'node16', moduleResolution: 'node16', files: ['entry-points.ts'], lib: ['es2020'] },
   // Removed in TypeScript 7.0; 6.0 requires `ignoreDeprecations`.
-  { module: 'commonjs', moduleResolution: 'node10', files: ['commonjs.cts', 'syntax.ts', 'api.ts', 'rate-limit.ts'], before: 7 },
+  {
+    module: 'commonjs',
+    moduleResolution: 'node10',
+    files: ['commonjs.cts', 'syntax.ts', 'api.ts', 'rate-limit.ts', 'one-store.ts'],
+    before: 7,
+  },
 ]
 
 const { values, positionals } = parseArgs({ options: { package: { type: 'string', default: root } }, allowPositionals: true })
@@ -42,6 +49,7 @@ const { values, positionals } = parseArgs({ options: { package: { type: 'string'
 const dir = mkdtempSync(join(tmpdir(), 'halocksmith-types-'))
 process.on('exit', () => rmSync(dir, { recursive: true, force: true }))
 cpSync(join(root, 'test/types'), dir, { recursive: true })
+cpSync(join(dir, 'one-store.ts'), join(dir, 'one-store.mts'))
 mkdirSync(join(dir, 'node_modules'))
 symlinkSync(values.package, join(dir, 'node_modules/halocksmith'))
 symlinkSync(join(root, 'node_modules/@types'), join(dir, 'node_modules/@types'))

@@ -11,8 +11,8 @@ const alias = fsAlias === undefined ? {} : { fs: fsAlias }
 const TOOLS = {
   async esbuild() {
     const { build } = await import('esbuild')
-    // `pg` requires Node's modules, which esbuild leaves to a `require` that an ES module lacks. halocksmith itself must not need this.
-    const needsRequire = format === 'esm' && program.startsWith('postgres')
+    // Drivers require Node's modules, which esbuild leaves to a `require` that an ES module lacks. halocksmith itself must not need this.
+    const needsRequire = format === 'esm' && /^(postgres|mysql|mongodb)/.test(program)
     const js = needsRequire ? "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);" : ''
     const { warnings } = await build({
       entryPoints: [program],
