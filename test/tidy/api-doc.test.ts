@@ -132,7 +132,7 @@ type Check = [what: string, actual: readonly string[], documented: Extract]
 const CHECKS: Record<string, Check[]> = {
   'api.md': [
     ['entry points', entryPoints, cells('Entry points', 'Import from')],
-    ['exports of halocksmith', getExports('src/index.ts', main), exported('halocksmith')],
+    ['exports of halocksmith', [...getExports('src/index.ts', main), ...getExports('src/api.ts', main)], exported('halocksmith')],
     [
       'exports of halocksmith/memory',
       getExports('src/memory.ts', memory).filter((name) => !storeExports.includes(name)),
