@@ -29,14 +29,22 @@ const search = {
   // The index only repeats what the pages are about, and would rank above them.
   _render: (source, env, md) => (env.relativePath === 'docs/index.md' ? '' : md.render(source, env)),
   miniSearch: {
-    // VitePress sends this function to the browser as text, so it cannot use variables of this file.
-    searchOptions: { boostDocument: (id) => (id.includes('/CHANGELOG') ? 0.3 : 1) },
+    searchOptions: {
+      // With the default `b` of 0.7, a short passing mention ranks above a section that is long because of its example.
+      bm25: { k: 1.2, b: 0.2, d: 0.5 },
+      // A heading, such as an error code, still ranks above a long section that repeats its words.
+      boost: { title: 8, text: 2, titles: 1 },
+      // VitePress sends this function to the browser as text, so it cannot use variables of this file.
+      boostDocument: (id) => (id.includes('/CHANGELOG') ? 0.3 : 1),
+    },
   },
 }
 
 export default defineConfig({
   title: name,
   description,
+  // The site has no icon. Without this, browsers request one from the host's root.
+  head: [['link', { rel: 'icon', href: 'data:,' }]],
   srcDir: 'pages',
   // main.mjs checks the links, with their anchors.
   ignoreDeadLinks: true,
