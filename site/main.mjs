@@ -22,6 +22,8 @@ if (!installPackages(site, console.error)) process.exit(2)
 const { build } = await import('vitepress')
 
 copyPages()
+// VitePress links Vue into the node_modules of the working directory, unless it is there already.
+process.chdir(site)
 await build(site, { base, outDir })
 
 const brokenLinks = findBrokenLinks(outDir, base)
