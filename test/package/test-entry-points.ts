@@ -133,10 +133,14 @@ const SLOW_WAYS: Record<string, Way> = {
   'bundled by esbuild as an ES module': bundleWith('esbuild', 'esm'),
   'bundled by Vite': bundleWith('vite', 'esm'),
   'bundled by webpack': bundleWith('webpack', 'cjs'),
-  'in Jest': ({ project, code }) => {
+  'in Jest': ({ store, project, code }) => {
     const test = "test('locks', () => main().then(() => process.stdout.write('done\\n')), 60_000)"
     writeFileSync(join(project, 'main.test.js'), toCommonJs(code) + test)
-    return run(project, ...getRuntimeCommand('Node.js 24', true), join(inject('appWithTools'), '../node_modules/jest/bin/jest.js'), 'main')
+    const jest = join(inject('appWithTools'), '../node_modules/jest/bin/jest.js')
+    // MongoDB's driver calls `import()`, and cannot connect in Jest without this flag.
+    const flags = store === 'mongodb' ? ['--experimental-vm-modules'] : []
+    // A failed test leaves its client open.
+    return run(project, ...getRuntimeCommand('Node.js 24', true), ...flags, jest, '--forceExit', 'main')
   },
 }
 
