@@ -1,6 +1,5 @@
 // Runs the checkout of docs/workflows.md with BullMQ and PostgreSQL, and the page's commands. test/recipes runs it in a fleet.
 
-import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { locatePackage } from '../package/project.js'
 import { createTempDir } from '../support/file/temp-dir.js'
@@ -10,8 +9,8 @@ import { usePostgres } from '../support/servers/postgres.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 import { writeExampleProject } from './example-project.js'
+import { createShell, expectTranscript } from './transcripts.js'
 
-const cli = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url))
 const redis = useRedis()
 const postgres = usePostgres()
 const startProgram = usePrograms()
@@ -34,12 +33,7 @@ async function startCheckout(workerChanges: Record<string, string> = {}) {
   await postgres.run(`CREATE DATABASE ${name}`)
   const env = { DATABASE_URL: postgres.server.url({ database: name }), REDIS_URL: redis.url }
 
-  /** Runs a line of the page in a shell, and resolves to its output. */
-  async function run(command: string): Promise<string[]> {
-    const { exited, lines } = startProgram('sh', ['-c', command.replace('npx halocksmith', `node "${cli}"`)], { cwd, env })
-    expect(await exited, command).toMatchObject({ code: 0 })
-    return lines
-  }
+  const run = createShell(startProgram, { cwd, env })
   const [createTable = '', startRun = ''] = getGuideBlock('workflows', HEADING, 'sh').split('\n')
   await run(`${createTable} && ${startRun}`)
   const worker = startProgram(process.execPath, ['worker.mjs'], { cwd, env })
@@ -78,10 +72,7 @@ test("the command line shows the lock of a killed worker's run as on the page, a
   await untilCompleted('reserve')
   worker.signal('SIGKILL')
   const heading = "Finding and releasing a run's lock"
-  const [show = '', ...output] = getGuideBlock('workflows', heading, 'console').trimEnd().split('\n')
-  // Tokens, times, hosts and process IDs differ.
-  const normalize = (line: string) => line.replace(/(?<=acquired by )\S+|(?<= )\d[\d.:]*(ms|s|m)?( \d+s)?/g, '#').replace(/ +/g, ' ')
-  expect((await run(show.slice(2))).map(normalize)).toEqual(output.map(normalize))
+  await expectTranscript(run, 'workflows', heading)
   await run(`${getGuideBlock('workflows', heading, 'sh').trim()} --yes`)
   expect(await getHolders()).toEqual([])
 })

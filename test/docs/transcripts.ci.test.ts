@@ -1,0 +1,49 @@
+// Compares the `console` blocks of the task pages with the output of the command line.
+
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { onTestFinished, test } from 'vitest'
+import { createLocksmith, type Locksmith } from '../../src/index.js'
+import { createTempDir } from '../support/file/temp-dir.js'
+import { usePrograms } from '../support/processes/programs.js'
+import { useRedis } from '../support/servers/redis.js'
+import { until } from '../support/util/until.js'
+import { createShell, expectTranscript } from './transcripts.js'
+
+const redis = useRedis()
+const startProgram = usePrograms()
+
+/** Returns an instance that stands for one process of the application. */
+function createInstance(url: string): Locksmith {
+  const locksmith = createLocksmith({ url })
+  onTestFinished(() => locksmith.close())
+  return locksmith
+}
+
+const createRedisShell = () => createShell(startProgram, { cwd: createTempDir(), env: { HALOCKSMITH_URL: redis.url } })
+
+const untilOneWaits = (locksmith: Locksmith, name: string) => until(async () => (await locksmith.query({ name })).pending.length === 1)
+
+test('show lists the leader and the instance on standby', async () => {
+  const instances = [createInstance(redis.url), createInstance(redis.url)] as const
+  const leading = instances.map((each) => each.lead('leader', async ({ signal }) => void (await once(signal, 'abort'))))
+  await untilOneWaits(instances[0], 'leader')
+  await expectTranscript(createRedisShell(), 'leader-election', 'Finding the leader')
+  await Promise.all([...instances.map((each) => each.close()), ...leading])
+})
+
+test('show says until when a job is skipped after a manual run', async () => {
+  await createInstance(redis.url).once('cron:nightly', { everyMs: 86_400_000 }, () => {})
+  await expectTranscript(createRedisShell(), 'scheduled-jobs', 'Manual runs')
+})
+
+test('ls counts the permits and the waiters of a full semaphore', async () => {
+  const cwd = createTempDir()
+  const locksmith = createInstance(`file:${join(cwd, '.locks')}`)
+  const encoders = locksmith.semaphore('encoders', 2)
+  const [permit] = await Promise.all([encoders.acquire(), encoders.acquire()])
+  const waiting = encoders.using(() => {})
+  await untilOneWaits(locksmith, 'encoders')
+  await expectTranscript(createShell(startProgram, { cwd }), 'semaphores', 'Permits in use')
+  await Promise.all([permit.release(), waiting])
+})
