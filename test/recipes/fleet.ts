@@ -196,10 +196,13 @@ export class Fleet {
   /** Stops all processes at once. */
   async close(): Promise<void> {
     this.closing.abort()
-    await this.background
-    const stop = (instance: Instance) => (this.isService ? this.stop(instance) : this.kill(instance))
-    while (this.instances.size > 0) await Promise.all([...this.instances].map(stop))
-    this.server?.close()
+    try {
+      await this.background
+    } finally {
+      const stop = (instance: Instance) => (this.isService ? this.stop(instance) : this.kill(instance))
+      while (this.instances.size > 0) await Promise.all([...this.instances].map(stop))
+      this.server?.close()
+    }
   }
 
   private async replace(instance: Instance): Promise<void> {

@@ -81,7 +81,7 @@ export async function runFleets(store: string, projects: Projects, options: RunO
     violations.push((error as Error).message)
   } finally {
     await cost.stop()
-    await Promise.all(fleets.map((fleet) => fleet.close()))
+    await Promise.all(fleets.map((fleet) => fleet.close().catch((error) => violations.push(error.message))))
     await Promise.all([deployment.close(), queueServer.stop()])
   }
   const checked = fleets.map((fleet) => check(fleet, deployment))
