@@ -32,6 +32,8 @@ const ROUND_TRIPS_TO_ACQUIRE = 20
 const REDIS_TIMEOUT_MS = 2_000
 /** After a fault has ended, a process reconnects within a second, and repeats a failed request or polls within two. */
 const RECOVERY_MS = 3_000
+/** A waiter on Redis that has no subscription polls at this interval. */
+const UNSUBSCRIBED_POLL_MS = 200
 /** On PostgreSQL, a waiter that was far back in the queue polls this much later, so it takes longer to make up for a lost notification. */
 const POLL_BACKOFF_MS = 8_000
 
@@ -44,7 +46,8 @@ export const ORDER: Record<string, Invariant> = {
       const excused = [...getBusyPeriods(history, request), ...getFaultPeriods(history, request), { fromMs: endMs, untilMs: NEVER }]
       for (const { fromMs, untilMs } of excused.sort((a, b) => a.fromMs - b.fromMs)) {
         const freeUntilMs = Math.min(fromMs, endMs)
-        const lateMs = freeUntilMs - freeSinceMs - limitMs - getLostVoteDelayMs(history, request, freeSinceMs)
+        const allowedMs = limitMs + getLostVoteDelayMs(history, request, freeSinceMs) + getPollDelayMs(history, request, freeSinceMs)
+        const lateMs = freeUntilMs - freeSinceMs - allowedMs
         if (lateMs > 0 && lateMs > getCrashDelayMs(history, request, freeSinceMs, freeUntilMs))
           yield [freeUntilMs, `${request.label} waits ${formatMs(freeUntilMs - freeSinceMs)} for a free lock`]
         freeSinceMs = Math.max(freeSinceMs, untilMs)
@@ -175,6 +178,20 @@ function getFaultPeriods({ outages, serverFaults, deletionsMs, requests, scenari
   for (const { disturbances } of users) faults.push(...disturbances)
   const recoveryMs = RECOVERY_MS + (scenario.store === 'postgres' && scenario.messageFaults.lostNotification > 0 ? POLL_BACKOFF_MS : 0)
   return faults.map(({ fromMs, untilMs }) => ({ fromMs, untilMs: untilMs + recoveryMs }))
+}
+
+/**
+ * On Redis, a first subscription that has failed is retried at doubling intervals. After a long fault, a waiter therefore polls for up to as
+ * long again, which also delays those behind it.
+ */
+function getPollDelayMs({ scenario, outages, requests }: History, waiter: LockRequest, freeSinceMs: number): number {
+  if (scenario.store !== 'redis') return 0
+  const waiters = requests.filter(
+    (other) => sharesName(other, waiter) && other.calledAtMs <= waiter.calledAtMs && getWaitEndMs(other) > freeSinceMs,
+  )
+  const faults = [...outages, ...waiters.flatMap(({ caller }) => caller.process.disturbances)]
+  const isResubscribing = ({ fromMs, untilMs }: Period) => fromMs < freeSinceMs && freeSinceMs < untilMs + (untilMs - fromMs)
+  return faults.some(isResubscribing) ? UNSUBSCRIBED_POLL_MS : 0
 }
 
 /** If a server fails just after a bare majority has passed the lock on, only the timeout of its renewal shows that the grant is lost. */
