@@ -14,6 +14,7 @@ import {
   isUndisturbed,
   isWellSized,
   mayBeRevoked,
+  POLL_MS,
   sharesName,
   TOLERANCE_MS,
   TURN_LEASE_MS,
@@ -32,8 +33,8 @@ const ROUND_TRIPS_TO_ACQUIRE = 20
 const REDIS_TIMEOUT_MS = 2_000
 /** After a fault has ended, a process reconnects within a second, and repeats a failed request or polls within two. */
 const RECOVERY_MS = 3_000
-/** A waiter on Redis that has no subscription polls at this interval. */
-const UNSUBSCRIBED_POLL_MS = 200
+/** The longest interval between two attempts to subscribe on Redis, and the timeout of one. */
+const MAX_RESUBSCRIBE_MS = 35_000
 /** On PostgreSQL, a waiter that was far back in the queue polls this much later, so it takes longer to make up for a lost notification. */
 const POLL_BACKOFF_MS = 8_000
 
@@ -182,7 +183,7 @@ function getFaultPeriods({ outages, serverFaults, deletionsMs, requests, scenari
 
 /**
  * On Redis, a first subscription that has failed is retried at doubling intervals. After a long fault, a waiter therefore polls for up to as
- * long again, which also delays those behind it.
+ * long again, which also delays those behind it. After several failures, of which it warns, the interval may be the longest.
  */
 function getPollDelayMs({ scenario, outages, requests }: History, waiter: LockRequest, freeSinceMs: number): number {
   if (scenario.store !== 'redis') return 0
@@ -191,7 +192,11 @@ function getPollDelayMs({ scenario, outages, requests }: History, waiter: LockRe
   )
   const faults = [...outages, ...waiters.flatMap(({ caller }) => caller.process.disturbances)]
   const isResubscribing = ({ fromMs, untilMs }: Period) => fromMs < freeSinceMs && freeSinceMs < untilMs + (untilMs - fromMs)
-  return faults.some(isResubscribing) ? UNSUBSCRIBED_POLL_MS : 0
+  const hasWarned = waiters.some(({ caller }) =>
+    caller.warnings.some(({ code, atMs }) => code.includes('NO_WAKE_UP') && atMs < freeSinceMs),
+  )
+  const isRecent = ({ untilMs }: Period) => freeSinceMs < untilMs + MAX_RESUBSCRIBE_MS
+  return faults.some(hasWarned ? isRecent : isResubscribing) ? POLL_MS : 0
 }
 
 /** If a server fails just after a bare majority has passed the lock on, only the timeout of its renewal shows that the grant is lost. */

@@ -27,9 +27,14 @@ export const PROGRESS: Record<string, Invariant> = {
     for (const error of crashes) yield [NEVER, inspect(error)]
   },
 
-  *'every promise settles'({ calls }) {
-    for (const { settledAtMs, caller, label } of calls)
-      if (settledAtMs === NEVER && caller.process.isAlive) yield [NEVER, `${label} is pending`]
+  *'every promise settles'({ calls, scenario }) {
+    for (const { settledAtMs, caller, label, method, calledAtMs } of calls) {
+      if (settledAtMs < NEVER || !caller.process.isAlive) continue
+      // A process that is too slow for its lease loses one concurrency slot after another, and reports that. Only `waitMs` ends its call.
+      const keepsLosingSlots = caller.slotLossesMs.filter((atMs) => atMs > Math.max(calledAtMs, scenario.durationMs)).length > 1
+      if (method === 'limiter.using' && keepsLosingSlots && !suitsNetwork(Math.min(...scenario.leasesMs), [caller])) continue
+      yield [NEVER, `${label} is pending`]
+    }
   },
 
   *'nothing outlives close()'({ participants }) {
