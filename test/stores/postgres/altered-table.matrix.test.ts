@@ -72,7 +72,9 @@ test.each<[string, string, RegExp]>([
   await expectPermanentError(() => create({ url }).acquire('k'), message)
 })
 
-test('rejects only a name that the collation equates with a held one', async () => {
+test('rejects only a name that the collation equates with a held one', async ({ skip }) => {
+  const collations = await postgres.server.query("SELECT 1 FROM pg_collation WHERE collprovider = 'i' LIMIT 1")
+  skip(collations.length === 0, 'not applicable: a server without ICU has no nondeterministic collations')
   const { url } = await createTable(`CREATE COLLATION nocase (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
     ${alter('ALTER name TYPE text COLLATE nocase')}`)
   await expectExclusion(create({ url }), create({ url }))
