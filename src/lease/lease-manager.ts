@@ -107,9 +107,11 @@ export class LeaseManager {
 
   /** Starts renewing a lease and watching its deadline. */
   track(lease: Lease): void {
-    // A serialized lock may be restored by the locksmith that serialized it. Other handles of a restored lock remain valid.
+    // A handoff replaces the previous lease, and so does restoring a lock that this locksmith has serialized. Other handles remain valid.
+    // An owner's lock can even be restored before the request for it has learned of the grant.
     const previous = this.byId.get(lease.id)
-    if (previous !== undefined && (previous.belongsTo === 'restorer' || !lease.sharedGrant.isRestored)) this.untrack(previous)
+    const isHandoff = !lease.sharedGrant.isRestored && !(previous?.belongsTo === 'owner' && previous.isActive)
+    if (previous !== undefined && (previous.belongsTo === 'restorer' || isHandoff)) this.untrack(previous)
     this.byId.add(lease)
     this.byName.add(lease)
     lease.renewalSupport = this.support

@@ -372,3 +372,33 @@ describe('the events of an idempotent request', () => {
     expect([events, await getHolders()]).toEqual([[], ['cart run-1', 'stock run-1']])
   })
 })
+
+describe('a handle that was restored before the acquiring call learned of its grant', () => {
+  async function restoreEarly() {
+    const { link, locksmith } = openWithLink()
+    const blocker = await open().acquire('cart')
+    const acquiring = locksmith.acquire('cart', OWNED)
+    await clock.advance(10)
+    link.isCut = true
+    await blocker.release()
+    await clock.advance(10)
+    link.isCut = false
+    const restored = await locksmith.restore(CART)
+    const acquired = await advanceWith(3_000, acquiring)
+    expect([restored.state, acquired.fencingToken]).toEqual(['held', restored.fencingToken])
+    return { restored, acquired }
+  }
+
+  test('learns of a release through the other handle', async () => {
+    const { restored, acquired } = await restoreEarly()
+    await acquired.release()
+    expect(restored.signal.reason).toMatchObject({ code: 'LOCK_LOST' })
+  })
+
+  test('learns of a release by another instance, as the other handle does', async () => {
+    const { restored, acquired } = await restoreEarly()
+    await (await open().restore(CART)).release()
+    await clock.advance(3_000)
+    expect([restored.signal.aborted, acquired.signal.aborted]).toEqual([true, true])
+  })
+})
