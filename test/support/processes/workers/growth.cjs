@@ -104,7 +104,7 @@ async function main() {
       cancellations: coordinator.canceller.size,
       abandoned: coordinator.canceller.abandoned.size,
       areCanceledIdsBounded: coordinator.canceller.namesById.size <= 1_000,
-      leases: leaseManager.byId.size,
+      leases: leaseManager.byId.values().length,
       renewals: leaseManager.timer.size,
       polls: coordinator.queues.scheduler.size,
       releases: services.releaser.releases.size,
