@@ -173,9 +173,11 @@ function getBusyPeriods(history: History, waiter: LockRequest): Period[] {
 }
 
 /** The faults of the store and of the processes that use the lock, each with the time to recover from it. */
-function getFaultPeriods({ outages, serverFaults, deletionsMs, requests, scenario }: History, waiter: LockRequest): Period[] {
+function getFaultPeriods({ outages, serverFaults, deletionsMs, clockChanges, requests, scenario }: History, waiter: LockRequest): Period[] {
   const users = new Set(requests.filter((request) => sharesName(request, waiter)).map(({ caller }) => caller.process))
-  const faults = [...outages, ...serverFaults, ...deletionsMs.map((atMs) => ({ fromMs: atMs, untilMs: atMs }))]
+  // A clock that jumps forward ends leases without a notification, as a deletion does.
+  const lossesMs = [...deletionsMs, ...clockChanges.filter(({ byMs }) => byMs > 0).map(({ atMs }) => atMs)]
+  const faults = [...outages, ...serverFaults, ...lossesMs.map((atMs) => ({ fromMs: atMs, untilMs: atMs }))]
   for (const { disturbances } of users) faults.push(...disturbances)
   const recoveryMs = RECOVERY_MS + (scenario.store === 'postgres' && scenario.messageFaults.lostNotification > 0 ? POLL_BACKOFF_MS : 0)
   return faults.map(({ fromMs, untilMs }) => ({ fromMs, untilMs: untilMs + recoveryMs }))
