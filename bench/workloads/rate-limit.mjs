@@ -11,7 +11,7 @@ import { callAll, stopAll } from '../harness/workers.mjs'
 
 const PARAMS = {
   full: { processes: 3, callers: 10, maxCalls: 100, windowMs: 2_000, windows: 10 },
-  tiny: { processes: 2, callers: 2, maxCalls: 4, windowMs: 100, windows: 2 },
+  tiny: { processes: 2, callers: 2, maxCalls: 4, windowMs: 1_000, windows: 2 },
 }
 
 /** Each is also run with ten times the `calls`, which stays within the `maxCalls` of a database. Redis has twice as many runs. */
