@@ -50,7 +50,8 @@ export function relocateMisplacedOptions(options: Options, names: OptionNames, d
       // A client in the client option is validated when its adapter is created.
       return classify(item, option === names.client ? () => undefined : detectClient)
     }
-    const kind = (isList ? value : [value]).map(classifyItem).find(Boolean)
+    // `map()` alone would visit every index of a sparse array.
+    const kind = (isList ? Object.values(value) : [value]).map(classifyItem).find(Boolean)
     if (kind === undefined) continue
     if (typeof kind === 'object') throw new LockOptionError(option, value, kind.reason)
     const correctOption = kind === 'client' ? names.client : kind
