@@ -3,6 +3,11 @@ import { metrics, trace } from '@opentelemetry/api'
 import fc from 'fast-check'
 import { afterEach, describe, expect, test } from 'vitest'
 import * as dashboards from '../../src/dashboard/index.js'
+import * as mongodbEntry from '../../src/entry-points/mongodb.js'
+import * as mysqlEntry from '../../src/entry-points/mysql.js'
+import * as postgresEntry from '../../src/entry-points/postgres.js'
+import * as redisEntry from '../../src/entry-points/redis.js'
+import * as sqliteEntry from '../../src/entry-points/sqlite.js'
 import * as fencing from '../../src/fence/index.js'
 import * as main from '../../src/index.js'
 import * as lockfile from '../../src/lockfile/index.js'
@@ -233,6 +238,26 @@ const SOURCES: Record<string, object> = {
   'halocksmith/rate-limit': rateLimit,
   'halocksmith/store': store,
   'halocksmith/testing': testing,
+}
+
+for (const [name, entry] of Object.entries({
+  mongodb: mongodbEntry,
+  mysql: mysqlEntry,
+  postgres: postgresEntry,
+  redis: redisEntry,
+  sqlite: sqliteEntry,
+})) {
+  const options = fc.oneof(locksmithOptions, anyOptions({ ...common, url: anyValue }))
+  SOURCES[`halocksmith/${name}`] = entry
+  EXPORTS[`halocksmith/${name}`] = {
+    // The other exports are those of the main entry point.
+    ...Object.fromEntries(
+      Object.keys(entry)
+        .filter((key) => key in main)
+        .map((key) => [key, undefined]),
+    ),
+    createLocksmith: { args: [options], call: (value) => entry.createLocksmith(value).close() },
+  }
 }
 
 test('the table lists every entry point of the package', () => {
