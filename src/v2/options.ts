@@ -102,7 +102,7 @@ export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings 
   warnIfShortWait('retryTimeout', retryMs, processWarnings)
   // Infinity × 0 would be NaN.
   const waitMs = retryMs === 0 ? 0 : attempts * retryMs
-  const nonRedisUrl = [redis.url, ...(nodes ?? [])].find((url) => findUrlProvider(ALL_STORES, url)) as string | undefined
+  const nonRedisUrl = [redis.url, ...Object.values(nodes ?? [])].find((url) => findUrlProvider(ALL_STORES, url)) as string | undefined
   // An address option that is present but undefined would cause a warning.
   const addresses = { ...(nodes !== undefined && { nodes }), ...(sentinels !== undefined && { sentinels }) }
   const serverOptions = nonRedisUrl === undefined ? { ...addresses, sentinelName, failover, failoverAfterMs, redis } : { url: nonRedisUrl }
