@@ -3,6 +3,8 @@
 import { expect, test } from 'vitest'
 import type { RedisServer } from '../../../scripts/redis-server.mjs'
 import { createLocksmith, type Locksmith } from '../../../src/index.js'
+import { VoterAdmission } from '../../../src/store/redis/quorum/voter-admission.js'
+import { systemClock } from '../../../src/util/time/clock.js'
 import { useMachineClocks } from '../../support/processes/machine-clocks.js'
 import { requireRelease, SINCE_3_3 } from '../../support/released.js'
 import { startQuorumServers } from '../../support/servers/quorum.js'
@@ -75,6 +77,22 @@ test('counts the leases of the last 30 days if a majority restarts from snapshot
   await useAt(0, useLease(HOUR_MS))
   expect(await restartAt(29 * DAY_MS, [0, 1], { keepData: true })).toBe(60)
   expect(await restartAt(31 * DAY_MS, [0, 1, 2], { keepData: true })).toBe(0)
+})
+
+test('does not take a server that is still quarantined for one that knows the latest leases', async ({ skip }) => {
+  const { servers, useAt } = await setUp(skip)
+  await useAt(0, useLease(HOUR_MS))
+  clocks.set({ wall: 29 * DAY_MS })
+  const restarted = servers.slice(0, 2)
+  await Promise.all(restarted.map((server) => server.restart({ keepData: true })))
+  const admission = new VoterAdmission(VOTER_KEY, systemClock)
+  const toNode = (server: RedisServer) => ({ label: `${server.port}`, store: { command: (args: string[]) => server.command(...args) } })
+  admission.nodes = servers.map(toNode) as never
+  // One after the other, so that the second sees a current record on the first.
+  for (const node of admission.nodes.slice(0, 2)) await admission.admit(node)
+  for (const server of restarted) {
+    expect(Number(await server.command('HGET', VOTER_KEY, 'until')) - Date.now() - 29 * DAY_MS).toBeGreaterThan(0.9 * HOUR_MS)
+  }
 })
 
 for (const release of SINCE_3_3) {

@@ -18,7 +18,7 @@
 -- ARGV[5]   the new `peers`. With ARGV[1], it also clears `blank`; if it is empty, `blank` stays so that a client checks again. Without
 --           ARGV[1], it is written only if `peers` is not set
 -- Returns   { state, name, `longest`, time in ms for which the node has certainly granted nothing, `peers`,
---             `leases` with times in ms from now }
+--             `leases` with times in ms from now, 1 if the node is quarantined and otherwise 0 }
 --             state    present: the record is current; former: the record is from an earlier run; blank: there is no record; lost: there is
 --                      no record, and a client has quarantined the node
 --             name     `run` or `blank`
@@ -93,4 +93,4 @@ if ARGV[3] ~= '' then
   add_leases(ARGV[3], now)
   redis.call('HSET', KEYS[1], 'leases', format_leases(0))
 end
-return { state, name, record[3] or '0', string.format('%.0f', idle), peers, previous_leases }
+return { state, name, record[3] or '0', string.format('%.0f', idle), peers, previous_leases, quarantine_ends > now and 1 or 0 }

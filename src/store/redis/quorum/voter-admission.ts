@@ -180,7 +180,8 @@ export class VoterAdmission {
       throwNoVote(node, `${this.minWitnesses} other servers report the longest lease that it may have lost`)
     const sources = records.filter((record) => record !== undefined)
     // A node that has restarted may have lost the latest announcements. Then a lease that seems to have ended may still be in use.
-    const isCurrent = witnesses.filter(({ state }) => state === 'present').length >= this.minWitnesses
+    // That lasts for its quarantine: otherwise, of two nodes that restart together, the first to be admitted would vouch for the other.
+    const isCurrent = witnesses.filter(({ state, isQuarantined }) => state === 'present' && !isQuarantined).length >= this.minWitnesses
     const leases = sources.flatMap((record) => record.leases).filter((lease) => !isCurrent || isInUse(lease))
     const maxLeaseMs = getLongestMs([...this.ownLeases, ...leases])
     const quarantineMs = isNew ? 0 : Math.max(0, maxLeaseMs + MARGIN_MS - ownRecord.idleMs)

@@ -30,6 +30,7 @@ export interface VoterRecord {
   readonly leases: readonly AnnouncedLease[]
   /** How long the node has certainly granted nothing. 0 if unknown. */
   readonly idleMs: number
+  readonly isQuarantined: boolean
   /** The names of all records that were blank at the same time, as written by a client. */
   readonly peers: readonly string[]
 }
@@ -59,7 +60,13 @@ export async function writeVoterRecord(
   const added = leases.map(({ leaseMs, remainingMs }) => `${Math.ceil(leaseMs)}:${Math.ceil(remainingMs)}`).join(' ')
   const quarantine = decision?.quarantineMs === undefined ? '-' : String(Math.ceil(decision.quarantineMs))
   const args = [quarantine, String(maxLeaseMs), added, decision?.basedOn.name ?? '', decision?.peers.join(' ') ?? '']
-  const [state, name, longest, idle, peers, known] = (await server.command(['EVAL', markVoter, '1', key, ...args])) as unknown[]
+  const [state, name, longest, idle, peers, known, quarantined] = (await server.command([
+    'EVAL',
+    markVoter,
+    '1',
+    key,
+    ...args,
+  ])) as unknown[]
   return {
     state: replyToString(state) as VoterRecord['state'],
     name: replyToString(name),
@@ -69,6 +76,7 @@ export async function writeVoterRecord(
       remainingMs: Number(remaining),
     })),
     idleMs: parseInteger(idle),
+    isQuarantined: parseInteger(quarantined) === 1,
     peers: replyToString(peers).split(' ').filter(Boolean),
   }
 }

@@ -78,7 +78,7 @@ describe('the first of several servers', () => {
         if (quarantine !== '-') written.push(`${i}: ${quarantine} ${newPeers}`)
         else if (newPeers !== '' && peers === '') written.push(`${i}: ${(peers = newPeers)}`)
         const { state, maxLeaseMs = 30_000, idleMs = 0 } = record
-        return [state, `n${i}`, `${maxLeaseMs}`, `${idleMs}`, peers, `${maxLeaseMs}:${maxLeaseMs}`]
+        return [state, `n${i}`, `${maxLeaseMs}`, `${idleMs}`, peers, `${maxLeaseMs}:${maxLeaseMs}`, 0]
       }
       return { label: `s${i}`, store: { command } } as unknown as QuorumNode
     })
