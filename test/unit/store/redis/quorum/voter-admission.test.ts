@@ -7,7 +7,7 @@ import { FakeClock } from '../../../../../src/testing/fake-clock.js'
 /** The lease durations announced to the three servers. */
 let announced: string[]
 let getReply: () => Promise<unknown>
-const PRESENT = ['present', 'run', '30000', '0', '', '']
+const PRESENT = ['present', 'run', '30000', '0', '', '', 0]
 let admission: VoterAdmission
 let clock: FakeClock
 
