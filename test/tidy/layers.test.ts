@@ -209,6 +209,11 @@ test('the code of the core names no store', () => {
   expect(files.filter((file) => /redis|postgres|sqlite|mysql|mongo/i.test(withoutComments(file)))).toEqual([])
 })
 
+// The build assigns the exports of a chunk once (scripts/bundle.mjs), so other chunks would not see a later value.
+test('no module exports a variable that can be reassigned', () => {
+  expect(listFiles('src', '.ts').filter((file) => /^export (let|var) /m.test(readCode(file)))).toEqual([])
+})
+
 test('there are no import cycles', () => {
   expect(findCycle(actual)).toBeUndefined()
 })
