@@ -24,6 +24,7 @@ const TESTS = [
       CONFORMANCE,
       SCRIPTS,
       'test/stores/redis/scripts-grants.test.ts',
+      'test/stores/redis/scripts-permits.test.ts',
       VOTER,
       FULL_MEMORY,
       CONFLICTS,

@@ -16,6 +16,7 @@ const CORE = [
   'src/lease/',
   'src/locks/',
   'src/locksmith/',
+  'src/rate-limit/',
   'src/store/engine/documents/',
   'src/store/engine/optimistic/',
   'src/store/engine/records/',

@@ -5,7 +5,8 @@ import { requireAsImport } from '../../../scripts/require-as-import.mjs'
 /** Runs unit tests first: the first failure kills a mutant, and unit tests fail without waiting. */
 class FastestFirstSequencer extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rank = ({ moduleId }: TestSpecification) => ['unit', 'stores', 'api'].findIndex((kind) => moduleId.includes(`/test/${kind}/`))
+    const rank = ({ moduleId }: TestSpecification) =>
+      ['unit', 'testing', 'stores', 'api'].findIndex((kind) => moduleId.includes(`/test/${kind}/`))
     return files.toSorted((a, b) => rank(a) - rank(b))
   }
 }
@@ -23,9 +24,9 @@ export default defineConfig({
       'test/stores/{documents,memory}/conformance.test.ts',
       'test/stores/records/{conformance,engine,server-clock}.test.ts',
       'test/stores/sqlite/event-loop.test.ts',
-      'test/testing/abandoned-stores.test.ts',
+      'test/testing/{abandoned-stores,owners,rate-limit,rate-limit-control,test-store}.test.ts',
       'test/api/locksmith/{api,lead,on-warning,once,once-keep-time,once-scheduled-results,operators,printing,reentrant,using,web-locks/requests}.test.ts',
-      'test/api/{locks/{downgrade,owners,shared-modes},options/validation}.test.ts',
+      'test/api/{locks/{downgrade,idempotent,multiple-names,owners,shared-modes},options/validation,rate-limit/{control,rate-limiter}}.test.ts',
       'test/api/locksmith/{once-results,reentrant-concurrent,web-locks/*}.ci.test.ts',
     ],
     // Stryker runs tests in threads, where changing HOME does not affect `os.homedir()`.

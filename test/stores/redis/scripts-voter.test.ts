@@ -192,6 +192,23 @@ describe('writing the voter record', () => {
       { leaseMs: 600_000, remainingMs: expect.closeTo(-DAY_MS, -5) },
     ])
   })
+
+  test('lists a lease for 30 days after its end', async () => {
+    const leases = [
+      { leaseMs: 60_000, remainingMs: -29.5 * DAY_MS },
+      { leaseMs: 600_000, remainingMs: -30.5 * DAY_MS },
+    ]
+    await writeVoterRecord(server, KEY, { maxLeaseMs: 600_000, leases })
+    expect((await readVoterRecord(server, KEY)).leases.map(({ leaseMs }) => leaseMs)).toEqual([60_000])
+  })
+
+  test('derives the time of the last announcement of version 3.3 from the TTL that it has set', async () => {
+    await redis.command('HSET', KEY, 'longest', 60_000)
+    await redis.command('PEXPIRE', KEY, 25 * DAY_MS)
+    // That was 5 days ago, and such a lease is in use for another 25 hours and its own duration.
+    const remainingMs = -5 * DAY_MS + 25 * 3_600_000 + 60_000
+    expect((await readVoterRecord(server, KEY)).leases).toEqual([{ leaseMs: 60_000, remainingMs: expect.closeTo(remainingMs, -5) }])
+  })
 })
 
 /** Tokens are 16 apart: each holder has the following 15 for local handoffs. */
