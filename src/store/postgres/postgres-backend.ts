@@ -146,6 +146,8 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
 
   /** The statement is safe to repeat, because it depends on the version or expiry of each row. */
   async write(writes: readonly RowWrite[]): Promise<WriteOutcomes> {
+    // A request may have joined this update after the connection of an idle session was lost.
+    this.connections.resume()
     const versionStep = Math.ceil(Math.random() * 1_000)
     let lostAttempt: StoreFailure | undefined
     const onRetry = (failure: StoreFailure) => {

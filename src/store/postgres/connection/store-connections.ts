@@ -59,7 +59,7 @@ export class StoreConnections {
     return () => this.notifications.unlisten(session, listener)
   }
 
-  /** Called for each update, which shows that the store is in use. */
+  /** Called for each update and each write, which show that the store is in use. */
   resume(): void {
     this.notifications.resume()
   }
