@@ -16,7 +16,7 @@ export const MIN_RATE = 0.99
 /** How long a fault can have effects: until a request has timed out and was retried, or a waiter has polled. */
 const AFTERMATH_MS = 12_000
 /** A process uses a reading of the server's clock for up to this long. */
-const SAMPLE_AGE_MS = 10_000
+export const SAMPLE_AGE_MS = 10_000
 /** "Far less than ttlMs": the guarantees need a lease to last for this many round trips. */
 const ROUND_TRIPS_PER_LEASE = 14
 /** "A few round trips": joining a contended queue, or a handoff, with the delays between lost updates. */

@@ -18,6 +18,7 @@ import {
   mayBeRevoked,
   mayBeTakenAway,
   POLL_MS,
+  SAMPLE_AGE_MS,
   sharesName,
   TOLERANCE_MS,
 } from './conditions.js'
@@ -132,7 +133,9 @@ export const OWNERS: Record<string, Invariant> = {
           ...run.requests.flatMap((request) => (request.calledAtMs < endMs ? getWaitEndMs(request) + run.ttlMs : [])),
           ...holds.flatMap(({ startMs, extendedUntilMs }) => (startMs < endMs ? (extendedUntilMs ?? []) : [])),
         ]
-        const lateMs = endMs - Math.max(...renewalsMs) - (1 - MIN_RATE) * run.longestLeaseMs - getRoundTripMs(history.participants)
+        // PostgreSQL counts a lease from the latest possible time, which includes the drift since the last reading of the server's clock.
+        const driftMs = (1 - MIN_RATE) * (run.longestLeaseMs + (history.scenario.store === 'postgres' ? SAMPLE_AGE_MS : 0))
+        const lateMs = endMs - Math.max(...renewalsMs) - driftMs - getRoundTripMs(history.participants)
         if (lateMs > TOLERANCE_MS && isUndisturbed(history, history.participants, run.startMs, endMs))
           yield [endMs, `${hold.request.label} works for ${formatMs(lateMs)} after its lease has expired`]
       }
