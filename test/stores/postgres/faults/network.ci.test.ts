@@ -1,12 +1,14 @@
 import { createServer, type Socket } from 'node:net'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { stopPolling } from '../../../support/processes/polling.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
 import { Contenders, expectNoSecret } from '../../../support/servers/postgres-locks.js'
 import { TcpProxy } from '../../../support/servers/tcp-proxy.js'
+import { createRequest, openPostgres } from '../../../support/store/claims.js'
 import { settles } from '../../../support/util/settles.js'
+import { until } from '../../../support/util/until.js'
 
 /** The server is healthy, but the network to it fails. */
 
@@ -43,6 +45,34 @@ test('detects silently dropped connections while waiting for a lock', async () =
   expect(proxy.abandonConnections()).toBeGreaterThan(0)
   await lock.release()
   await settles(waiting)
+})
+
+test('subscribes again if a request joins a release that has lost its connection', async () => {
+  const database = await postgres.createDatabase()
+  const proxy = await TcpProxy.start(postgres.port)
+  const [other, store] = [openPostgres(database.url()), openPostgres(database.url({ port: proxy.port }))]
+  await other.acquire(createRequest('o.1'))
+  let isIdle = false
+  const [granted, disconnected, restored] = [vi.fn(), vi.fn(), vi.fn()]
+  await store.listen('s', { granted, disconnected, restored, changed() {}, othersWait() {}, warning() {}, isIdle: () => isIdle })
+
+  // A session that has only a release left is idle. The retry of the release waits for the first attempt, so a request can still join it.
+  isIdle = true
+  const isSent = proxy.blackHoleAtReply(1)
+  const firstAttempt = store.release('k', 's.1')
+  await isSent
+  const retry = store.release('k', 's.1')
+  proxy.resetConnections()
+  await until(() => disconnected.mock.calls.length > 0)
+  isIdle = false
+  const requesting = store.acquire(createRequest('s.2'))
+  proxy.heal()
+  await settles(Promise.all([firstAttempt, retry]))
+  expect(await settles(requesting)).toMatchObject({ status: 'waiting' })
+
+  await until(() => restored.mock.calls.length > 0, { description: 'the session has subscribed again' })
+  await other.release('k', 'o.1')
+  await until(() => granted.mock.calls.length > 0, { description: 'the grant is pushed' })
 })
 
 test('preserves mutual exclusion when connections are cut repeatedly', async () => {
