@@ -97,11 +97,7 @@ const FAULTS: Record<string, Fault> = {
     'if (lease.belongsTo === "owner") return this.watch(lease);',
     'if (lease.belongsTo === "owner") return;',
   ],
-  'a second handle silences the first': [
-    WORKFLOWS,
-    '(previous.belongsTo === "restorer" || !lease.sharedGrant.isRestored)',
-    '!previous.pendingRenewal',
-  ],
+  'a second handle silences the first': [WORKFLOWS, '(previous.belongsTo === "restorer" || isHandoff)', '!previous.pendingRenewal'],
   'a release does not end the other local handles': [WORKFLOWS, 'leaseManager.endOtherHandles(lease);', ''],
   "close() releases an owner's lock": [
     WORKFLOWS,
@@ -187,10 +183,13 @@ async function search(halocksmith: Package, filter: SeedFilter): Promise<string 
 
 const [pattern = ''] = process.argv.slice(2)
 const original = loadPackage('dist')
+const selected = Object.entries(FAULTS).filter(([name]) => new RegExp(pattern).test(name))
+// Reports outdated code before the long search.
+for (const [name, [, code, replacement]] of selected) plant(name, code, replacement)
 const luaHost = await LuaHost.start()
 Error.stackTraceLimit = 0
 try {
-  for (const [name, [filter, code, replacement]] of Object.entries(FAULTS).filter(([name]) => new RegExp(pattern).test(name))) {
+  for (const [name, [filter, code, replacement]] of selected) {
     const result = await search(plant(name, code, replacement), filter)
     console.log(`${name}: ${result ?? `NOT FOUND in ${MAX_SEEDS} seeds`}`)
     if (result === undefined) process.exitCode = 1
