@@ -4,7 +4,8 @@ import { setImmediate } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
-import type { LockStore, LockWarning } from '../../src/index.js'
+import { type LockStore, type LockWarning, onLockEvent } from '../../src/index.js'
+import { isRaisedByOwner } from '../../src/locksmith/restore.js'
 import { StoreFailure } from '../../src/store/index.js'
 import { FakeClock, TestStore } from '../../src/testing/index.js'
 import { collectEvents, getRejection, useLocksmiths } from '../support/locksmiths.js'
@@ -70,6 +71,13 @@ describe('a handle', () => {
     expect(signals.map(({ aborted }) => aborted)).toEqual([true, true, true])
   })
 
+  test('and all others of its locksmith abort when that is closed', async () => {
+    const locksmith = open()
+    const signals = [await locksmith.acquire('cart', OWNED), await locksmith.restore(CART)].map(({ signal }) => signal)
+    await advanceWith(5_000, locksmith.close())
+    expect(signals.map(({ aborted }) => aborted)).toEqual([true, true])
+  })
+
   test('of a restored lock aborts before loseLock() resolves', async () => {
     const [owned, transferred] = [await open().acquire('cart', OWNED), await open().acquire('stock')]
     const locks = [await open().restore(CART), await open().restore(transferred.serialize())]
@@ -105,6 +113,14 @@ describe('a handle', () => {
     expect(locks.map(({ state }) => state)).toEqual(['unknown', 'unknown'])
     await store.reconnect()
     expect(locks.map(({ state }) => state)).toEqual(['held', 'held'])
+  })
+
+  test('that expires during an outage says that the lock may have been extended', async () => {
+    const { signal } = await open().acquire('cart', OWNED)
+    await store.disconnect()
+    await clock.advance(OWNED.ttlMs)
+    expect(signal.reason.message).toContain('unless a step extended it while the store was unreachable')
+    await store.reconnect()
   })
 
   test('that cannot start leaves the lock with its owner', async () => {
@@ -175,6 +191,41 @@ describe('an idempotent request', () => {
     await blocker.release()
     await acquiring
     expect(await getHolders()).toEqual(['a run-1', 'b run-1'])
+  })
+
+  test('lists its names in sorted order, whichever of them its owner already has', async () => {
+    await open().acquire('a', STEP)
+    expect((await open().acquire(['b', 'a'], STEP)).names).toEqual(['a', 'b'])
+  })
+
+  test('with a single attempt gives up at once if an earlier one waits for the lock', async () => {
+    await open().acquire('cart')
+    open()
+      .acquire('cart', STEP)
+      .catch(() => {})
+    await clock.advance(100)
+    const trying = open().tryAcquire('cart', STEP)
+    const outcome = trying.then((lock) => [lock, clock.now()])
+    expect(await advanceWith(20_000, outcome)).toEqual([null, 100])
+  })
+
+  test('that is canceled at the moment of its grant leaves no lock', async () => {
+    const controller = new AbortController()
+    const unsubscribe = onLockEvent('halocksmith:granted', () => controller.abort('canceled'))
+    const acquiring = open().acquire('cart', { ...STEP, signal: controller.signal })
+    await expect(advanceWith(1_000, acquiring).finally(unsubscribe)).rejects.toBe('canceled')
+    expect(await getHolders()).toEqual([])
+  })
+
+  test('explains a larger token only for its own hold, with a query of that name', async () => {
+    await open()
+      .semaphore('cart', 2)
+      .acquire({ ...OWNED, owner: 'run-0' })
+    await open().semaphore('cart', 2).acquire(STEP)
+    const { held } = await store.query({ name: 'cart' })
+    const query = vi.spyOn(store, 'query')
+    expect(await Promise.all(held.map(({ id }) => isRaisedByOwner(store, 'cart', id)))).toEqual([false, true])
+    expect(query).toHaveBeenCalledWith({ name: 'cart', holdersOnly: true })
   })
 
   test('waits through an outage that outlasts its turn', async () => {
@@ -277,6 +328,7 @@ describe('an idempotent request', () => {
   test('publishes the events of one request, and none of its turn', async () => {
     const granted = await collectEvents('halocksmith:granted', () => open().acquire('cart', STEP))
     expect(granted).toMatchObject([{ name: 'cart', owner: 'run-1' }])
+    expect(await collectEvents('halocksmith:released', () => open().acquire('stock', STEP))).toEqual([])
   })
 })
 

@@ -1,7 +1,8 @@
 // Pauses, corrections, short windows and messages of a rate limiter, on a TestStore with a FakeClock.
 
-import { beforeEach, describe, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test, vi } from 'vitest'
 import type { Locksmith, LocksmithOptions, LockWarning } from '../../src/index.js'
+import { queryLimiter } from '../../src/locks/limiter-summary.js'
 import { createRateLimiter, type RateLimiterOptions } from '../../src/rate-limit/index.js'
 import { createRecordStore, StoreFailure } from '../../src/store/index.js'
 import { FakeClock, TestStore } from '../../src/testing/index.js'
@@ -32,6 +33,13 @@ function delayReplies(method: 'acquire' | 'renew' | 'release', delayMs: number):
   const original = store[method] as (...args: unknown[]) => Promise<unknown>
   const late = (reply: unknown) => new Promise((resolve) => clock.after(delayMs, () => resolve(reply)))
   Object.assign(store, { [method]: (...args: unknown[]) => original.apply(store, args).then(late) })
+}
+
+/** Makes the store grant and renew leases of only `ttlMs`, whatever was requested. */
+function shortenLeases(ttlMs: number): void {
+  const { acquire, renew } = store
+  store.acquire = (request) => acquire.call(store, { ...request, ttlMs })
+  store.renew = (name, id, _ttlMs, ...rest) => renew.call(store, name, id, ttlMs, ...rest)
 }
 
 describe.each(['with', 'without'])('on a store %s replacePermits()', (kind) => {
@@ -95,6 +103,23 @@ test('in a short window, retryAfterMs is the time until the release', async () =
   expect(await tryUsing(now)).toEqual({ ran: false, retryAfterMs: 152 })
 })
 
+test('merges permits as soon as that removes 16 holders', async () => {
+  const { using } = create({ maxCalls: 100 })
+  const countHolders = () => advanceWith(0, store.query({ name: 'api:calls' })).then(({ held }) => held.length)
+  for (let i = 0; i < 16; i++) await advanceWith(0, using(now))
+  expect(await countHolders()).toBe(16)
+  await advanceWith(0, using(now))
+  expect(await countHolders()).toBe(1)
+})
+
+test('the summary of a limiter is found by its name, and an ordinary lock with a similar name is not a limiter', async () => {
+  const locksmith = open()
+  await create({ maxCalls: 5, maxWeight: 10 }, locksmith).using({ weight: 3 }, now)
+  await locksmith.acquire('phone:calls')
+  expect(await queryLimiter(locksmith, 'api')).toMatchObject({ name: 'api', limiter: { calls: 1, weight: 3 } })
+  expect(await queryLimiter(locksmith, 'phone')).toBeUndefined()
+})
+
 describe('pause()', () => {
   test('does nothing for zero or less', async () => {
     const limiter = create({ maxCalls: 1 })
@@ -128,6 +153,14 @@ describe('pause()', () => {
     expect(await advanceWith(MINUTE_MS, rejecting)).toEqual(['LOCK_UNAVAILABLE', message, expectedMs])
   })
 
+  test('rejects if its permits have expired before the reply, on a store without replacePermits()', async () => {
+    Object.assign(store, { replacePermits: undefined })
+    shortenLeases(50)
+    delayReplies('acquire', 100)
+    const error = await advanceWith(1_000, getRejection(create({ maxCalls: 5 }).pause(30_000)))
+    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('did not confirm the permits') })
+  })
+
   test('rejects if the name is in use as a mutex', async () => {
     await open().acquire('api:calls')
     expect(await getRejection(create({ maxCalls: 1 }).pause(1_000))).toMatchObject({ code: 'LOCK_CONFLICT' })
@@ -145,12 +178,19 @@ describe('actualWeight', () => {
     ['throws', fail, 'no usage'],
     ['returns NaN', () => Number.NaN, 'returned NaN'],
     ['returns a negative number', () => -1, 'returned -1'],
+    ['returns a string', () => '5', 'a value of the type string'],
     ['is async', async () => fail(), 'a value of the type object'],
   ])('keeps the estimate and the result if it %s', async (_, actualWeight, warning) => {
     const limiter = create({ maxWeight: 100 })
     expect(await limiter.using({ weight: 7, actualWeight: actualWeight as () => number }, () => 'result')).toBe('result')
     expect((await limiter.status()).weight).toBe(7)
     expect(warnings).toEqual(warning === undefined ? [] : [{ code: 'CORRECTION', message: expect.stringContaining(warning) }])
+  })
+
+  test('sends no request if it equals the estimate', async () => {
+    const replacePermits = vi.spyOn(store, 'replacePermits')
+    await create({ maxWeight: 100 }).using({ weight: 7, actualWeight: () => 7 }, now)
+    expect(replacePermits).not.toHaveBeenCalled()
   })
 
   test('is not called if the callback throws', async () => {
@@ -187,6 +227,15 @@ describe('with both limits', () => {
     const { using } = create(limits)
     const startsMs = await advanceWith(3 * MINUTE_MS, Promise.all([5, 9, 1].map((weight) => using({ weight }, now))))
     expect(startsMs.map((atMs) => Math.floor(atMs / MINUTE_MS))).toEqual([0, 1, 1])
+  })
+
+  test('a light call does not pass a heavy one whose request is in flight', async () => {
+    const { using } = create(limits)
+    await using({ weight: 5 }, now)
+    delayReplies('acquire', 20)
+    const calls = [using({ weight: 9 }, now), clock.advance(5).then(() => using({ weight: 1 }, now))]
+    const startsMs = await advanceWith(3 * MINUTE_MS, Promise.all(calls))
+    expect(startsMs.map((atMs) => Math.floor(atMs / MINUTE_MS))).toEqual([1, 1])
   })
 
   test('a burst starts with its first call, and then by priority', async () => {
@@ -236,6 +285,15 @@ test('a single attempt starts although each reply takes 1.8 seconds', async () =
       create({ maxCalls: 1, maxWeight: 1 }).tryUsing(() => 'result'),
     ),
   ).toEqual({ ran: true, value: 'result' })
+})
+
+test('on a distant store, later calls request a lease that needs no extension', async () => {
+  delayReplies('acquire', 100)
+  const { using } = create({ maxCalls: 100 })
+  for (let i = 0; i < 10; i++) await advanceWith(1_000, using(now))
+  const renew = vi.spyOn(store, 'renew')
+  await advanceWith(1_000, using(now))
+  expect(renew).not.toHaveBeenCalled()
 })
 
 test('a call starts although each reply takes longer than its first lease', async () => {
@@ -297,6 +355,18 @@ describe('messages', () => {
     expect(await getMessage(nested())).toBe(`${PREFIX} within 500 ms: it is paused. Retry in 10 s, or increase waitMs`)
   })
 
+  test('a timeout for a slot has that of the lock as its cause', async () => {
+    const { using } = create({ maxCalls: 5, concurrency: 1 })
+    const error = await advanceWith(1_000, getRejection(using(() => using({ waitMs: 500 }, now))))
+    expect(error.cause).toMatchObject({ code: 'LOCK_TIMEOUT', key: 'api:concurrency' })
+  })
+
+  test('a call whose permit never covers the window does not start, and says why', async () => {
+    shortenLeases(0.9 * MINUTE_MS)
+    const error = await advanceWith(10_000, getRejection(create({ maxCalls: 5 }).tryUsing(now)))
+    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('its quota could not be confirmed in time') })
+  })
+
   test('an outage names the limiter', async () => {
     await store.disconnect()
     expect(await getMessage(create({ maxCalls: 5 }).tryUsing(now))).toBe(`${PREFIX}: the test disconnected the store`)
@@ -334,6 +404,7 @@ test.each([
   [{ windowMs: 19, maxCalls: 1 }, 'from 20'],
   [{ windowMs: 60, maxCalls: 1 }, 'Use 60_000 for a minute, or 61'],
   [{ windowMs: 50, maxCalls: 2 }, 'or from 20 with maxCalls: 1'],
+  [{ maxCalls: 1, color: 'red' }, 'createRateLimiter()'],
   [{ minTime: 50 }, 'Use windowMs with maxCalls: 1'],
 ])('the error for %j says what is accepted', (options, advice) => {
   expect(() => create(options as object)).toThrow(advice)
@@ -347,10 +418,11 @@ test('warns of more calls than a custom backend can hold', async () => {
 })
 
 test('a wrapper that hides the members of a semaphore can make calls, but cannot pause', async () => {
-  const locksmith = open()
+  const locksmith = open({ waitMs: 500 })
   const semaphore = (name: string, limit: number) => Object.fromEntries(Object.entries(locksmith.semaphore(name, limit)))
   const limiter = create({ maxCalls: 1, maxWeight: 5 }, { semaphore, query: locksmith.query.bind(locksmith) } as unknown as Locksmith)
   expect(await limiter.using({ actualWeight: () => 0 }, now)).toBe(0)
   expect(await limiter.tryUsing(now)).toMatchObject({ ran: false })
+  expect((await advanceWith(1_000, getRejection(limiter.using(now)))).message).toContain('"api" in time: ')
   expect(await getRejection(limiter.pause(1_000))).toMatchObject({ code: 'LOCK_OPTION', option: 'locksmith' })
 })

@@ -12,3 +12,14 @@ test('a guard can disable all handoffs of its store, but not of another', () => 
   target?.disableAllHandoffs()
   expect([areHandoffsDisabled(store), areHandoffsDisabled(other)]).toEqual([true, false])
 })
+
+test.each([
+  ['process', false, false],
+  ['process', true, true],
+  ['restorer', false, true],
+  ['owner', false, true],
+])('a lock that belongs to its %s (restored: %s) may have transactions in another process: %s', (belongsTo, isRestored, isTransferred) => {
+  const store = Object.assign(new FakeStore(), { guardRow: (key: string) => ({ table: 'locks', key }) })
+  const lease = { terms: { name: 'a' }, belongsTo, sharedGrant: Object.assign(createSharedGrant(0), { isRestored }) } as Lease
+  expect(prepareGuardTarget(lease, store)).toMatchObject({ isTransferred })
+})
