@@ -38,7 +38,9 @@ test.concurrent.for(['sqlite', 'postgres', 'redis'])(
 test('prints results on MySQL and MongoDB', { timeout: 400_000 }, async () => {
   vi.stubEnv('PATH', `${process.env.PATH}:${dirname(await installMongodb())}`)
   const { stdout } = await bench('--tiny', '--only', 'latency,throughput,polling,guarded,rate-limit', '--store', 'mysql,mongodb')
-  expect(stdout.split('\n## ').filter((section) => /-:\|\n\|.*\d \|$/m.test(section))).toHaveLength(10)
+  const sections = stdout.split('\n## ').slice(1)
+  expect(sections).toHaveLength(10)
+  for (const section of sections) expect(section).toMatch(/-:\|\n\|.*\d \|$/m)
 })
 
 test('rejects an unknown workload and lists the valid ones', async () => {
