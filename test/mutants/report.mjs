@@ -9,7 +9,8 @@ import { dirname } from 'node:path'
 /** Measured once, when the sample is drawn: see `SAMPLE_START` in mutant.mjs. */
 const FIRST_SCORE =
   '**Before any test was written for this sample, its score was 81.7 %:** 80 of 95 for Lua, and 223 of 276 for TypeScript. In\n' +
-  '`engine/optimistic/` and `engine/records/`, which joined the sample later, it was 60.4 %: 29 of 48.'
+  'directories that joined the sample later, it was 60.4 % for `engine/optimistic/` and `engine/records/` (29 of 48), and 70.3 % for\n' +
+  '`rate-limit/` (26 of 37).'
 
 /** @param {readonly Result[]} results a timeout counts as killed */
 export function getScore(results) {
