@@ -255,6 +255,8 @@ async function hold(holder, plan) {
       return method === 'once' ? 'shared' : 'busy'
     },
     (error) => {
+      // A single attempt times out only if the store did not serve it, and then has that failure as its cause.
+      if (waitMs === 0 && error.code === 'LOCK_TIMEOUT' && error.cause !== undefined) return 'unavailable'
       const isLoss = (method === 'lead' && error.code === 'LOCK_TIMEOUT') || (method === 'request' && error.name === 'AbortError')
       return wasHeld && isLoss ? 'lost' : toResult(error)
     },
