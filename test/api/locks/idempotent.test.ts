@@ -54,6 +54,8 @@ describeEachStore((store) => {
     const controller = new AbortController()
     const canceled = getRejection(first.acquire('cart', { ...STEP, signal: controller.signal }))
     await waitForWaiters(observer, 'cart')
+    // Connects, which would count toward `waitMs`.
+    await second.query()
     const error = await getRejection(second.acquire('cart', { ...STEP, waitMs: 300 }))
     expect(error).toMatchObject({ code: 'LOCK_TIMEOUT', key: 'cart', message: expect.stringContaining('lock "cart" within 300 ms') })
     const waiting = second.acquire('cart', STEP)
