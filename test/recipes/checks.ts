@@ -81,7 +81,11 @@ export class Checks {
     const manualRuns = this.select('manual')
     this.notRepeated('a scheduled job ran twice in one interval', ({ start }) => {
       if (start.name !== name || manualRuns.some((run) => start.atMs > run.atMs - everyMs && start.atMs < getEndMs(run))) return 0
-      const isDelayed = this.findDisturbances(start, 'outage', 'pause', 'kill').length > 0
+      // A run belongs to the tick of its call, which may have waited for the lease of a killed process and then for a run that failed.
+      const hasWaited = this.select('warning').some(
+        ({ id, code, atMs }) => id === start.id && code === 'WAITING' && atMs < start.atMs && atMs > start.atMs - everyMs,
+      )
+      const isDelayed = hasWaited || this.findDisturbances(start, 'outage', 'pause', 'kill').length > 0
       return (Math.floor((start.atMs - (isDelayed ? LATENCY_MS : 0)) / everyMs) + 0.9) * everyMs
     })
     const disturbances = this.select('outage', 'pause', 'kill', 'stop')

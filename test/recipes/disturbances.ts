@@ -92,6 +92,7 @@ export const DISTURBANCES: Readonly<Record<string, Disturbance>> = {
     const commands = getExample('cli', 'Cron job on several hosts', replacements, 'sh')
     // From nine tenths of the interval on, the result of the last tick has expired.
     await delay(CRON_INTERVAL_MS - ((Date.now() + 0.07 * CRON_INTERVAL_MS) % CRON_INTERVAL_MS))
-    await fleet.journal.during('manual', {}, async () => (await fleet.spawn(commands)).exited)
+    const { id, exited } = await fleet.spawn(commands)
+    await fleet.journal.during('manual', { id }, () => exited)
   },
 }

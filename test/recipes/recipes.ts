@@ -107,10 +107,10 @@ export const RECIPES: readonly Recipe[] = [
     check(checks) {
       checkExclusive(checks)
       checks.oncePerInterval('nightly', CRON_INTERVAL_MS)
+      const manualIds = checks.select('manual').map(({ id }) => id)
       // A process that waits through an outage reports it.
-      for (const exit of checks.select('exit')) {
-        if (exit.code === 0 && !/^(cleared|nightly has no cached|$)/.test(`${exit.text}`) && !checks.wasDisturbedSince(exit, 70_000))
-          checks.fail('cron would send mail', exit)
+      for (const exit of checks.select('exit').filter(({ id }) => !manualIds.includes(id))) {
+        if (exit.code === 0 && exit.text !== '' && !checks.wasDisturbedSince(exit, 70_000)) checks.fail('cron would send mail', exit)
       }
     },
     // 69: SQLite was blocked after the grant, before the lock had its lease. The command is not started then.

@@ -15,6 +15,7 @@ const NOTICE_MS = 4_000 + 2_000
 const DRAIN_MS = 120_000
 /** A timeout, the provider's failure, the step after one that has failed for good, and a release beside an attempt that is getting the lock. */
 const EXPECTED_FAILURE = /aborted|timed out|planned failure|^child .* failed|is still acquiring it/
+const UNCONFIRMED_RELEASE = 'The store did not confirm the release'
 
 const select = (entries: readonly Entry[], type: string) => entries.filter((entry) => entry.type === type)
 
@@ -74,8 +75,12 @@ export function checkWorkflow(checks: Checks): void {
     const isNext = previous !== undefined && (previous.token as number) < (write.token as number)
     if (isNext && isBeforeRelease({ ...previous, atMs: write.atMs })) checks.fail('two runs held one cart', previous, write)
   }
+  // An attempt of the release that has timed out continues, and can release the lock between the two requests of the next attempt.
+  const succeeded = new Set(checks.select('run ended').map(({ job }) => job))
+  const isOvertaken = ({ run, atMs, text }: Entry) =>
+    text === UNCONFIRMED_RELEASE && releases.some((release) => release.run === run && release.atMs < atMs && succeeded.has(release.job))
   for (const entry of checks.select('attempt failed'))
-    if (!EXPECTED_FAILURE.test(`${entry.text}`) && entry.code !== 'LOCK_LOST' && !checks.isDisturbed(entry))
+    if (!EXPECTED_FAILURE.test(`${entry.text}`) && entry.code !== 'LOCK_LOST' && !isOvertaken(entry) && !checks.isDisturbed(entry))
       checks.fail('an attempt failed without a reason', entry)
 }
 
