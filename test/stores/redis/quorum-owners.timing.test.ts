@@ -1,22 +1,31 @@
-/** The lock of an owner on a quorum whose servers are cut off in turn. Each step is a new locksmith. */
+/**
+ * The lock of an owner on a quorum whose servers are cut off in turn. Each step is a new locksmith. The tests depend on real time, because
+ * `close()` waits only 200 ms for a missing vote.
+ */
 
 import { expect, test } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
 import { getRejection } from '../../support/locksmiths.js'
+import { useWorkers } from '../../support/processes/processes.js'
+import type { RedisProxy } from '../../support/servers/proxy.js'
 import { startQuorumServers } from '../../support/servers/quorum.js'
 
 const CART = { name: 'cart', owner: 'run-1' }
 const OWNED = { owner: CART.owner, ttlMs: 600_000 }
 
+const spawnWorker = useWorkers()
+
+type Step<T> = (locksmith: Locksmith, servers: { proxies: RedisProxy[]; nodes: string[] }) => Promise<T>
+
 async function setUp(skip: (reason: string) => never) {
   const quorum = await startQuorumServers(3, skip)
   /** Runs a step that cannot reach one of the servers. */
-  async function runStep<T>(unreachable: number | undefined, step: (locksmith: Locksmith) => Promise<T>): Promise<T> {
+  async function runStep<T>(unreachable: number | undefined, step: Step<T>): Promise<T> {
     const { proxies, nodes } = await quorum.startProxies()
     await using locksmith = quorum.createLocksmith({ nodes, onWarning() {} })
     await locksmith.using('start', () => {})
     if (unreachable !== undefined) await proxies[unreachable]?.close()
-    return await step(locksmith)
+    return await step(locksmith, { proxies, nodes })
   }
   return runStep
 }
@@ -47,6 +56,32 @@ test.for(['restore', 'acquire'])('one %s() gives a server its missing vote, with
   await runStep(undefined, repeat)
   const restored = await runStep(1, (locksmith) => repeat(locksmith).then((lock) => [lock.fencingToken, lock.remainingMs > 3_000_000]))
   expect(restored).toEqual([fencingToken, true])
+})
+
+test('close() waits for the missing vote of a server that responds after the majority', async ({ skip }) => {
+  const runStep = await setUp(skip)
+  const { fencingToken } = await runStep(0, (locksmith) => locksmith.acquire('cart', OWNED))
+  await runStep(undefined, async (locksmith, { proxies }) => {
+    proxies[0]?.delay({ toClientMs: 20 })
+    await locksmith.restore(CART)
+    // The vote needs a reply from another server, which now arrives after close() has unsubscribed.
+    for (const proxy of proxies) proxy.delay({ toClientMs: 20 })
+  })
+  expect(await runStep(1, (locksmith) => locksmith.restore(CART))).toMatchObject({ fencingToken })
+})
+
+test('close() keeps the process alive while another holder has the missing vote', async ({ skip }) => {
+  const runStep = await setUp(skip)
+  // Only the first server still has the lock of an earlier run.
+  await runStep(2, (locksmith) => locksmith.acquire('cart', { ...OWNED, owner: 'run-0' }))
+  await runStep(0, (locksmith) => locksmith.forceRelease('cart'))
+  await runStep(0, (locksmith) => locksmith.acquire('cart', OWNED))
+  await runStep(undefined, async (_, { nodes }) => {
+    const env = { LOCKSMITH: JSON.stringify({ nodes }), SCENARIO: 'restores and closes' }
+    const worker = spawnWorker('exit-scenarios.cjs', {}, { env })
+    await worker.next('closed')
+    expect(await worker.exited).toEqual({ code: 0, signal: null })
+  })
 })
 
 test('overlapping idempotent attempts get one hold', async ({ skip }) => {

@@ -8,6 +8,7 @@
 import { backoff } from '../../../util/async/backoff.js'
 import { sleep, waitAtMost } from '../../../util/async/timeout.js'
 import { BoundedMap } from '../../../util/collections/bounded-map.js'
+import { withProcessAlive } from '../../../util/process/keep-alive.js'
 import type { Clock } from '../../../util/time/clock.js'
 import type { HolderRecord, HolderUpdate } from '../../store.js'
 import type { HybridClock } from './hybrid-clock.js'
@@ -53,7 +54,7 @@ export class VoteRestorer {
     const settle = async () => {
       while (this.pending.size > 0) await Promise.all(this.pending)
     }
-    return this.pending.size === 0 ? undefined : waitAtMost(limitMs, this.clock, settle(), 0)
+    return this.pending.size === 0 ? undefined : withProcessAlive(() => waitAtMost(limitMs, this.clock, settle(), 0))
   }
 
   onHeld(node: QuorumNode, id: string): void {

@@ -166,8 +166,10 @@ export class DiscoveringStore implements LockStore {
 
   async close(): Promise<void> {
     this.closed = true
-    // Closing the connections also fails the requests in flight.
-    await Promise.all([this.current?.store.close(), ...this.nodes.map(({ client }) => client.close())])
+    // A quorum still needs its connections, to finish restoring a vote.
+    await this.current?.store.close()
+    // Closing the connections also fails a discovery in flight.
+    await Promise.all(this.nodes.map(({ client }) => client.close()))
   }
 
   private delegate<T>(request: (store: LockStore) => Promise<T>): Promise<T> {

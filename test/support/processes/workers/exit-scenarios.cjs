@@ -108,6 +108,12 @@ const scenarios = {
     await locksmith.close()
     report('ready', { results })
   },
+  async 'restores and closes'() {
+    const locksmith = createLocksmith(JSON.parse(process.env.LOCKSMITH ?? '{}'))
+    await locksmith.restore({ name: 'cart', owner: 'run-1' })
+    await locksmith.close()
+    report('closed')
+  },
   async 'locks through the callback API'() {
     halocksmith(url.replace('redis://', ''))('k', (/** @type {Error | null} */ error, /** @type {any} */ release) => {
       release((/** @type {Error | null} */ releaseError) => report('ready', { error, releaseError }))
