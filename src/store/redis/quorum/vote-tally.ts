@@ -136,16 +136,16 @@ export class VoteTally {
     return { grant, isTokenConfirmed: confirmedToken !== undefined }
   }
 
-  /** Returns the result for a claim without a majority of valid grants, or undefined if too few nodes have replied. */
+  /** Returns the result for a claim without a usable grant, or undefined if too few nodes have replied. */
   summarize(nowMs: number): ClaimReply | undefined {
     const votes = this.votes.filter((vote) => vote !== undefined)
     if (votes.length < majoritySize(this.nodeCount)) return undefined
     const decided = votes.find(({ status }) => status === 'withdrawn') ?? votes.find(({ status }) => status === 'conflict')
     if (decided !== undefined) return decided
     // A majority granted the claim, but the grant expired too soon. Report it as granted, because no other claim held the lock.
-    const granted = votes.filter((vote): vote is GrantedReply => vote.status === 'granted')
-    const expired = this.getValidGrants(nowMs).length < granted.length ? this.combineGrants(granted) : undefined
-    if (expired !== undefined) return { status: 'granted', ...expired.grant }
+    // A grant that is still valid must not be reported: its token is unconfirmed, and the claim is about to yield its votes.
+    const grant = this.combineGrants(votes.filter((vote) => vote.status === 'granted'))?.grant
+    if (grant !== undefined && grant.validUntilMs <= nowMs) return { status: 'granted', ...grant }
     return this.request.queue ? this.toWaitingReply(votes, nowMs) : { status: 'busy' }
   }
 

@@ -79,6 +79,19 @@ test('a late reply does not count toward a majority when the other servers fail'
   await expect(repeated).rejects.toThrow('fewer than 2 of 3 servers responded: a: cut off; b: cut off')
 })
 
+test('a claim that yields its votes, because its token could not be written, is not reported as granted', async () => {
+  const { clock, requests, acquirer } = createFixture()
+  const result = acquirer.acquire({ ...REQUEST, queue: true })
+  for (const [index, remainingMs] of [0, TTL_MS, TTL_MS].entries()) {
+    requests[index]?.reply({ status: 'granted', fencingToken: 7_000 + index, validUntilMs: clock.now() + remainingMs })
+  }
+  await clock.advance(1)
+  for (const tokenWrite of requests.splice(0).slice(3)) tokenWrite.fail()
+  expect(await result).toMatchObject({ status: 'waiting' })
+  expect(acquirer.get(REQUEST.id)?.tally.getValidGrants(clock.now())).toEqual([])
+  acquirer.close()
+})
+
 test('reports unresponsive servers 500 ms after each claim starts', async () => {
   const { clock, acquirer, warnings } = createFixture()
   const startedMs = clock.now()

@@ -164,6 +164,16 @@ describe('the summary without a quorum grant', () => {
       validUntilMs: 50,
     })
   })
+
+  test.each([
+    ['exclusive', true, 'waiting'],
+    ['exclusive', false, 'busy'],
+    ['counted', true, 'waiting'],
+  ] as const)('an expired grant does not confirm the token of a valid majority (%s, queue: %s)', (mode, queue, status) => {
+    const tally = createTally([granted(9, 50), granted(9), granted(12)], { mode, queue })
+    expect(tally.getQuorumGrant(NOW)?.isTokenConfirmed).toBe(false)
+    expect(tally.summarize(NOW)?.status).toBe(status)
+  })
 })
 
 test('a new claim has reached no node, so there is nothing to cancel', () => {
