@@ -4,7 +4,7 @@
  */
 
 import { PERMIT_OWNER, parseLimiterLockName } from '../limiter-contract.js'
-import type { ClaimRecord, HolderRecord, WaiterRecord } from '../store/store.js'
+import type { ClaimRecord, HolderRecord, StoreFilter, WaiterRecord } from '../store/store.js'
 import { getClientId } from '../util/claim-id.js'
 
 /** A holder or waiter, as listed by {@link Locksmith.query}. A released lock is still listed as held until its `minHoldMs` has elapsed. */
@@ -134,6 +134,11 @@ function encodeInfoFields(fields: InfoFields): string {
 
 export function parseOwnership(info: string): Ownership | undefined {
   return toOwnership(parseInfoFields(info).ownership)
+}
+
+/** Selects at least the holds of an owner. @internal */
+export function getOwnerFilter(owner: string): StoreFilter {
+  return { holdersOnly: true, infoIncludes: JSON.stringify(owner) }
 }
 
 /** Marks a larger token as the owner's own, so that its other handles do not take it for another grant. Other infos stay unchanged. */

@@ -14,7 +14,7 @@ import { isLockError, LockLostError } from '../errors.js'
 import { type LockEvents, publish } from '../events.js'
 import type { HeldLock, LockServices, SingleHeldLock } from '../locks/held-lock.js'
 import type { LockMode } from '../locks/lock-definition.js'
-import { type ClientIdentity, encodeClaimInfo, getOwnersToken, parseOwnership } from '../locks/lock-info.js'
+import { type ClientIdentity, encodeClaimInfo, getOwnerFilter, getOwnersToken, parseOwnership } from '../locks/lock-info.js'
 import { acquisitionOrder } from '../locks/multi-held-lock.js'
 import { EXCLUSIVE } from '../locks/mutex.js'
 import { parseSerializedLocks } from '../locks/serialization.js'
@@ -304,7 +304,8 @@ export class IdempotentAttempt {
   }
 
   private query(holdersOnly: boolean): Promise<StoreSnapshot[]> {
-    return Promise.all(this.names.map((name) => this.manager.services.store.query({ name, holdersOnly })))
+    const filter = { ...getOwnerFilter(this.options.owner), holdersOnly }
+    return Promise.all(this.names.map((name) => this.manager.services.store.query({ name, ...filter })))
   }
 
   /** Applies the time limit of the request to a step. */

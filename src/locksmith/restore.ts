@@ -5,7 +5,7 @@ import { LockClosedError, LockLostError, LockUnavailableError } from '../errors.
 import type { LeaseGrant, LeaseTerms } from '../lease/lease.js'
 import type { SessionContext } from '../lease/session-context.js'
 import { SharedGrant } from '../lease/shared-grant.js'
-import { getOwnersToken, parseOwnership } from '../locks/lock-info.js'
+import { getOwnerFilter, getOwnersToken, parseOwnership } from '../locks/lock-info.js'
 import { EXCLUSIVE } from '../locks/mutex.js'
 import type { SerializedLock } from '../locks/serialization.js'
 import { checkOwner } from '../options/acquire.js'
@@ -88,7 +88,7 @@ export async function restoreGrants(source: RestoredPart[] | OwnedLock, context:
 
 /** An owner can hold several permits of a semaphore. Returns the oldest. */
 async function findOwnedLock({ name, owner }: OwnedLock, context: RestoreContext): Promise<RestoredPart> {
-  const { held, uncertain = [] } = await request(name, context, () => context.store.query({ name, holdersOnly: true }))
+  const { held, uncertain = [] } = await request(name, context, () => context.store.query({ name, ...getOwnerFilter(owner) }))
   for (const holder of held.sort((a, b) => a.fencingToken - b.fencingToken)) {
     const { id, info, mode, permits, limit } = holder
     const ownership = parseOwnership(info)

@@ -44,6 +44,18 @@ test('restore() reports an outage while only a server that is down can tell who 
   })
 })
 
+test('a lookup does not wait for a slow server to tell whether another owner holds the lock', async ({ skip }) => {
+  const runStep = await setUp(skip)
+  await runStep(2, (locksmith) => locksmith.acquire('cart', { ...OWNED, owner: 'run-0' }))
+  await runStep(undefined, async (locksmith, { proxies }) => {
+    proxies[0]?.delay({ toClientMs: 3_000 })
+    const startMs = performance.now()
+    await expect(locksmith.restore(CART)).rejects.toMatchObject({ code: 'LOCK_LOST' })
+    expect(performance.now() - startMs).toBeLessThan(2_000)
+    await expect(locksmith.acquire('cart', { ...OWNED, idempotent: true, waitMs: 100 })).rejects.toMatchObject({ code: 'LOCK_TIMEOUT' })
+  })
+})
+
 test.for(['restore', 'acquire'])('one %s() gives a server its missing vote, with the same token and lease', async (method, { skip }) => {
   const runStep = await setUp(skip)
   const repeat = (locksmith: Locksmith) =>

@@ -24,9 +24,10 @@ export function mergeSnapshots(snapshots: readonly StoreSnapshot[], majority: nu
   return { held, pending: renumber(pending), ...(uncertain.length > 0 && { uncertain }) }
 }
 
-/** Whether the holders are the same, whatever the remaining nodes reply. */
-export function areHoldersDecided(snapshots: readonly StoreSnapshot[], pendingCount: number, majority: number): boolean {
-  return groupHolders(snapshots).every(({ length }) => length >= majority || length + pendingCount < majority)
+/** Whether the holders whose info contains `text` are the same, whatever the remaining nodes reply. */
+export function areHoldersDecided(snapshots: readonly StoreSnapshot[], pendingCount: number, majority: number, text = ''): boolean {
+  const selected = groupHolders(snapshots).filter((records) => records.some(({ info }) => info.includes(text)))
+  return selected.every(({ length }) => length >= majority || length + pendingCount < majority)
 }
 
 /** Whether a majority agrees on the token and the info of each holder. */

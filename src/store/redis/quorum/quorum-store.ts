@@ -252,7 +252,8 @@ export class QuorumStore implements LockStore {
       ({ received, pendingCount, failureCount }) => {
         // `restore()` looks up an owner with `holdersOnly`, and its lease must not run out because of a slow node.
         const isComplete =
-          pendingCount === 0 || (filter.holdersOnly === true && areHoldersDecided(received, pendingCount + failureCount, majority))
+          pendingCount === 0 ||
+          (filter.holdersOnly === true && areHoldersDecided(received, pendingCount + failureCount, majority, filter.infoIncludes))
         return isComplete && received.length >= majority ? mergeSnapshots(received, majority, pendingCount + failureCount) : undefined
       },
       { clock, graceMs: RECORD_GRACE_MS, isFinal: ({ received }) => areRecordsDecided(received, majority) },

@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
+import { encodeClaimInfo, getOwnerFilter } from '../../../../../src/locks/lock-info.js'
 import { QuorumNode } from '../../../../../src/store/redis/quorum/quorum-node.js'
 import { QuorumStore } from '../../../../../src/store/redis/quorum/quorum-store.js'
 import { VoterAdmission } from '../../../../../src/store/redis/quorum/voter-admission.js'
@@ -48,6 +49,22 @@ test.each([
   void store.query({ name: 'k', holdersOnly: true }).then(({ held }) => onResult(held[0]?.fencingToken, clock.now() - startMs))
   await clock.advance(1_000)
   expect(onResult).toHaveBeenCalledWith(token, waitMs)
+})
+
+test.each([
+  ['run-1', 0],
+  ['run-2', 1],
+])('if two servers list different holders and one is silent, the lookup of %s has %i results', async (owner, count) => {
+  const identity = { label: undefined, host: 'host', pid: 1 }
+  const [a = [], b = []] = ['run-1', 'run-22'].map((holder) => {
+    const info = encodeClaimInfo(identity, undefined, { owner: holder, ttlMs: 1_000, minReplicas: 0 })
+    return [{ held: [{ id: holder, fencingToken: 7, info, expiresInMs: 1_000 }], pending: [] }]
+  })
+  const { clock, store } = open({ a, b, c: [] })
+  const onResult = vi.fn()
+  void store.query({ name: 'k', ...getOwnerFilter(owner) }).then(onResult)
+  await clock.advance(1_000)
+  expect(onResult).toHaveBeenCalledTimes(count)
 })
 
 test('a release is not repeated for a whole lease on a quarantined server', async () => {
