@@ -64,6 +64,7 @@ interface AttemptHost {
   createId(): string
   acquireOrNull(name: string, lockMode: LockMode, options: ResolvedAcquireOptions): Promise<SingleHeldLock | null>
   restoreLock(parts: RestoredPart[]): Promise<HeldLock>
+  whileHolding<T>(locks: readonly HeldLock[], claim: () => T): T
 }
 
 /** A round has to start over: something was lost, or an earlier attempt still has a provisional lock. */
@@ -273,7 +274,8 @@ export class IdempotentAttempt {
         this.busyName = name
         const options = { ...this.options, ...provisional, signal: controller.signal, waitMs: waitMs && this.getWaitMs() }
         this.hasPublishedEnd = true
-        const lock = await this.manager.acquireOrNull(name, this.lockMode, options)
+        // The owner may hold a name that sorts after this one, so the order of the names does not rule out a deadlock.
+        const lock = await this.manager.whileHolding([...kept, ...locks], () => this.manager.acquireOrNull(name, this.lockMode, options))
         if (lock === null) return null
         this.hasPublishedEnd = false
         locks.push(lock)

@@ -225,6 +225,11 @@ export class LockManager implements ClaimRunner {
     return (lock) => runReentrantSection(lock, getStoreId, () => fn(lock), { manager: this, lockMode })
   }
 
+  /** Shows deadlock detection which names a request for several keeps while it waits for the next one. */
+  whileHolding<T>(locks: readonly HeldLock[], claim: () => T): T {
+    return this.options.detectDeadlocks ? runWithHeldLocks(locks, this.getStoreId, claim) : claim()
+  }
+
   /** A linear search is enough, because only slow waits need the ID. A reentrant handle has none: its enclosing section lists the lock. */
   private readonly getStoreId = (lock: HeldLock): string | undefined => {
     if (!(lock instanceof SingleHeldLock)) return undefined
@@ -340,10 +345,8 @@ export class LockManager implements ClaimRunner {
       if (typeof names === 'string') return this.claimOne(names, lockMode, options, options, onBusy)
       if (names.length === 1) return this.claimOne(names[0] as string, lockMode, options, options, onBusy)
       return acquireAll(names, options, this.services, {
-        acquireOne: (name, waitMs, acquired) => {
-          const claimPart = () => this.claimOne(name, lockMode, options, { waitMs, signal: options.signal }, returnNull)
-          return this.options.detectDeadlocks ? runWithHeldLocks([...acquired], this.getStoreId, claimPart) : claimPart()
-        },
+        acquireOne: (name, waitMs, acquired) =>
+          this.whileHolding([...acquired], () => this.claimOne(name, lockMode, options, { waitMs, signal: options.signal }, returnNull)),
         assertOpen: () => {
           if (this.isClosed) throw createClosedError(names.join(', '))
         },

@@ -193,6 +193,33 @@ describe('an idempotent request', () => {
     expect(await getHolders()).toEqual(['a run-1', 'b run-1'])
   })
 
+  test.each([
+    ['an idempotent request', { ...STEP, owner: 'run-2' }],
+    ['an ordinary request', {}],
+  ])('rejects if it is in a deadlock with %s, and leaves its owner the other names', async (_, options) => {
+    const first = open()
+    await first.acquire('stock', STEP)
+    const earlier = open().acquire(['cart', 'stock'], options)
+    await clock.advance(1_000)
+    const error = await advanceWith(10_000, getRejection(first.acquire(['cart', 'stock'], STEP)))
+    expect(error).toMatchObject({ code: 'LOCK_DEADLOCK', message: expect.stringContaining('"stock" is held by the owner "run-1"') })
+    expect(await getHolders()).toContain('stock run-1')
+    expect((await advanceWith(STEP.ttlMs, earlier)).names).toEqual(['cart', 'stock'])
+  })
+
+  test('keeps waiting for an earlier name if its holder does not wait for the owner', async () => {
+    await open().acquire('stock', STEP)
+    const blocker = await open().acquire('cart')
+    const acquiring = open().acquire(['cart', 'stock'], STEP)
+    const queued = open().acquire(['stock', 'truck'])
+    await clock.advance(2 * STEP.ttlMs)
+    await blocker.release()
+    const lock = await acquiring
+    expect(await getHolders()).toEqual(['cart run-1', 'stock run-1'])
+    await lock.release()
+    await queued
+  })
+
   test('lists its names in sorted order, whichever of them its owner already has', async () => {
     await open().acquire('a', STEP)
     expect((await open().acquire(['b', 'a'], STEP)).names).toEqual(['a', 'b'])

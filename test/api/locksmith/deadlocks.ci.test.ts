@@ -54,8 +54,27 @@ async function expectOneVictimBehindWriter(backend: LocksmithOptions): Promise<v
   }
 }
 
-// Confirming a deadlock takes seconds, so both kinds are tested concurrently.
-const expectVictims = (options: LocksmithOptions) => Promise.all([expectOneVictim(options), expectOneVictimBehindWriter(options)])
+/** A run holds `stock` and requests it again with `cart`, which another run has got while it waits for `stock`. */
+async function expectOneIdempotentVictim(backend: LocksmithOptions): Promise<void> {
+  // Detection takes about as long as the warning about a slow wait.
+  await using first = createLocksmith({ ...backend, onWarning() {} })
+  await using second = createLocksmith({ ...backend, onWarning() {} })
+  const step = { owner: 'run-1', ttlMs: 600_000, idempotent: true }
+  const stock = await first.acquire('stock', step)
+  const earlier = second.acquire(['cart', 'stock'], { ...step, owner: 'run-2' })
+  await waitForWaiters(first, 'stock')
+  const cycle = [
+    { name: 'cart', owner: 'run-2' },
+    { name: 'stock', owner: 'run-1' },
+  ]
+  await expect(first.acquire(['cart', 'stock'], step)).rejects.toMatchObject({ code: 'LOCK_DEADLOCK', cycle })
+  expect(await stock.release()).toEqual({ released: true })
+  expect(await (await earlier).release()).toEqual({ released: true })
+}
+
+// Confirming a deadlock takes seconds, so all kinds are tested concurrently.
+const expectVictims = (options: LocksmithOptions) =>
+  Promise.all([expectOneVictim(options), expectOneVictimBehindWriter(options), expectOneIdempotentVictim(options)])
 
 describeEachStore(
   (store) => {

@@ -115,6 +115,13 @@ function mayBeAcquiring(history: History, attempt: LockRequest, call: Call): boo
   return isKilled || settledAtMs + getStepMs(history) > call.calledAtMs || !isUndisturbed(history, [caller], calledAtMs, settledAtMs)
 }
 
+/** Whether an idempotent attempt may have waited for a name during a call, while its owner held a later one. */
+function mayWaitOutOfOrder(attempt: LockRequest, call: Call): boolean {
+  const { options, names, calledAtMs, settledAtMs, run } = attempt
+  const isRepeated = run?.requests.some((other) => other !== attempt && other.calledAtMs < call.settledAtMs) === true
+  return options.idempotent === true && names.length > 1 && isRepeated && calledAtMs < call.settledAtMs && settledAtMs > call.calledAtMs
+}
+
 function isErrorExpected(history: History, call: Call & Partial<LockRequest & LimitedCall>): boolean {
   const { error, caller, calledAtMs, settledAtMs, method, options, holds = [] } = call
   const isClosed = caller.closedAtMs <= settledAtMs
@@ -133,6 +140,8 @@ function isErrorExpected(history: History, call: Call & Partial<LockRequest & Li
       return isClosed
     case 'LOCK_TIMEOUT':
       return isLimited
+    case 'LOCK_DEADLOCK':
+      return !isLimited && history.requests.some((attempt) => mayWaitOutOfOrder(attempt, call))
     case 'LOCK_LOST':
       return options === undefined || method === 'restore' || options.idempotent || (holds.length > 0 && options.throwIfLost === true)
     case 'LOCK_ONCE_FAILED':
