@@ -15,7 +15,7 @@ import { type LockEvents, publish } from '../events.js'
 import type { HeldLock, LockServices, SingleHeldLock } from '../locks/held-lock.js'
 import type { LockMode } from '../locks/lock-definition.js'
 import { type ClientIdentity, encodeClaimInfo, getOwnerFilter, getOwnersToken, parseOwnership } from '../locks/lock-info.js'
-import { acquisitionOrder } from '../locks/multi-held-lock.js'
+import { acquisitionOrder, combineLocks } from '../locks/multi-held-lock.js'
 import { EXCLUSIVE } from '../locks/mutex.js'
 import { parseSerializedLocks } from '../locks/serialization.js'
 import type { ResolvedAcquireOptions } from '../options/acquire.js'
@@ -65,6 +65,12 @@ interface AttemptHost {
   acquireOrNull(name: string, lockMode: LockMode, options: ResolvedAcquireOptions): Promise<SingleHeldLock | null>
   restoreLock(parts: RestoredPart[]): Promise<HeldLock>
   whileHolding<T>(locks: readonly HeldLock[], claim: () => T): T
+}
+
+/** A provisional lock that is no longer renewed. */
+interface Acquired {
+  readonly lock: SingleHeldLock
+  readonly parts: readonly RestoredPart[]
 }
 
 /** A round has to start over: something was lost, or an earlier attempt still has a provisional lock. */
@@ -146,7 +152,7 @@ export class IdempotentAttempt {
       throw new LockLostError(`Failed to acquire lock ${JSON.stringify(this.key)}: ${reason}`, { key: this.key })
     }
     const acquired = await this.acquireMissing(missing, owned)
-    return acquired === null || acquired === AGAIN ? acquired : this.commit([...acquired, ...owned])
+    return acquired === null || acquired === AGAIN ? acquired : this.commitAcquired(acquired, owned)
   }
 
   /** Returns {@link AGAIN} if another round can succeed. Otherwise throws the error for the names of the request, and not of a turn. */
@@ -259,7 +265,7 @@ export class IdempotentAttempt {
   }
 
   /** Acquires the names provisionally, and keeps the owner's other names from expiring meanwhile. Stops if a turn is lost. */
-  private async acquireMissing(names: readonly string[], owned: readonly RestoredPart[]): Promise<RestoredPart[] | null | typeof AGAIN> {
+  private async acquireMissing(names: readonly string[], owned: readonly RestoredPart[]): Promise<Acquired[] | null | typeof AGAIN> {
     const { owner, ttlMs, signal, waitMs } = this.options
     const kept = owned.length === 0 ? [] : (getLockParts(await this.commit(owned)) as SingleHeldLock[])
     const stopRenewing = kept.map((lock) => lock.renewUntilStart())
@@ -281,12 +287,27 @@ export class IdempotentAttempt {
         locks.push(lock)
       }
       if (signal?.aborted || !this.hasTurns || [...locks, ...kept].some(({ remainingMs }) => remainingMs === 0)) return AGAIN
-      // From here on, they are left to expire, because a commit may be executed even if it fails.
-      return locks.splice(0).flatMap((lock) => parseSerializedLocks(lock.serialize()))
+      return locks.splice(0).map((lock) => ({ lock, parts: parseSerializedLocks(lock.serialize()) }))
     } finally {
       for (const remove of removeListeners) remove()
       const releases = [...locks, ...kept].map((lock) => lock.releaseUnused())
       await this.settle([...releases, ...stopRenewing.flatMap((stop) => stop?.() ?? [])])
+    }
+  }
+
+  /**
+   * Begins with the owner's names, which another step may have released. A commit stops at a lost name, so the locks after that one can be
+   * released. After any other failure they are left to expire, because the commit may still be executed.
+   */
+  private async commitAcquired(acquired: readonly Acquired[], owned: readonly RestoredPart[]): Promise<HeldLock> {
+    try {
+      const locks = getLockParts(await this.commit([...owned, ...acquired.flatMap(({ parts }) => parts)])) as SingleHeldLock[]
+      return combineLocks(locks.toSorted((a, b) => (a.name < b.name ? -1 : 1)))
+    } catch (error) {
+      if (!isLockError(error, 'LOCK_LOST')) throw error
+      const uncommitted = acquired.slice(acquired.findIndex(({ lock }) => lock.name === error.key) + 1)
+      await this.settle(uncommitted.map(({ lock }) => lock.releaseUnused()))
+      throw error
     }
   }
 
@@ -296,8 +317,7 @@ export class IdempotentAttempt {
     const committedToken = Math.max(...parts.map(({ fencingToken }) => fencingToken))
     const info = encodeClaimInfo(this.manager.identity, metadata, { owner, ttlMs, minReplicas, committedToken })
     const terms = { owner, ttlMs, minReplicas, info, autoExtend: false }
-    const sorted = parts.map((part) => ({ ...part, ...terms })).sort((a, b) => (a.name < b.name ? -1 : 1))
-    const committing = this.manager.restoreLock(sorted)
+    const committing = this.manager.restoreLock(parts.map((part) => ({ ...part, ...terms })))
     return this.confirm(committing, false).catch((error) => {
       // Stops the checks of a handle that arrives too late.
       committing.then((lock) => Promise.all((getLockParts(lock) as SingleHeldLock[]).map((part) => part.releaseUnused()))).catch(noop)

@@ -220,6 +220,24 @@ describe('an idempotent request', () => {
     await queued
   })
 
+  test.each([
+    ['cart', 'stock'],
+    ['stock', 'cart'],
+  ])('that is canceled after its owner has released %s does not keep %s', async (owned, missing) => {
+    const [locksmith, other, controller] = [open(), open(), new AbortController()]
+    const earlier = await other.acquire(owned, STEP)
+    const blocker = await other.acquire(missing)
+    const acquiring = getRejection(locksmith.acquire(['cart', 'stock'], { ...STEP, signal: controller.signal }))
+    await clock.advance(100)
+    await earlier.release()
+    await other.acquire(owned)
+    await blocker.release()
+    await clock.advance(100)
+    controller.abort('canceled')
+    expect(await advanceWith(100, acquiring)).toBe('canceled')
+    expect(await getHolders()).toEqual([`${owned} undefined`])
+  })
+
   test('lists its names in sorted order, whichever of them its owner already has', async () => {
     await open().acquire('a', STEP)
     expect((await open().acquire(['b', 'a'], STEP)).names).toEqual(['a', 'b'])
