@@ -148,9 +148,12 @@ export function withCommittedToken(info: string, committedToken: number): string
   return ownership === undefined ? info : encodeInfoFields({ ...fields, ownership: encodeOwnership({ ...ownership, committedToken }) })
 }
 
-/** Returns the token of an owner's hold. On a quorum, a server that has got its vote later may list a larger one. */
-export function getOwnersToken({ info, fencingToken }: HolderRecord): number {
-  return parseOwnership(info)?.committedToken ?? fencingToken
+/**
+ * Returns the token of an owner's hold. On a quorum, servers that have got their votes later may list a larger one. Elsewhere the stored
+ * token counts, because a late renewal can write an outdated info, but cannot lower the token.
+ */
+export function getOwnersToken({ info, fencingToken }: HolderRecord, isQuorum: boolean | undefined): number {
+  return (isQuorum && parseOwnership(info)?.committedToken) || fencingToken
 }
 
 function toOwnership(field: unknown): Ownership | undefined {

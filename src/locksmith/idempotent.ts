@@ -117,7 +117,7 @@ export class IdempotentAttempt {
       this.publishUngranted(this.options.signal?.aborted ? 'aborted' : 'failed', error)
       throw error
     } finally {
-      await this.releaseTurns(lock !== null && lock !== AGAIN && !this.isSuperseded)
+      await this.releaseTurns()
     }
   }
 
@@ -144,15 +144,16 @@ export class IdempotentAttempt {
     const [snapshots] = await this.confirm(Promise.all([this.query(true), this.readNote()]))
     const holds = snapshots.map((snapshot) => this.findHold(snapshot))
     if (holds.includes(AGAIN)) return AGAIN
-    const owned = (holds as (HolderRecord | undefined)[]).flatMap((hold) => (hold === undefined ? [] : [toPart(hold)]))
+    const { isQuorum } = this.manager.services.store
+    const owned = (holds as (HolderRecord | undefined)[]).flatMap((hold) => (hold === undefined ? [] : [toPart(hold, isQuorum)]))
     const missing = this.names.filter((_, index) => holds[index] === undefined)
-    if (missing.length === 0) return this.commit(owned)
+    if (missing.length === 0) return this.leaveNote(await this.commit(owned))
     if (this.isSuperseded) {
       const reason = `a later attempt of the owner ${JSON.stringify(this.options.owner)} has acquired it, and no longer holds it`
       throw new LockLostError(`Failed to acquire lock ${JSON.stringify(this.key)}: ${reason}`, { key: this.key })
     }
     const acquired = await this.acquireMissing(missing, owned)
-    return acquired === null || acquired === AGAIN ? acquired : this.commitAcquired(acquired, owned)
+    return acquired === null || acquired === AGAIN ? acquired : this.leaveNote(await this.commitAcquired(acquired, owned))
   }
 
   /** Returns {@link AGAIN} if another round can succeed. Otherwise throws the error for the names of the request, and not of a turn. */
@@ -172,7 +173,7 @@ export class IdempotentAttempt {
     if (this.turns.length > 0) {
       this.hasLostTurn = true
       this.leaseMs = Math.min(2 * this.leaseMs, MAX_SHORT_LEASE_MS)
-      await this.releaseTurns(false)
+      await this.releaseTurns()
     }
     for (const name of this.names) {
       const turn = this.options.waitMs === 0 ? await this.tryTurn(name) : await this.requestTurn(name, this.getWaitMs())
@@ -214,10 +215,23 @@ export class IdempotentAttempt {
     })
   }
 
-  private async releaseTurns(hasSucceeded: boolean): Promise<void> {
+  private releaseTurns(): Promise<void> {
+    return this.settle(this.turns.splice(0).map((turn) => turn.release()))
+  }
+
+  /** Releases the turns with the note. Without it, an earlier attempt could still acquire, so the round fails like one without a commit. */
+  private async leaveNote(lock: HeldLock): Promise<HeldLock> {
+    const { store } = this.manager.services
     const keepMs = Math.floor(NOTE_TTL_MS - this.elapsedMs)
-    const leavesNote = hasSucceeded && keepMs > 0 && this.manager.services.store.getResultTtlMs !== undefined
-    await this.settle(this.turns.splice(0).map((turn) => (leavesNote ? turn.releaseWithResult({ text: '', keepMs }) : turn.release())))
+    if (this.isSuperseded || keepMs <= 0 || store.getResultTtlMs === undefined) return lock
+    try {
+      const outcomes = await this.confirm(Promise.all(this.turns.map((turn) => turn.releaseWithResult({ text: '', keepMs }))), false)
+      if (outcomes.every(({ released }) => released)) return lock
+      throw createStoreError(this.key, store.lastError)
+    } catch (error) {
+      dropHandle(lock)
+      throw error
+    }
   }
 
   /** A note expires {@link NOTE_TTL_MS} after its attempt was called, so its remaining time tells which call was first. */
@@ -316,11 +330,10 @@ export class IdempotentAttempt {
     const { owner, ttlMs, minReplicas, metadata } = this.options
     const committedToken = Math.max(...parts.map(({ fencingToken }) => fencingToken))
     const info = encodeClaimInfo(this.manager.identity, metadata, { owner, ttlMs, minReplicas, committedToken })
-    const terms = { owner, ttlMs, minReplicas, info, autoExtend: false }
+    const terms = { owner, ttlMs, minReplicas, info, writesInfo: true, autoExtend: false }
     const committing = this.manager.restoreLock(parts.map((part) => ({ ...part, ...terms })))
     return this.confirm(committing, false).catch((error) => {
-      // Stops the checks of a handle that arrives too late.
-      committing.then((lock) => Promise.all((getLockParts(lock) as SingleHeldLock[]).map((part) => part.releaseUnused()))).catch(noop)
+      committing.then(dropHandle, noop)
       throw error
     })
   }
@@ -362,12 +375,17 @@ function getTurnName(name: string, owner: string): string {
   return TURN_PREFIX + digest.digest('base64url').slice(0, 22)
 }
 
-function toPart(holder: HolderRecord): RestoredPart {
+/** Stops the checks of a committed lock that no caller receives. It stays with its owner. */
+function dropHandle(lock: HeldLock): void {
+  for (const part of getLockParts(lock) as SingleHeldLock[]) void part.releaseUnused()
+}
+
+function toPart(holder: HolderRecord, isQuorum: boolean | undefined): RestoredPart {
   const { name, id, mode, permits, limit } = holder
   return {
     name,
     id,
-    fencingToken: getOwnersToken(holder),
+    fencingToken: getOwnersToken(holder, isQuorum),
     ttlMs: 0,
     autoExtend: false,
     ...(mode === 'counted' && { shared: { permits, limit } }),

@@ -21,8 +21,8 @@ export interface OwnedLock {
   owner: string
 }
 
-/** `info` is that of a holder in the store. @internal */
-export type RestoredPart = SerializedLock & { readonly info?: string }
+/** `info` is that of a holder in the store. With `writesInfo`, the renewal stores it and the token. @internal */
+export type RestoredPart = SerializedLock & { readonly info?: string; readonly writesInfo?: boolean | undefined }
 
 interface Restored {
   readonly terms: LeaseTerms
@@ -59,8 +59,7 @@ export async function restoreGrants(source: RestoredPart[] | OwnedLock, context:
     const ttlMs = Math.min(part.ttlMs, maxHoldMs)
     const keepForMs = autoExtend ? maxHoldMs : undefined
     const binding = store.detectsProcessExit === true ? [{ session: owner === undefined ? session : undefined, keepForMs }] : []
-    // On a quorum, only a minority may know the token that a query has returned.
-    const holder = part.fencingToken < fencingToken || part.info !== undefined ? { fencingToken, info } : undefined
+    const holder = part.fencingToken < fencingToken || part.writesInfo ? { fencingToken, info } : undefined
     const sentAtMs = clock.now()
     const verify = () => (owner === undefined ? undefined : store.renew(name, id, VERIFY_TTL_MS).catch(() => undefined))
     const renew = () => Promise.all([store.renew(name, id, ttlMs, holder, minReplicas, ...binding), verify()])
@@ -95,7 +94,10 @@ async function findOwnedLock({ name, owner }: OwnedLock, context: RestoreContext
     if (ownership?.owner !== owner || ownership.isProvisional) continue
     const { ttlMs, minReplicas } = ownership
     const shared = mode === 'counted' && { shared: { permits, limit } }
-    return { name, id, ttlMs, autoExtend: false, fencingToken: getOwnersToken(holder), minReplicas, owner, info, ...shared }
+    const { isQuorum } = context.store
+    const fencingToken = getOwnersToken(holder, isQuorum)
+    // On a quorum, only a minority may know what the query has returned. Elsewhere, writing that back could only undo a newer info.
+    return { name, id, ttlMs, autoExtend: false, fencingToken, minReplicas, owner, info, writesInfo: isQuorum, ...shared }
   }
   const isOwn = ({ info }: HolderRecord) => parseOwnership(info)?.owner === owner
   const subject = `the owner ${JSON.stringify(owner)}`

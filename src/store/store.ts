@@ -358,6 +358,8 @@ export interface LockStore {
   readonly listensLater?: boolean | undefined
   /** Whether each request has taken effect when its method returns, as in the memory of this process. Absent: false. */
   readonly isSynchronous?: boolean | undefined
+  /** Whether independent servers each have a record of a holder. @internal */
+  readonly isQuorum?: boolean | undefined
   /** A single attempt has had no response for half of its time limit. The store may repeat its requests on a new connection. */
   reconnectIfSilent?(): void
   /** Loads the code needed to connect, and never rejects. Wait timeouts start afterwards. Returns undefined if nothing is left to load. */

@@ -83,7 +83,7 @@ const FAULTS: Record<string, Fault> = {
     'const TURN_MODE = {',
     'const TURN_MODE = { mode: "counted", permits: 1, limit: 0 }, _ = {',
   ],
-  'an attempt leaves no note': [WORKFLOWS, 'const leavesNote = hasSucceeded &&', 'const leavesNote = false &&'],
+  'an attempt leaves no note': [WORKFLOWS, 'if (this.isSuperseded || keepMs <= 0', 'if (true || keepMs <= 0'],
   'an attempt keeps its provisional locks': [
     WORKFLOWS,
     '[...locks, ...kept].map((lock) => lock.releaseUnused())',

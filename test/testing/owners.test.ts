@@ -4,7 +4,7 @@ import { setImmediate } from 'node:timers/promises'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
-import { type LockStore, type LockWarning, onLockEvent } from '../../src/index.js'
+import { type LockStore, type Locksmith, type LockWarning, onLockEvent } from '../../src/index.js'
 import { isRaisedByOwner } from '../../src/locksmith/restore.js'
 import { StoreFailure } from '../../src/store/index.js'
 import { FakeClock, TestStore } from '../../src/testing/index.js'
@@ -29,6 +29,16 @@ beforeEach(() => {
 const open = (target: LockStore = store) => openLocksmith({ store: target, onWarning: (warning) => void warnings.push(warning) })
 const advanceWith = async <T>(ms: number, promise: Promise<T>): Promise<T> => (await Promise.all([promise, clock.advance(ms)]))[0]
 const getHolders = async () => (await open().query()).held.map(({ name, owner }) => `${name} ${owner}`).sort()
+
+/** Returns the store with one method replaced. */
+function withMethod<Name extends 'renew' | 'release'>(name: Name, method: TestStore[Name]): LockStore {
+  return new Proxy(store, {
+    get(target, key) {
+      const value = key === name ? method : Reflect.get(target, key)
+      return typeof value === 'function' && key !== 'constructor' ? value.bind(target) : value
+    },
+  })
+}
 
 /** Returns a locksmith whose requests fail, and whose notifications are lost, while `link.isCut`. */
 function openWithLink() {
@@ -236,6 +246,44 @@ describe('an idempotent request', () => {
     controller.abort('canceled')
     expect(await advanceWith(100, acquiring)).toBe('canceled')
     expect(await getHolders()).toEqual([`${owned} undefined`])
+  })
+
+  test.each([
+    ['restore()', (locksmith: Locksmith) => locksmith.restore(CART)],
+    ['idempotent request', (locksmith: Locksmith) => locksmith.acquire('cart', STEP)],
+  ])('keeps its larger token if the renewal of an earlier %s arrives late', async (_, repeat) => {
+    const first = await open().acquire('cart', OWNED)
+    const [renew, late] = [store.renew.bind(store), [] as (() => void)[]]
+    let isDelaying = true
+    const view = withMethod('renew', async (...args) => {
+      if (isDelaying) await new Promise<void>((resolve) => late.push(resolve))
+      return renew(...args)
+    })
+    const repeating = repeat(open(view))
+    await clock.advance(100)
+    const { fencingToken } = await advanceWith(10_000, open().acquire(['cart', 'stock'], STEP))
+    expect(fencingToken).toBeGreaterThan(first.fencingToken)
+    isDelaying = false
+    for (const arrive of late) arrive()
+    await advanceWith(10_000, repeating)
+    expect((await open().restore(CART)).fencingToken).toBe(fencingToken)
+    await first.extend()
+  })
+
+  test('does not resolve before the store knows that it has overtaken earlier attempts', async () => {
+    const release = store.release.bind(store)
+    let isLost = true
+    const view = withMethod('release', (...args) => (isLost ? Promise.reject(new StoreFailure('unreachable', 'lost')) : release(...args)))
+    const locksmith = open(view)
+    const error = await advanceWith(20_000, getRejection(locksmith.acquire('cart', { ...STEP, waitMs: 100 })))
+    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'cart' })
+    const onLock = vi.fn()
+    const acquiring = locksmith.acquire('cart', STEP).then(onLock)
+    await clock.advance(20_000)
+    expect(onLock).not.toHaveBeenCalled()
+    isLost = false
+    await advanceWith(30_000, acquiring)
+    expect(await getHolders()).toEqual(['cart run-1'])
   })
 
   test('lists its names in sorted order, whichever of them its owner already has', async () => {

@@ -79,6 +79,9 @@ export const OWNERS: Record<string, Invariant> = {
           const mayBeRaised = run.requests.some(
             (other) => other.options.idempotent && other.calledAtMs < startMs && !covers(earlier.request, other),
           )
+          // A request that overlaps such an attempt may get the token from before.
+          if (token < earlier.token && request.calledAtMs <= earlier.startMs && !covers(request, earlier.request)) continue
+          if (token < earlier.token && history.scenario.store === 'quorum' && mayUndoRaise(run, earlier)) continue
           const isWrong = mayBeRaised ? token < earlier.token && request.calledAtMs > earlier.startMs : token !== earlier.token
           if (isWrong && !mayBeRevoked(history, later, startMs) && !mayLoseVotes(history, startMs))
             yield [startMs, `${request.label} has the token ${token}, while ${earlier.request.label} has ${earlier.token}`]
@@ -187,6 +190,12 @@ function hasRival(request: LockRequest): boolean {
       other.settledAtMs > request.calledAtMs &&
       (other.settledAtMs === NEVER || !covers(request, other)),
   )
+}
+
+/** On a quorum, a step that was called before an attempt has raised the token can write the earlier one back. */
+function mayUndoRaise({ requests }: Run, raised: Hold): boolean {
+  const isUnderWay = (other: LockRequest) => other.calledAtMs < raised.startMs && other.settledAtMs > raised.request.calledAtMs
+  return requests.some((other) => other !== raised.request && !covers(other, raised.request) && isUnderWay(other))
 }
 
 /** A bare majority may have granted the lock, and one of those servers may have lost its data since. */

@@ -150,7 +150,9 @@ export class LockStateMachine {
     let holder = this.findHolder(id)
     if (!holder) return { status: 'lost' }
     if (update) {
-      holder = this.updateHolder(holder, { fencingToken: update.fencingToken, claim: { ...holder.claim, info: update.info } })
+      // A late update must not lower the token.
+      const fencingToken = Math.max(holder.fencingToken, update.fencingToken)
+      holder = this.updateHolder(holder, { fencingToken, claim: { ...holder.claim, info: update.info } })
       this.recordToken(update.fencingToken)
     }
     if (binding !== undefined) holder = this.rebind(holder, binding, this.getLeaseEndMs(nowMs, ttlMs))

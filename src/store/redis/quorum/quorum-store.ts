@@ -67,6 +67,7 @@ type RenewStatus = RenewReply['status']
 
 export class QuorumStore implements LockStore {
   readonly capabilities = ALL_CAPABILITIES
+  readonly isQuorum = true
   readonly clock: Clock
   readonly claimWindowMs: number
   readonly checkEveryMs: number

@@ -88,6 +88,10 @@ export class DiscoveringStore implements LockStore {
     return this.nodes.length === 1
   }
 
+  get isQuorum(): boolean | undefined {
+    return this.current?.store.isQuorum
+  }
+
   get lastReplyAtMs(): number | undefined {
     return this.current?.store.lastReplyAtMs
   }
