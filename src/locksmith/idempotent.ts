@@ -220,17 +220,16 @@ export class IdempotentAttempt {
   }
 
   /** Releases the turns with the note. Without it, an earlier attempt could still acquire, so the round fails like one without a commit. */
-  private async leaveNote(lock: HeldLock): Promise<HeldLock> {
-    const { store } = this.manager.services
+  private async leaveNote(lock: HeldLock): Promise<HeldLock | typeof AGAIN> {
     const keepMs = Math.floor(NOTE_TTL_MS - this.elapsedMs)
-    if (this.isSuperseded || keepMs <= 0 || store.getResultTtlMs === undefined) return lock
+    if (this.isSuperseded || keepMs <= 0 || this.manager.services.store.getResultTtlMs === undefined) return lock
+    let isStored = false
     try {
       const outcomes = await this.confirm(Promise.all(this.turns.map((turn) => turn.releaseWithResult({ text: '', keepMs }))), false)
-      if (outcomes.every(({ released }) => released)) return lock
-      throw createStoreError(this.key, store.lastError)
-    } catch (error) {
-      dropHandle(lock)
-      throw error
+      isStored = outcomes.every(({ released }) => released)
+      return isStored ? lock : AGAIN
+    } finally {
+      if (!isStored) dropHandle(lock)
     }
   }
 

@@ -286,6 +286,17 @@ describe('an idempotent request', () => {
     expect(await getHolders()).toEqual(['cart run-1'])
   })
 
+  test('takes its turn again if it has lost it before the note was stored', async () => {
+    const release = store.release.bind(store)
+    let releaseCount = 0
+    const view = withMethod('release', async (name, ...args) => {
+      if (releaseCount++ === 0) await store.forceRelease(name)
+      return release(name, ...args)
+    })
+    const lock = await advanceWith(1_000, open(view).tryAcquire('cart', STEP))
+    expect([lock?.state, releaseCount, await getHolders()]).toEqual(['held', 2, ['cart run-1']])
+  })
+
   test('lists its names in sorted order, whichever of them its owner already has', async () => {
     await open().acquire('a', STEP)
     expect((await open().acquire(['b', 'a'], STEP)).names).toEqual(['a', 'b'])
