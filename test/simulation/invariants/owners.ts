@@ -26,6 +26,8 @@ import { findExcess, isRelying } from './safety.js'
 
 /** Attempts that are called within this time of each other count as simultaneous. */
 const SIMULTANEOUS_MS = 250
+/** How long a single attempt waits for earlier ones. */
+const MAX_SINGLE_WAIT_MS = 12_000
 
 const getHolds = ({ requests }: Run): Hold[] => requests.flatMap(({ holds }) => holds)
 const covers = (wider: LockRequest, { names }: LockRequest): boolean => names.every((name) => wider.names.includes(name))
@@ -38,6 +40,7 @@ export const OWNERS: Record<string, Invariant> = {
       const { method, options, holds, error, calledAtMs, settledAtMs, label } = request
       if (holds.length > 0 || settledAtMs === NEVER) continue
       // An attempt can also time out while it waits for its turn.
+      if (hasWaitedForSlowAttempts(history, request)) continue
       const isRefused = options.idempotent && error === undefined && isOrderly(history, calledAtMs, settledAtMs) && !hasRival(request)
       if (!isRefused && !(error?.code === 'LOCK_LOST' && (method === 'restore' || !hasRival(request)))) continue
       const hold = findLastingHolds(history, request, calledAtMs, settledAtMs)[0]
@@ -190,6 +193,14 @@ function hasRival(request: LockRequest): boolean {
       other.settledAtMs > request.calledAtMs &&
       (other.settledAtMs === NEVER || !covers(request, other)),
   )
+}
+
+/** Whether a single attempt has given up behind attempts of its owner that are far from the store. */
+function hasWaitedForSlowAttempts({ participants }: History, request: LockRequest): boolean {
+  const { options, error, calledAtMs, settledAtMs, run } = request
+  if (options.waitMs > 0 || error !== undefined || settledAtMs - calledAtMs < MIN_RATE * MAX_SINGLE_WAIT_MS) return false
+  const isEarlier = (other: LockRequest) => other.options.idempotent && other.calledAtMs < calledAtMs && other.settledAtMs > calledAtMs
+  return getRoundTripMs(participants) > SIMULTANEOUS_MS && (run as Run).requests.some(isEarlier)
 }
 
 /** On a quorum, a step that was called before an attempt has raised the token can write the earlier one back. */
