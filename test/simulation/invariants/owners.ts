@@ -44,7 +44,7 @@ export const OWNERS: Record<string, Invariant> = {
       const isRefused = options.idempotent && error === undefined && isOrderly(history, calledAtMs, settledAtMs) && !hasRival(request)
       if (!isRefused && !(error?.code === 'LOCK_LOST' && (method === 'restore' || !hasRival(request)))) continue
       const hold = findLastingHolds(history, request, calledAtMs, settledAtMs)[0]
-      if (hold !== undefined && !mayLoseVotes(history, settledAtMs))
+      if (hold !== undefined && !mayLoseVotes(history, settledAtMs) && !mayMissHolder(history, request))
         yield [settledAtMs, `${label} does not find the lock of ${hold.request.label}`]
     }
   },
@@ -85,6 +85,7 @@ export const OWNERS: Record<string, Invariant> = {
           // A request that overlaps such an attempt may get the token from before.
           if (token < earlier.token && request.calledAtMs <= earlier.startMs && !covers(request, earlier.request)) continue
           if (token < earlier.token && history.scenario.store === 'quorum' && mayUndoRaise(run, earlier)) continue
+          if (mayMissHolder(history, earlier.request)) continue
           const isWrong = mayBeRaised ? token < earlier.token && request.calledAtMs > earlier.startMs : token !== earlier.token
           if (isWrong && !mayBeRevoked(history, later, startMs) && !mayLoseVotes(history, startMs))
             yield [startMs, `${request.label} has the token ${token}, while ${earlier.request.label} has ${earlier.token}`]
@@ -135,8 +136,10 @@ export const OWNERS: Record<string, Invariant> = {
       const holds = getHolds(run)
       for (const hold of holds) {
         const endMs = getRelianceEndMs(hold)
+        // A renewal before the start adds the duration of the previous one to the lease.
+        const getLeaseEndMs = (request: LockRequest) => getWaitEndMs(request) + run.ttlMs + 10 * getRoundTripMs([request.caller])
         const renewalsMs = [
-          ...run.requests.flatMap((request) => (request.calledAtMs < endMs ? getWaitEndMs(request) + run.ttlMs : [])),
+          ...run.requests.flatMap((request) => (request.calledAtMs < endMs ? getLeaseEndMs(request) : [])),
           ...holds.flatMap(({ startMs, extendedUntilMs }) => (startMs < endMs ? (extendedUntilMs ?? []) : [])),
         ]
         // PostgreSQL counts a lease from the latest possible time, which includes the drift since the last reading of the server's clock.
@@ -152,7 +155,10 @@ export const OWNERS: Record<string, Invariant> = {
     for (const run of history.runs) {
       for (const { name, atMs, kind } of run.remains) {
         const attempts = run.requests.filter(({ options }) => options.idempotent)
-        const isCalm = isOrderly(history, run.startMs, atMs) && attempts.every(({ caller }) => caller.process.killedAtMs > atMs)
+        // A locksmith that is closing may not have left the queue yet.
+        const isCutOff = ({ caller, error, settledAtMs }: LockRequest) =>
+          caller.process.killedAtMs <= atMs || (error?.code === 'LOCK_CLOSED' && settledAtMs + 10 * getRoundTripMs([caller]) > atMs)
+        const isCalm = isOrderly(history, run.startMs, atMs) && !attempts.some(isCutOff)
         const isLate = attempts.some((attempt) => attempt.names.includes(name) && mayAcquireLate(history, run, attempt))
         const isExcused = (kind !== 'provisional' && isLate) || (kind !== 'committed' && !isCalm)
         // A snapshot can bring a lock back, and so can a clock that is set back after the lease has expired. A release does not wait for
@@ -193,6 +199,12 @@ function hasRival(request: LockRequest): boolean {
       other.settledAtMs > request.calledAtMs &&
       (other.settledAtMs === NEVER || !covers(request, other)),
   )
+}
+
+/** A database reads its clock before the lock. If the clock is set back in between, a holder seems to have expired. */
+function mayMissHolder({ scenario, clockChanges }: History, { calledAtMs, settledAtMs }: LockRequest): boolean {
+  const isDatabase = scenario.store !== 'redis' && scenario.store !== 'quorum'
+  return isDatabase && clockChanges.some(({ atMs, byMs }) => byMs < 0 && atMs > calledAtMs && atMs < settledAtMs)
 }
 
 /** Whether a single attempt has given up behind attempts of its owner that are far from the store. */

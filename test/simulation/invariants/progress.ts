@@ -28,11 +28,13 @@ export const PROGRESS: Record<string, Invariant> = {
   },
 
   *'every promise settles'({ calls, scenario }) {
-    for (const { settledAtMs, caller, label, method, calledAtMs } of calls) {
+    for (const { settledAtMs, caller, label, method, calledAtMs, names, run } of calls as (Call & Partial<LockRequest>)[]) {
       if (settledAtMs < NEVER || !caller.process.isAlive) continue
       // A process that is too slow for its lease loses one concurrency slot after another, and reports that. Only `waitMs` ends its call.
       const keepsLosingSlots = caller.slotLossesMs.filter((atMs) => atMs > Math.max(calledAtMs, scenario.durationMs)).length > 1
       if (method === 'limiter.using' && keepsLosingSlots && !suitsNetwork(Math.min(...scenario.leasesMs), [caller])) continue
+      // Likewise, an idempotent request starts over as long as it loses its first names before it has the last one.
+      if (run?.isIdempotent && names.length > 1 && !suitsNetwork(run.ttlMs, [caller])) continue
       yield [NEVER, `${label} is pending`]
     }
   },
