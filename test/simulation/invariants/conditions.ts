@@ -123,7 +123,12 @@ export function mayTakeEffect(call: Call, fromMs: number, untilMs: number): bool
 export function mayBeRevoked(history: History, hold: Grant, untilMs: number): boolean {
   const { requests = [], releases = [] } = hold.request.run ?? {}
   // Without `idempotent`, restore() also finds what a pending request has got, and that request releases it if it fails.
-  const failures = requests.filter((other) => other.method !== 'restore' && !other.options.idempotent && other.holds.length === 0)
+  // After a fault, it may also start over.
+  const mayStartOver = (other: LockRequest) =>
+    getWaitEndMs(other) > untilMs && !isUndisturbed(history, [other.caller], other.calledAtMs, untilMs)
+  const failures = requests.filter(
+    (other) => other.method !== 'restore' && !other.options.idempotent && (other.holds.length === 0 || mayStartOver(other)),
+  )
   const endsHold = (call: Call) => call !== hold.request && sharesName(call, hold.request) && call.calledAtMs <= untilMs
   return [...releases.filter((release) => release.hold !== hold), ...failures].some(endsHold) || mayBeTakenAway(history, hold, untilMs)
 }

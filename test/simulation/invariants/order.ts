@@ -1,6 +1,6 @@
 /** The promises that a free lock is granted, and to the right request. */
 
-import { type History, type Hold, type LockRequest, NEVER } from '../history.js'
+import { type Call, type History, type Hold, type LockRequest, NEVER } from '../history.js'
 import { getOverlapMs, type Period } from '../world/world.js'
 import {
   dependsOnWrongClock,
@@ -219,6 +219,15 @@ function getCrashDelayMs(history: History, waiter: LockRequest, fromMs: number, 
   return delaysMs.reduce((sumMs, delayMs) => sumMs + delayMs, 0)
 }
 
+/** On a quorum, a grant that is force-released before its holder starts can leave a queue entry behind. */
+function mayBeRevokedBeforeStart({ scenario, calls }: History, request: LockRequest, untilMs: number): boolean {
+  const endMs = Math.min(getWaitEndMs(request), untilMs)
+  const revokes = (call: Call) => call.method.startsWith('forceRelease') && sharesName(call, request)
+  return (
+    scenario.store === 'quorum' && calls.some((call) => revokes(call) && call.calledAtMs > request.calledAtMs && call.calledAtMs < endMs)
+  )
+}
+
 /** A request leaves a queue entry or a lease behind if its process is killed, or its release or cancellation is lost. */
 function getOwnDelayMs(history: History, request: LockRequest, fromMs: number, untilMs: number): number {
   const { caller, calledAtMs, holds, options, names } = request
@@ -232,7 +241,7 @@ function getOwnDelayMs(history: History, request: LockRequest, fromMs: number, u
   const mayReturn = history.partialLossesMs.some((atMs) => atMs > calledAtMs && atMs < untilMs)
   if (mayReturn && !history.scenario.redis.impairsMinority) return remainsMs
   if (!isUndisturbed(history, [caller], calledAtMs, endMs + stepMs) && !cleansUp(history, request, untilMs)) return remainsMs
-  if (killedAtMs > Math.min(untilMs, endMs + stepMs)) return 0
+  if (killedAtMs > Math.min(untilMs, endMs + stepMs)) return mayBeRevokedBeforeStart(history, request, untilMs) ? CLAIM_WINDOW_MS : 0
   if (options.idempotent) return leaseMs + TURN_LEASE_MS + stepMs
   const covers = ({ request: other, startMs, endMs, downgradedAtMs }: Hold) =>
     other.caller !== caller &&

@@ -28,6 +28,8 @@ const STEP_MS = 1_000
 export const SILENCE_LIMIT_MS = 2_000
 /** An idempotent attempt does not watch for silence while it waits for its turn or for the release of it, each time for at most this long. */
 const TURN_WAIT_MS = 1_000
+/** Nor does it while it starts over: it releases its provisional locks, and pauses. */
+const NEXT_ROUND_MS = 1_500
 const CLOSE_SILENCE_LIMIT_MS = 1_500
 const IN_USE_MS = 9_000
 /** A holder that does not poll subscribes to notifications this long after its process's first lock. */
@@ -67,14 +69,15 @@ export const TIME_LIMITS: Record<string, Invariant> = {
     }
   },
 
-  *'single attempt'({ requests }) {
-    for (const request of requests.filter(({ options, method }) => options.waitMs === 0 && method !== 'restore')) {
+  *'single attempt'(history) {
+    for (const request of history.requests.filter(({ options, method }) => options.waitMs === 0 && method !== 'restore')) {
       const { caller, calledAtMs, label } = request
       const endMs = getWaitEndMs(request)
       const wasInUse = request.lastReplyAtMs > calledAtMs - IN_USE_MS
       const decidedAtMs =
         calledAtMs + getRunningMs(caller, calledAtMs, endMs) - getRollbackMs(request) - HOLDER_LOOKUP_MS - getGraceMs(request, endMs)
-      const limitMs = SILENCE_LIMIT_MS + (request.options.idempotent ? TURN_WAIT_MS : 0)
+      const turnMs = TURN_WAIT_MS + (hasLostData(history, calledAtMs, endMs) ? NEXT_ROUND_MS : 0)
+      const limitMs = SILENCE_LIMIT_MS + (request.options.idempotent ? turnMs : 0)
       if (wasInUse && outlastsSilence(request, calledAtMs, decidedAtMs, limitMs))
         yield [endMs, `${label} waits ${formatMs(endMs - calledAtMs)} for a silent server`]
     }
@@ -153,6 +156,7 @@ function getWaitLimitMs(history: History, request: LockRequest): number {
   const isBlocking = (hold: Hold) =>
     sharesName(hold.request, request) &&
     hold.request.share === 'exclusive' &&
+    !(options.idempotent && hold.request.run === request.run) &&
     hold.startMs < calledAtMs &&
     Math.min(getRelianceEndMs(hold), hold.downgradedAtMs) > endMs &&
     !mayBeRevoked(history, hold, endMs)
