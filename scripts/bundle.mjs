@@ -81,7 +81,7 @@ export async function bundle(root, dist) {
     // Overrides `sideEffects: false` of package.json, which is meant for users' bundlers.
     treeshake: { moduleSideEffects: (_id, isExternal) => !isExternal },
     transform: { target: 'es2022' },
-    plugins: [lazyModules(src), builtinsWithoutRequire, plainExports],
+    plugins: [lazyModules(src), builtinsWithoutRequire, plainExports, runtimeOnlyIfUsed],
     onLog: (level, log, report) => report(level === 'warn' ? 'error' : level, log),
     output: {
       dir: dist,
@@ -153,6 +153,16 @@ const plainExports = {
       /^Object\.defineProperty\(exports, ['"]([\w$]+)['"], \{\s*enumerable: true,\s*get: function ?\(\) \{\s*return ([\w$]+);\s*\}\s*\}\);/gm,
       'exports.$1 = $2;',
     ),
+}
+
+/**
+ * Removes the import of rolldown's helpers from the chunks that use none. An application's bundler cannot tell that it has no effect.
+ *
+ * @type {import('rolldown').Plugin}
+ */
+const runtimeOnlyIfUsed = {
+  name: 'runtime-only-if-used',
+  renderChunk: (code) => (code.includes('require_rolldown_runtime.') ? code : code.replace(/^const require_rolldown_runtime = .*\n/m, '')),
 }
 
 const REPLACEABLE_FS = '\0replaceable-fs'

@@ -71,7 +71,7 @@ export async function restoreGrants(source: RestoredPart[] | OwnedLock, context:
     const isSameGrant =
       storedToken === fencingToken || (owner !== undefined && (await request(name, context, () => isRaisedByOwner(store, name, id))))
     if (reply.status === 'lost' || !isSameGrant)
-      throw createLostError(name, `it has expired or was released${owner === undefined ? '. Acquire it again' : ''}`)
+      throw createRestoreError(name, `it has expired or was released${owner === undefined ? '. Acquire it again' : ''}`)
     const lockMode = part.shared === undefined ? EXCLUSIVE : { mode: 'counted' as const, ...part.shared }
     const granted = { id, ...lockMode, ttlMs, priority: 0, minReplicas, keepForMs }
     const terms = { name, claimId: id, info, ttlMs, autoExtend, maxHoldMs, minHoldMs, minReplicas, owner }
@@ -106,7 +106,7 @@ async function findOwnedLock({ name, owner }: OwnedLock, context: RestoreContext
   if (held.some(isOwn)) throw createUnknownError(`an idempotent request of ${subject} is still acquiring it. Retry in a few seconds`)
   if (uncertain.some(isOwn))
     throw createUnknownError(`too few servers responded to tell whether ${subject} holds it. Retry when they are back`)
-  throw createLostError(name, `${subject} does not hold it`)
+  throw createRestoreError(name, `${subject} does not hold it`)
 }
 
 /** A larger token can also belong to another grant, which a late request has obtained with the same ID. */
@@ -124,6 +124,6 @@ function request<T>(name: string, { isClosed }: RestoreContext, send: () => Prom
   })
 }
 
-function createLostError(name: string, reason: string): LockLostError {
+function createRestoreError(name: string, reason: string): LockLostError {
   return new LockLostError(`${getPrefix(name)}: ${reason}`, { key: name })
 }
