@@ -297,6 +297,17 @@ describe('an idempotent request', () => {
     expect([lock?.state, releaseCount, await getHolders()]).toEqual(['held', 2, ['cart run-1']])
   })
 
+  test('leaves no note if it was called an hour ago', async () => {
+    const blocker = await open().acquire('cart', { owner: 'run-0', ttlMs: 2 * HOUR_MS })
+    const acquiring = open().acquire('cart', STEP)
+    await clock.advance(HOUR_MS)
+    const release = vi.spyOn(store, 'release')
+    await blocker.release()
+    await acquiring
+    const turns = release.mock.calls.filter(([name]) => name !== 'cart')
+    expect(turns.map(([, , options]) => options?.outcome)).toEqual([undefined])
+  })
+
   test('lists its names in sorted order, whichever of them its owner already has', async () => {
     await open().acquire('a', STEP)
     expect((await open().acquire(['b', 'a'], STEP)).names).toEqual(['a', 'b'])
