@@ -1,6 +1,6 @@
 /** Loads the built package with the clocks, timers and random numbers of the simulated process whose turn it is. */
 
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
 import { compileFunction } from 'node:vm'
 import type { Clock } from '../../../src/util/time/clock.js'
@@ -89,8 +89,29 @@ const GLOBALS = {
   },
 }
 
-/** @param transform changes the code of each file, to plant a fault */
+/** Returns the code of these files and of all that they require, also on demand, by path. */
+function readSources(entryPaths: readonly string[], transform: (code: string) => string): Map<string, string> {
+  const sources = new Map<string, string>()
+  const paths = new Set(entryPaths)
+  for (const path of paths) {
+    const code = transform(readFileSync(path, 'utf8'))
+    sources.set(path, code)
+    for (const [id] of code.matchAll(/(?<=\brequire\(")\.[^"]+/g)) paths.add(resolve(dirname(path), id))
+  }
+  return sources
+}
+
+/**
+ * @param dist a build, next to its `package.json`. The version decides which features are simulated, so moving a file disables none
+ * @param transform changes the code of each file before this function returns, to plant a fault
+ */
 export function loadPackage(dist: string, transform = (code: string) => code): Package {
+  const { version }: { version: string } = JSON.parse(readFileSync(resolve(dist, '../package.json'), 'utf8'))
+  const isAtLeast = (minVersion: string): boolean => version.localeCompare(minVersion, 'en', { numeric: true }) >= 0
+  const files = ['index.js', 'fence/index.js', 'store/index.js', 'store/postgres/open.js', 'store/engine/records/record-engine.js']
+  if (isAtLeast('3.3.0')) files.push('rate-limit/index.js')
+  const entryPaths = files.map((file) => resolve(dist, file))
+  const sources = readSources(entryPaths, transform)
   const modules = new Map<string, { exports: any }>()
   const load = (path: string): any => {
     if (!modules.has(path)) {
@@ -98,21 +119,15 @@ export function loadPackage(dist: string, transform = (code: string) => code): P
       modules.set(path, module)
       const require = (id: string) => load(resolve(dirname(path), id))
       const scope = { ...GLOBALS, module, exports: module.exports, require, __dirname: dirname(path), __filename: path }
-      const code = PATCHES.reduce((text, [pattern, patch]) => text.replace(pattern, patch), transform(readFileSync(path, 'utf8')))
+      const code = PATCHES.reduce((text, [pattern, patch]) => text.replace(pattern, patch), sources.get(path) as string)
       compileFunction(code, Object.keys(scope), { filename: path })(...Object.values(scope))
     }
     return modules.get(path)?.exports
   }
   World.current = new SimulatedProcess(new World(new Dice(0), false), 0, 1)
-  const files = ['index.js', 'fence/index.js', 'store/index.js', 'store/postgres/open.js', 'store/engine/records/record-engine.js']
-  if (existsSync(resolve(dist, 'rate-limit'))) files.push('rate-limit/index.js')
-  const loaded = Object.assign({}, ...files.map((file) => load(resolve(dist, file))))
-  const hasIdempotent = existsSync(resolve(dist, 'locksmith/idempotent.js'))
-  // These are loaded on demand, but a fault must be planted now.
-  if (hasIdempotent) load(resolve(dist, 'locksmith/idempotent.js'))
-  for (const file of ['store/redis/open.js', 'store/redis/quorum/quorum-store.js']) load(resolve(dist, file))
+  const loaded = Object.assign({}, ...entryPaths.map(load))
   separateByProcess(loaded.openRecordStore({}, '').clock)
-  return { ...loaded, hasIdempotent }
+  return { ...loaded, hasIdempotent: isAtLeast('3.4.0') }
 }
 
 /**
