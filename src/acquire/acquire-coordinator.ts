@@ -36,6 +36,8 @@ export class AcquireCoordinator {
   /** Ids of grants that the store may have revoked (`forceRelease`, `steal`). They are not handed off. */
   private readonly maybeRevoked = new BoundedMap<string, true>(MAX_REVOKED_IDS)
   private readonly slotsById = new CompactingMap<string, QueueSlot>()
+  /** The slots whose outstanding request may have a reply that is older than a notification of a lease end. */
+  private readonly overtakenSlots = new WeakSet<QueueSlot>()
   private readonly queues: WaitQueueMap
   private readonly canceller: ClaimCanceller
   private readonly throttle: HandoffThrottle
@@ -52,7 +54,7 @@ export class AcquireCoordinator {
     const { store, clock } = context
     this.throttle = new HandoffThrottle(clock)
     this.canceller = new ClaimCanceller(context)
-    this.queues = new WaitQueueMap(clock, options.handoffLimits.maxCount > 0, (slot) => this.requester.send(slot))
+    this.queues = new WaitQueueMap(clock, options.handoffLimits.maxCount > 0, (slot) => this.poll(slot))
     this.timeouts = new WaitTimeouts(store, clock, (pending, error) =>
       this.abort(pending, () => (error === undefined ? pending.resolve(null) : pending.reject(error))),
     )
@@ -155,7 +157,10 @@ export class AcquireCoordinator {
   }
 
   onLeaseEnd(id: string, atMs: number): void {
-    this.slotsById.get(id)?.pending.queue?.pollTimer.pollAtLeaseExpiry(atMs)
+    const slot = this.slotsById.get(id)
+    if (slot === undefined) return
+    if (!slot.isIdle) this.overtakenSlots.add(slot)
+    this.queues.getForClaim(slot.pending)?.pollTimer.pollAtNotifiedExpiry(atMs)
   }
 
   /** Resends all requests, because notifications may have been missed while the connection was down. */
@@ -185,6 +190,12 @@ export class AcquireCoordinator {
     this.outageReporter.close()
     this.queues.close()
     await this.canceller.drain()
+  }
+
+  /** An outstanding request serves as the poll, unless its reply may be outdated. */
+  private poll(slot: QueueSlot): void {
+    if (this.overtakenSlots.delete(slot)) this.requester.resend(slot)
+    else this.requester.send(slot)
   }
 
   private tryAcquire(pending: PendingClaim): void {

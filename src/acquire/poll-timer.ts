@@ -53,6 +53,8 @@ export class PollTimer implements HeapEntry {
   heapIndex = -1
   private pollAtMs = Number.POSITIVE_INFINITY
   private leaseExpiresAtMs = Number.POSITIVE_INFINITY
+  /** The earliest expiry that a notification has reported since the last poll. */
+  private notifiedExpiryMs = Number.POSITIVE_INFINITY
   /** A fraction that selects the name's group. Undefined until the first poll, so that grouping adds no polls to short waits. */
   private groupSelector: number | undefined
 
@@ -64,8 +66,14 @@ export class PollTimer implements HeapEntry {
 
   /** Polls when the earliest lease of the current holders expires. One request is then enough to advance the store's queue. */
   pollAtLeaseExpiry(atMs: number): void {
-    this.leaseExpiresAtMs = atMs + 1 + Math.random() * LEASE_EXPIRY_JITTER_MS
+    this.leaseExpiresAtMs = Math.min(atMs, this.notifiedExpiryMs) + 1 + Math.random() * LEASE_EXPIRY_JITTER_MS
     this.arm()
+  }
+
+  /** Polls at an expiry from a notification. That may overtake or trail a reply or another notification, so the earliest time applies. */
+  pollAtNotifiedExpiry(atMs: number): void {
+    this.notifiedExpiryMs = Math.min(this.notifiedExpiryMs, atMs)
+    if (atMs < this.leaseExpiresAtMs) this.pollAtLeaseExpiry(atMs)
   }
 
   /** Polls for one slot soon, unless a poll at the next expiry is already scheduled. */
@@ -105,6 +113,7 @@ export class PollTimer implements HeapEntry {
     this.scheduler.remove(this)
     const isFullPoll = nowMs >= this.pollAtMs
     this.leaseExpiresAtMs = Number.POSITIVE_INFINITY
+    this.notifiedExpiryMs = Number.POSITIVE_INFINITY
     this.groupSelector ??= Math.random()
     if (isFullPoll) this.pollAtMs = Number.POSITIVE_INFINITY
     else this.arm()

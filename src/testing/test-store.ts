@@ -80,6 +80,7 @@ export class TestStore extends MemoryStore {
       granted: (id, grant) => this.isConnected && session.granted(id, grant),
       changed: (id) => this.isConnected && session.changed(id),
       othersWait: (id) => this.isConnected && session.othersWait(id),
+      leaseEnds: (id, atMs) => this.isConnected && session.leaseEnds?.(id, atMs),
       restored: () => session.restored(),
       disconnected: (error, elsewhere) => session.disconnected(error, elsewhere),
       warning: (code, message) => session.warning(code, message),

@@ -7,6 +7,7 @@ import { getSessionId } from '../../util/claim-id.js'
 import { type Clock, MemoryClock } from '../../util/time/clock.js'
 import { wallMs } from '../../util/time/native-timers.js'
 import { addDeprecatedReplyFields, builtinStores, defineDeprecatedNames, normalizeRequest } from '../deprecated-names.js'
+import { getUnexpectedLeaseEnd } from '../engine/rules/lease-end.js'
 import { createSharedState } from '../engine/rules/lock-state.js'
 import { LockStateMachine, type RulesContext } from '../engine/rules/lock-state-machine.js'
 import {
@@ -120,7 +121,8 @@ export class MemoryStore implements LockStore {
   async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const nowMs = this.begin()
     rejectMinReplicas(request.minReplicas)
-    const reply = addDeprecatedReplyFields(this.getOrCreateLock(request.name).acquire(normalizeRequest(request), nowMs))
+    const lock = this.getOrCreateLock(request.name)
+    const reply = addDeprecatedReplyFields(this.watchLeaseEnd(lock, nowMs, () => lock.acquire(normalizeRequest(request), nowMs)))
     const yielding = this.tickBudget.yieldIfExhausted(this.clock)
     if (yielding !== undefined) await yielding
     return reply
@@ -135,23 +137,26 @@ export class MemoryStore implements LockStore {
   async release(name: string, id: string, options: ReleaseOptions = {}): Promise<ReleaseReply> {
     const nowMs = this.begin()
     const lock = options.withdraw ? this.getOrCreateLock(name) : this.locks.get(name)
-    return lock?.release(id, options, nowMs) ?? { status: 'absent' }
+    return lock ? this.watchLeaseEnd(lock, nowMs, () => lock.release(id, options, nowMs)) : { status: 'absent' }
   }
 
   async forceRelease(name: string, id?: string): Promise<number> {
     const nowMs = this.begin()
-    return this.locks.get(name)?.forceRelease(nowMs, id) ?? 0
+    const lock = this.locks.get(name)
+    return lock ? this.watchLeaseEnd(lock, nowMs, () => lock.forceRelease(nowMs, id)) : 0
   }
 
   async downgrade(name: string, id: string, fencingToken: number): Promise<DowngradeReply> {
     const nowMs = this.begin()
-    return this.locks.get(name)?.downgrade(id, fencingToken, nowMs) ?? { status: 'lost' }
+    const lock = this.locks.get(name)
+    return lock ? this.watchLeaseEnd(lock, nowMs, () => lock.downgrade(id, fencingToken, nowMs)) : { status: 'lost' }
   }
 
   async replacePermits(request: ReplaceRequest): Promise<ReplaceReply> {
     const nowMs = this.begin()
     rejectMinReplicas(request.minReplicas)
-    return this.getOrCreateLock(request.name).replacePermits(request, nowMs)
+    const lock = this.getOrCreateLock(request.name)
+    return this.watchLeaseEnd(lock, nowMs, () => lock.replacePermits(request, nowMs))
   }
 
   async forget(name: string, text?: string): Promise<boolean> {
@@ -195,6 +200,15 @@ export class MemoryStore implements LockStore {
       for (const [name, lock] of this.locks) if (lock.isEvictable(nowMs)) this.locks.delete(name)
     }
     return nowMs
+  }
+
+  /** Runs an operation that may advance the queue or shorten a lease, and tells the first waiter if it must poll sooner. */
+  private watchLeaseEnd<Result>(lock: LockStateMachine, nowMs: number, operate: () => Result): Result {
+    const before = lock.leaseEnd
+    const result = operate()
+    const end = getUnexpectedLeaseEnd(before, lock.leaseEnd, nowMs + this.checkEveryMs)
+    if (end !== undefined) this.notify(end.id, (listener) => listener.leaseEnds?.(end.id, end.atMs))
+    return result
   }
 
   private getOrCreateLock(name: string): LockStateMachine {

@@ -111,3 +111,48 @@ describe('after a claim was canceled', () => {
     expectIdle()
   })
 })
+
+describe('a notification of a lease end', () => {
+  /** Advances the clock to just after the lease end, at which the only request must be sent. */
+  async function expectPollAfter(delayMs: number): Promise<void> {
+    await clock.advance(delayMs)
+    expect(store.pending).toEqual([])
+    await clock.advance(25)
+    await store.take('acquire').reply(waitingReply())
+    await clock.advance(1_000)
+    expect(store.pending).toEqual([])
+  }
+
+  test('is not replaced by the reply that it has overtaken', async () => {
+    startClaim()
+    const request = store.take('acquire')
+    coordinator.onLeaseEnd(request.args[0].id, clock.now() + 300)
+    await request.reply(waitingReply())
+    await expectPollAfter(300)
+  })
+
+  test('causes a poll after that reply if the lease has ended by then', async () => {
+    const entry = startClaim()
+    const request = store.take('acquire')
+    coordinator.onLeaseEnd(request.args[0].id, clock.now() + 10)
+    await clock.advance(100)
+    await request.reply(waitingReply())
+    await store.take('acquire').reply(grantedReply())
+    expect(entry.outcome).toBe('resolved')
+  })
+
+  test('is not replaced by an older notification', async () => {
+    const { id } = await enqueue()
+    coordinator.onLeaseEnd(id, clock.now() + 300)
+    coordinator.onLeaseEnd(id, clock.now() + 5_000)
+    await expectPollAfter(300)
+  })
+
+  test('does not replace the time of a newer reply', async () => {
+    startClaim()
+    const request = store.take('acquire')
+    await request.reply({ ...waitingReply(), nextEndMs: clock.now() + 300 })
+    coordinator.onLeaseEnd(request.args[0].id, clock.now() + 5_000)
+    await expectPollAfter(300)
+  })
+})

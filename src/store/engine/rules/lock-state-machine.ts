@@ -29,6 +29,7 @@ import {
   type StoreSnapshot,
   VERIFY_TTL_MS,
 } from '../../store.js'
+import { getLeaseEnd, type LeaseEnd } from './lease-end.js'
 import {
   type ClaimParams,
   type Connections,
@@ -93,6 +94,10 @@ export class LockStateMachine {
     private readonly state: SharedState,
     private readonly context: RulesContext,
   ) {}
+
+  get leaseEnd(): LeaseEnd | undefined {
+    return getLeaseEnd(this.state)
+  }
 
   acquire(request: ClaimRequest, nowMs: number): ClaimReply {
     const { id } = request
