@@ -23,6 +23,9 @@ export interface OnceOptions<T = unknown> extends AcquireOptions {
 /** The fraction of the interval by which a run may start early: clocks differ, timers fire early, and daylight saving shortens a day. */
 const EARLY_START_TOLERANCE = 0.1
 
+/** A store may add the uncertainty of its clock to the time for which it caches a result. */
+const STORE_CLOCK_TOLERANCE_MS = 2_000
+
 /** When `once()` was called, and when its callback ran. */
 interface RunTimes {
   readonly calledAtMs: number
@@ -33,8 +36,8 @@ interface RunTimes {
 export interface ResolvedOnceOptions {
   /** Returns how long to cache the result. May call the user's function. */
   getKeepMs(times: RunTimes, result: unknown): unknown
-  /** With `everyMs`, a successful run is never repeated, even if its result cannot be shared. */
-  readonly isScheduled?: boolean
+  /** The interval of a scheduled job, whose successful run is never repeated, even if its result cannot be shared. */
+  readonly everyMs?: number
   readonly acquireOptions: ResolvedAcquireOptions
 }
 
@@ -50,7 +53,7 @@ export function resolveOnceOptions(options: OnceOptions<never> | undefined, base
     const fixedKeepMs = checkDuration('keepMs', keepMs === undefined ? 0 : keepMs, 0, Math.floor)
     if (everyMs === undefined) return { getKeepMs: () => fixedKeepMs, acquireOptions }
     const intervalMs = checkDuration('everyMs', everyMs, 1, Math.ceil)
-    return { getKeepMs: (times: RunTimes) => getIntervalKeepMs(intervalMs, times), isScheduled: true, acquireOptions }
+    return { getKeepMs: (times: RunTimes) => getIntervalKeepMs(intervalMs, times), everyMs: intervalMs, acquireOptions }
   })
 }
 
@@ -61,4 +64,9 @@ export function resolveOnceOptions(options: OnceOptions<never> | undefined, base
 export function getIntervalKeepMs(everyMs: number, { calledAtMs, startedAtMs, finishedAtMs }: RunTimes): number {
   const missedTicks = Math.floor((startedAtMs - calledAtMs) / everyMs + EARLY_START_TOLERANCE)
   return Math.max(0, Math.ceil((missedTicks + 1 - EARLY_START_TOLERANCE) * everyMs - (finishedAtMs - calledAtMs)))
+}
+
+/** Whether a result that is cached for another `ttlMs` had a longer interval. {@link getIntervalKeepMs} never exceeds `everyMs`. */
+export function outlastsInterval(ttlMs: number, everyMs: number): boolean {
+  return ttlMs > everyMs + STORE_CLOCK_TOLERANCE_MS
 }

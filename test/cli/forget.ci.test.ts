@@ -28,4 +28,13 @@ describe.each([
     expect(await call('forget', 'report')).toMatchObject({ code: 0, out: 'report has no cached result\n' })
     expect(await runJob()).toMatchObject({ code: 0, out: 'ran\n', err: '' })
   })
+
+  test('reports a skipped job without a terminal only if its interval was shortened', async () => {
+    await createLocksmith().once('sync', { everyMs: 86_400_000 }, () => {})
+    const runEvery = (interval: string) => call('run', '--every', interval, 'sync', '--', 'echo', 'ran')
+    expect(await Promise.all(['24h', '1h'].map(runEvery))).toMatchObject([
+      { code: 0, out: '', err: '' },
+      { code: 0, out: '', err: expect.stringMatching(/longer interval than 1h.*halocksmith forget sync\n$/) },
+    ])
+  })
 })

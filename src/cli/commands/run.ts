@@ -5,7 +5,7 @@ import { onLockEvent } from '../../events.js'
 import type { HeldLock } from '../../locks/held-lock.js'
 import { getResultTtlMs, type Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
-import { getIntervalKeepMs } from '../../options/once.js'
+import { getIntervalKeepMs, outlastsInterval } from '../../options/once.js'
 import { systemClock } from '../../util/time/clock.js'
 import { formatDuration } from '../args/duration.js'
 import type { ParsedArgs } from '../args/options.js'
@@ -108,18 +108,23 @@ async function runOnce(locksmith: Locksmith, context: RunContext): Promise<CliRe
       if ((error as { code?: string }).code !== 'LOCK_ONCE_FAILED') throw error
     }
   }
-  // Cron mails all output of a job.
-  if (ownResult === undefined && (context.isVerbose || isTerminal(2))) printMessage(await explainSkip(locksmith, context, waitMs > 0))
+  if (ownResult === undefined) await reportSkip(locksmith, context, waitMs > 0)
   return ownResult ?? { code: EXIT.success }
 }
 
-async function explainSkip(locksmith: Locksmith, { name, everyMs, keepMs }: RunContext, hasWaited: boolean): Promise<string> {
-  const reason = hasWaited ? 'another process has run it' : 'another process is running it'
-  const cachedMs = everyMs ?? keepMs
-  const recently = cachedMs > 0 ? `, or it succeeded within the last ${formatDuration(cachedMs)}` : ''
+/** Cron mails all output of a job, so it is told only about a skip that the schedule does not explain. */
+async function reportSkip(locksmith: Locksmith, { name, everyMs, keepMs, isVerbose }: RunContext, hasWaited: boolean): Promise<void> {
+  const isQuiet = !isVerbose && !isTerminal(2)
+  if (isQuiet && everyMs === undefined) return
   // The job was skipped correctly, so a failure of this request is no error.
   const skippedForMs = await getResultTtlMs(locksmith, name).catch(() => 0)
-  return `skipped ${JSON.stringify(name)}: ${reason}${recently}${skippedForMs > 0 ? `. ${describeSkippedJob(name, skippedForMs)}` : ''}`
+  const print = (reason: string) =>
+    printMessage(`skipped ${JSON.stringify(name)}: ${reason}${skippedForMs > 0 ? `. ${describeSkippedJob(name, skippedForMs)}` : ''}`)
+  const cachedMs = everyMs ?? keepMs
+  const recently = cachedMs > 0 ? `, or it succeeded within the last ${formatDuration(cachedMs)}` : ''
+  if (everyMs !== undefined && outlastsInterval(skippedForMs, everyMs))
+    print(`its last run had a longer interval than ${formatDuration(everyMs)}`)
+  else if (!isQuiet) print(`another process ${hasWaited ? 'has run it' : 'is running it'}${recently}`)
 }
 
 async function runAsLeader(locksmith: Locksmith, context: RunContext): Promise<CliResult> {
