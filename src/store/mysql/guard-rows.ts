@@ -66,7 +66,7 @@ export class GuardRows implements GuardBackend {
     const { hasNowait, isMultiPrimary, version } = await this.connection.getFeatures()
     if (!hasNowait) throw new StoreFailure('refused', `${this.connection.label}: ${GUARD_REQUIREMENT}, and the server is ${version}`)
     const { definition } = this.rows
-    if (definition?.hasTransactions === false)
+    if (definition?.lacksTransactions)
       throw this.rows.createFailure(
         `has the engine ${definition.engine}, but guard() needs row locks. Convert it with ALTER TABLE … ENGINE=InnoDB`,
       )

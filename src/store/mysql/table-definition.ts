@@ -1,6 +1,7 @@
 /**
  * Checks a lock table that an administrator may have created or altered. The server reports none of these faults itself: without a unique
- * name, every insert succeeds, and `IGNORE` or a non-strict `sql_mode` truncates what does not fit.
+ * name, every insert succeeds, and `IGNORE` or a non-strict `sql_mode` truncates what does not fit. What the server does not
+ * describe is unknown, and is never a defect.
  */
 
 import type { RecordWrite } from '../engine/records/backend.js'
@@ -15,21 +16,26 @@ const RECREATE = 'Stop all processes that use it, and drop it or create it as do
 interface Column {
   readonly name: string
   readonly type: string
-  /** Empty unless the column holds text. */
+  /** `binary` unless the column holds text. */
   readonly charset: string
-  /** In characters for `CHAR` and `VARCHAR`, in digits before the point for numbers, and otherwise in bytes. */
+  /** In characters for `CHAR` and `VARCHAR`, in digits before the point for numbers, and otherwise in bytes. Infinite if unknown. */
   readonly length: number
 }
 
 export interface TableDefinition {
   /** Empty for a view. */
   readonly engine: string
-  readonly hasTransactions: boolean
-  readonly hasUniqueName: boolean
+  readonly lacksTransactions: boolean
+  readonly lacksUniqueName: boolean
   readonly columns: readonly Column[]
 }
 
-/** Returns the select list for {@link parseDefinition}. Any privilege on the table is enough for it. @param table quoted, with its database */
+/**
+ * Returns the select list for {@link parseDefinition}. Any privilege on the table is enough for it. It has no empty literal, which MariaDB's
+ * `EMPTY_STRING_IS_NULL` turns into NULL, and no `GROUP_CONCAT()`, which `group_concat_max_len` truncates.
+ *
+ * @param table quoted, with its database
+ */
 export function buildDefinitionSql(table: string): string {
   const [database, name] = table
     .slice(1, -1)
@@ -38,41 +44,42 @@ export function buildDefinitionSql(table: string): string {
   const fromView = (view: string) => `FROM information_schema.${view} WHERE table_schema = ${database} AND table_name = ${name}`
   const isAmong = (condition: string) => `column_name IN (SELECT column_name ${fromView('columns')} AND ${condition})`
   const numbers = NUMBER_COLUMNS.map((column) => `'${column}'`)
-  const followsName = "(column_name = 'name' OR COALESCE(generation_expression, '') REGEXP '^[^`]*(`name`[^`]*)+$')"
+  const followsName = "(column_name = 'name' OR COALESCE(generation_expression REGEXP '^[^`]*(`name`[^`]*)+$', 0))"
   // A default that is a literal, or the end of the current row's period in a system-versioned table.
-  const isConstant = `COALESCE(extra IN ('', 'INVISIBLE') AND column_name NOT IN ('value', ${numbers})
+  const isConstant = `COALESCE((LENGTH(extra) = 0 OR extra = 'INVISIBLE') AND column_name NOT IN ('value', ${numbers})
     AND column_default NOT REGEXP '[(@\`]|^NULL$|^CURRENT_', 0) OR COALESCE(generation_expression = 'ROW END', 0)`
   const varies = `column_name IS NULL OR ${isAmong(`NOT (${followsName} OR ${isConstant})`)}`
   const keysWith = (condition: string) => `SELECT index_name ${fromView('statistics')} AND non_unique = 0 AND (${condition})`
-  const length = 'COALESCE(character_maximum_length, numeric_precision - COALESCE(numeric_scale, 0), 0)'
-  const column = `CONCAT_WS(' ', LOWER(column_name), data_type, COALESCE(character_set_name, ''), ${length})`
-  return `(SELECT MAX(engine) ${fromView('tables')}),
-    (SELECT GROUP_CONCAT(engine) FROM information_schema.engines WHERE transactions = 'YES'),
-    EXISTS (${keysWith(isAmong(followsName))} AND index_name NOT IN (${keysWith(varies)})),
-    (SELECT GROUP_CONCAT(${column}) ${fromView('columns')} AND column_name IN ('name', 'value', ${numbers}))`
+  // If the server lists no index, only the column tells whether there is a key.
+  const knowsKeys = `EXISTS (SELECT 1 ${fromView('statistics')})
+    OR EXISTS (SELECT 1 ${fromView('columns')} AND column_name = 'name' AND column_key NOT IN ('PRI', 'UNI'))`
+  const length = 'COALESCE(character_maximum_length, numeric_precision - COALESCE(numeric_scale, 0))'
+  const column = `CONCAT_WS(' ', LOWER(column_name), data_type, COALESCE(character_set_name, 'binary'), ${length})`
+  const columns = ['name', 'value', ...NUMBER_COLUMNS].map((each) => `MAX(CASE WHEN column_name = '${each}' THEN ${column} END)`)
+  const engine = `(SELECT MAX(engine) ${fromView('tables')})`
+  return `${engine},
+    (SELECT MAX(transactions) FROM information_schema.engines WHERE engine = ${engine}),
+    CASE WHEN EXISTS (${keysWith(isAmong(followsName))} AND index_name NOT IN (${keysWith(varies)})) THEN 1 WHEN ${knowsKeys} THEN 0 END,
+    (SELECT CONCAT_WS(',', ${columns}) ${fromView('columns')})`
 }
 
 /** Returns undefined if the server does not describe the table. */
 export function parseDefinition(values: readonly unknown[]): TableDefinition | undefined {
-  const [engine = '', transactional = '', hasUniqueName, columns] = values.map((value) => `${value ?? ''}`)
-  if (!columns) return undefined
-  return {
-    engine,
-    hasTransactions: transactional.split(',').includes(engine),
-    hasUniqueName: hasUniqueName === '1',
-    columns: columns.split(',').map((column) => {
-      const [name = '', type = '', charset = '', length] = column.split(' ')
-      return { name, type, charset, length: Number(length) }
-    }),
-  }
+  const [engine = '', hasTransactions, hasUniqueName, columnList = ''] = values.map((value) => `${value ?? ''}`)
+  const columns = columnList.split(',').flatMap((column) => {
+    const [, name, type = '', charset = '', length] = /^(\w+) (\w+).*? ([a-z]\w*)(?: (\d+))?$/.exec(column.toLowerCase()) ?? []
+    return name === undefined ? [] : { name, type, charset, length: Number(length ?? Number.POSITIVE_INFINITY) }
+  })
+  if (columns.length === 0) return undefined
+  return { engine, lacksTransactions: hasTransactions === 'NO', lacksUniqueName: hasUniqueName === '0', columns }
 }
 
 /** Returns why the table could grant a lock twice, with the remedy, as the predicate of a sentence. */
 export function findDefect(definition: TableDefinition, isMultiPrimary: boolean): string | undefined {
-  const { engine, hasTransactions, hasUniqueName, columns } = definition
-  if (!hasTransactions && (isMultiPrimary || !TABLE_LOCKING_ENGINES.includes(engine)))
+  const { engine, lacksTransactions, lacksUniqueName, columns } = definition
+  if (lacksTransactions && (isMultiPrimary || !TABLE_LOCKING_ENGINES.includes(engine)))
     return `has the engine ${engine}, which can lose locks. Convert it with ALTER TABLE … ENGINE=InnoDB`
-  if (!hasUniqueName) return `has no unique key on the column name alone, so a lock could have several holders. ${RECREATE}`
+  if (lacksUniqueName) return `has no unique key on the column name alone, so a lock could have several holders. ${RECREATE}`
   const column = columns.find((each) => !(NUMBER_COLUMNS.includes(each.name) ? holdsNumbers(each) : holdsText(each)))
   return column && `has a column ${column.name} of type ${column.type}, which would change the values of locks. ${RECREATE}`
 }
@@ -95,7 +102,11 @@ function holdsText({ type, charset }: Column): boolean {
 }
 
 function fits({ type, charset, length }: Column, text: string): boolean {
-  const unsupported = ['', 'utf8mb4'].includes(charset) ? undefined : charset.startsWith('utf8') ? /[\u{10000}-\u{10ffff}]/u : /\P{ASCII}/u
+  const unsupported = ['binary', 'utf8mb4'].includes(charset)
+    ? undefined
+    : charset.startsWith('utf8')
+      ? /[\u{10000}-\u{10ffff}]/u
+      : /\P{ASCII}/u
   if (unsupported?.test(text)) return false
   return Buffer.byteLength(text) <= length || (type.endsWith('char') && [...text].length <= length)
 }

@@ -98,6 +98,24 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
     expect(await create().tryAcquire('k')).toBeNull()
   })
 
+  const modes = ['ANSI,HIGH_NOT_PRECEDENCE,NO_BACKSLASH_ESCAPES,ONLY_FULL_GROUP_BY,PAD_CHAR_TO_FULL_LENGTH']
+  if (name === 'mysql-mariadb') modes.push('EMPTY_STRING_IS_NULL', 'ORACLE')
+
+  test.each([['group_concat_max_len', '4'], ['sql_quote_show_create', '0'], ...modes.map((mode) => ['sql_mode', `'${mode}'`])])(
+    'tells a correct table from a faulty one with %s = %s',
+    async (variable, value) => {
+      await createTable()
+      await query(`SET GLOBAL ${variable} = ${value}`)
+      onTestFinished(async () => void (await query(`SET GLOBAL ${variable} = ${variable === 'sql_mode' ? 0 : 'DEFAULT'}`)))
+      await expectExclusion(create(), create())
+      expect(await call('doctor')).toMatchObject({ out: expect.not.stringMatching(/lock\s+table/) })
+      await query(rekey(`${SHORT_NAME}, ADD tenant INT NOT NULL DEFAULT 1, ADD PRIMARY KEY (name, tenant)`))
+      await expectExclusion(create(), create())
+      await query(rekey('ADD PRIMARY KEY (name, expires_at)'))
+      await expectPermanentError(() => create().acquire('k'), NOT_UNIQUE)
+    },
+  )
+
   test('notices a change and its repair while the table is in use', async () => {
     await createTable()
     const locksmith = create()

@@ -35,7 +35,8 @@ async function checkServer(connection: MysqlConnection, table: string): Promise<
   if (isOn('log_bin') && !['rpl_semi_sync_master_enabled', 'rpl_semi_sync_source_enabled', 'wsrep_on'].some(isOn))
     findings.push(note('any replicas are asynchronous: a failover to one can lose a granted lock'))
   const definition = `${(await connection.query(`SHOW CREATE TABLE ${table}`))[0]?.[1]}`
-  if (!/name\W varbinary\(3072\)/i.test(definition) || /ENGINE=(?!InnoDB)/i.test(definition)) {
+  // Quotes depend on `sql_quote_show_create`, and MariaDB's Oracle mode calls the type `raw`.
+  if (!/\bname\W? (varbinary|raw)\(3072\)/i.test(definition) || /ENGINE=(?!InnoDB)/i.test(definition)) {
     const risk = 'Different names may share a lock, and a crash can lose locks.'
     findings.push(problem('the lock table is not an InnoDB table with binary names', risk, 'Create it as docs/mysql.md shows.'))
   }
