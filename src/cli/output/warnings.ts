@@ -3,8 +3,8 @@
 import { onLockEvent } from '../../events.js'
 import { printMessage } from './terminal.js'
 
-/** Codes of warnings that are not printed. EVICTION is left to `doctor`: users would learn to ignore a warning on every invocation. */
-const muted = new Set(['EVICTION'])
+/** Codes of warnings that are not printed. These two are left to `doctor`: users would learn to ignore a warning on every invocation. */
+const muted = new Set(['EVICTION', 'UNLOGGED'])
 
 /** Returns a function that unsubscribes. */
 export function printWarnings(): () => void {

@@ -133,6 +133,11 @@ export function isStatementError(error: unknown): boolean {
   return SQLSTATE.test(code) && classify(code).scope !== 'connection'
 }
 
+/** Whether a driver's error means that the server lacks something that a statement uses, or that the role may not use it. */
+export function isUnavailableFeature(error: unknown): boolean {
+  return /^(42|0A)/.test(String(Object(error).code))
+}
+
 /** Whether the session's role or settings forbid the statement, which then had no effect. */
 export function isRestrictionError(error: unknown): error is StoreFailure {
   return error instanceof StoreFailure && (error.replyCode === READ_ONLY || error.replyCode === '42501')

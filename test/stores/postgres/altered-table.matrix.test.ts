@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { LockTable } from '../../../src/store/postgres/table/lock-table.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
@@ -26,6 +26,8 @@ const partition = (kind = '') =>
     ${[0, 1].map((i) => `CREATE ${kind} TABLE p${i} PARTITION OF ${TABLE} FOR VALUES WITH (MODULUS 2, REMAINDER ${i})`).join(';')}`)
 const ADD_ID = 'ADD id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY'
 const CHILD = `CREATE TABLE child () INHERITS (${TABLE})`
+const HIDE_COLUMNS = 'REVOKE SELECT ON pg_attribute FROM PUBLIC'
+const DENY_PLPGSQL = 'REVOKE USAGE ON LANGUAGE plpgsql FROM PUBLIC'
 const [NO_KEY, CHANGED] = [/needs a unique key on \(name, part\)/, /does not keep the rows/]
 
 async function createTable(change: string) {
@@ -43,6 +45,10 @@ test.each([
   ['other wide types', alter('ALTER name TYPE varchar(200), ALTER part TYPE int, ALTER number TYPE numeric, ALTER ends_ms TYPE numeric')],
   ['partitions by name', partition()],
   ['a view', replace(`CREATE VIEW ${TABLE} AS SELECT * FROM halocksmith.base`)],
+  ['no access to pg_attribute', HIDE_COLUMNS],
+  ['no access to pg_index', 'REVOKE SELECT ON pg_index FROM PUBLIC'],
+  ['partitions and no access to PL/pgSQL', `${partition()}; ${DENY_PLPGSQL}`],
+  ['partitions and no PL/pgSQL', `${partition()}; DROP EXTENSION plpgsql`],
   ['an empty child table', CHILD],
   ['a trigger for another column', `${alter('ADD changed timestamptz')}; ${trigger('BEFORE INSERT OR UPDATE', 'NEW.changed = now()')}`],
 ])('locks with %s', async (_, change) => {
@@ -54,10 +60,10 @@ test.each([
 test.each<[string, string, RegExp]>([
   ['an ID instead of a unique name', rekey(ADD_ID), NO_KEY],
   ['a deferrable key', rekey('ADD PRIMARY KEY (name, part) DEFERRABLE'), NO_KEY],
-  ['an unlogged table', alter('SET UNLOGGED'), /is unlogged.*SET LOGGED/],
-  ['unlogged partitions', partition('UNLOGGED'), /is unlogged.*SET LOGGED/],
   ['rows in a child table', `${CHILD}; INSERT INTO child VALUES ('old', 0, 1)`, /NO INHERIT/],
   ['a rounded expiry', alter('ALTER ends_ms TYPE real'), CHANGED],
+  ['a rounded expiry and no access to pg_attribute', `${alter('ALTER ends_ms TYPE real')}; ${HIDE_COLUMNS}`, CHANGED],
+  ['no unique name and no access to PL/pgSQL', `${rekey(ADD_ID)}; ${DENY_PLPGSQL}`, /unexpected definition/],
   ['a rounded version', alter('ALTER number TYPE real'), CHANGED],
   ['a narrow version', alter('ALTER number TYPE int'), /rejected a value.*out of range/],
   ['padded names', alter('ALTER name TYPE char(200)'), CHANGED],
@@ -70,6 +76,20 @@ test.each<[string, string, RegExp]>([
 ])('rejects requests with %s', async (_, change, message) => {
   const { url } = await createTable(change)
   await expectPermanentError(() => create({ url }).acquire('k'), message)
+})
+
+test.each([
+  ['an unlogged table', alter('SET UNLOGGED')],
+  ['unlogged partitions', partition('UNLOGGED')],
+  ['an unlogged table that the role cannot probe', `${alter('SET UNLOGGED')}; ${HIDE_COLUMNS}; ${DENY_PLPGSQL}`],
+])('locks with %s, and warns', async (_, change) => {
+  const { url } = await createTable(change)
+  const onWarning = vi.fn()
+  await expectExclusion(create({ url, onWarning }), create({ url, onWarning() {} }))
+  expect(onWarning.mock.calls).toEqual([[{ code: 'UNLOGGED', message: expect.stringMatching(/is unlogged.*SET LOGGED/) }]])
+  const { code, out } = await call('doctor', '--url', url)
+  expect([code, out.match(/is\s+unlogged/g)?.length]).toEqual([1, 1])
+  expect(await call('run', '--url', url, 'job', '--', 'true')).toMatchObject({ code: 0, err: '' })
 })
 
 test('rejects only a name that the collation equates with a held one', async ({ skip }) => {
@@ -93,6 +113,6 @@ test('prunes no held lock that has the position of an expired one in another par
 })
 
 test('doctor reports an unusable table', async () => {
-  const { url } = await createTable(alter('SET UNLOGGED'))
-  expect(await call('doctor', '--url', url)).toMatchObject({ code: 2, out: expect.stringMatching(/is\s+unlogged/) })
+  const { url } = await createTable(rekey(ADD_ID))
+  expect(await call('doctor', '--url', url)).toMatchObject({ code: 2, out: expect.stringMatching(/unique\s+key/) })
 })

@@ -25,8 +25,8 @@ export const createTestLockName = (): string => `doctor:${randomBytes(8).toStrin
 /** Adds library warnings to `findings`, with a reference to the documentation `page`, until the returned function is called. */
 export function collectWarnings(findings: Finding[], page: string): () => void {
   return onLockEvent('halocksmith:warning', ({ code, message }) => {
-    // Other checks report the eviction policy and backups, and an unreachable store makes the acquire fail.
-    if (!['EVICTION', 'BACKUP', 'UNREACHABLE'].includes(code))
+    // Other checks report the eviction policy, backups and an unlogged table, and an unreachable store makes the acquire fail.
+    if (!['EVICTION', 'BACKUP', 'UNLOGGED', 'UNREACHABLE'].includes(code))
       findings.push(warning(message, 'Locking works, but is degraded.', `See ${page}.`))
   })
 }

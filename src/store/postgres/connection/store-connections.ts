@@ -5,7 +5,7 @@ import { StoreFailure } from '../../store.js'
 import type { ConnectFunction, DriverConnection, PostgresDriver, PostgresRow, SqlParameters } from '../drivers/driver-connection.js'
 import { isRestrictionError, translatePostgresError } from '../failures.js'
 import { ConnectionKeys } from '../table/connection-keys.js'
-import type { TableSetup } from '../table/table-setup.js'
+import { runLocateSql, type TableSetup } from '../table/table-setup.js'
 import { NotificationListener } from './notification-listener.js'
 import { ReconnectingConnection, type ReconnectingConnectionEvents } from './reconnecting-connection.js'
 import { setUpSession } from './session-settings.js'
@@ -120,7 +120,7 @@ export class StoreConnections {
 
   private async setUp(connection: DriverConnection): Promise<void> {
     const { table, create } = this.settings
-    const { key, rows } = await setUpSession(connection, table.locateSql)
+    const { key, rows } = await runLocateSql(table, (sql) => setUpSession(connection, sql))
     await table.prepare(connection, create, rows)
     this.keys.onConnected(key)
   }

@@ -4,13 +4,13 @@ import { randomBytes } from 'node:crypto'
 import { toKey } from '../../engine/documents/keys.js'
 import { StoreFailure } from '../../store.js'
 import type { DriverConnection } from '../drivers/driver-connection.js'
+import { isUnavailableFeature } from '../failures.js'
 import { quoteLiteral } from './quote.js'
 
 const RECREATE = 'Stop all processes that use it, and drop it or create it as docs/postgres.md#privileges shows'
 
 /** By the SQLSTATE that the probe raises. */
 const DEFECTS: Readonly<Record<string, string>> = {
-  HL001: 'is unlogged, so a crash or a failover would release all locks. Run ALTER TABLE … SET LOGGED on it or its partitions',
   HL002: `needs a unique key on (name, part) that is not deferrable. ${RECREATE}`,
   HL003: 'has rows in a table that inherits from it, where its key does not apply. Run ALTER TABLE … NO INHERIT on that table',
   HL004: `does not keep the rows that are written to it, because of a trigger, a rule or the type of a column. ${RECREATE}`,
@@ -29,6 +29,7 @@ export function buildIsAlteredSql(oid: string): string {
 
 /**
  * If the server rejects the row for another reason, the table passes: the statements for locks then fail too, and report that reason.
+ * It also passes if the role cannot use PL/pgSQL, which locking does not need.
  *
  * @throws StoreFailure if the table could grant a lock twice, or none
  */
@@ -40,9 +41,6 @@ export async function probeTable(connection: DriverConnection, table: string, pr
   const check = (values = '') => `IF FOUND AND (SELECT count(*) FROM ${table} WHERE name = ${name} AND part = 0
     AND (concat(name), number::text::numeric, concat(state), concat(queue), ends_ms::float8) = (${name}, ${values})) <> 1 THEN RAISE SQLSTATE 'HL004'; END IF;`
   const block = `DECLARE inserted text; BEGIN
-    IF EXISTS (SELECT FROM pg_class WHERE relpersistence = 'u' AND (oid = ${oid} OR oid IN (SELECT relid FROM pg_partition_tree(${oid})))) THEN
-      RAISE SQLSTATE 'HL001';
-    END IF;
     INSERT INTO ${table} (name, part, number, state, queue, ends_ms) VALUES (${name}, 0, ${first}) ON CONFLICT (name, part) DO NOTHING
       RETURNING name INTO inserted;
     ${check(first)}
@@ -59,6 +57,7 @@ export async function probeTable(connection: DriverConnection, table: string, pr
     WHEN OTHERS THEN NULL;
   END`
   await connection.query(`DO ${quoteLiteral(block)}`, '').catch((error) => {
+    if (isUnavailableFeature(error)) return
     const defect = DEFECTS[error?.code]
     throw defect === undefined ? error : new StoreFailure('refused', `the lock table ${table} ${defect}`, undefined, error.code)
   })

@@ -3,11 +3,13 @@
 import type { Warnings } from '../../../warnings.js'
 import { StoreFailure } from '../../store.js'
 import type { DriverConnection, PostgresRow } from '../drivers/driver-connection.js'
+import { isUnavailableFeature } from '../failures.js'
 import { findBackupProblem } from './backup-roles.js'
 import { getColumn, LockTable } from './lock-table.js'
 import { buildRowSecuritySql, checkPolicies } from './row-security.js'
 import { buildCreateSql, buildOidSql, qualify, TABLE_FORMAT, type TableLocation } from './table-definition.js'
 import { buildIsAlteredSql, probeTable } from './table-probe.js'
+import { isUnlogged, UNLOGGED } from './unlogged-table.js'
 
 /** The default table of build 3 of 3.0.0. It takes precedence, because that build looks nowhere else. */
 const IN_PUBLIC: TableLocation = { schema: 'public', name: 'halocksmith', createsSchema: false }
@@ -58,9 +60,18 @@ export class TableSetup {
 
   /** Returns a row for each table that exists. */
   get locateSql(): string {
+    return this.buildLocateSql(buildIsAlteredSql('t.oid'))
+  }
+
+  /** Like {@link locateSql}, for a role that cannot read the catalogs of columns and indexes. Any table may then have been altered. */
+  get restrictedLocateSql(): string {
+    return this.buildLocateSql('true')
+  }
+
+  private buildLocateSql(isAlteredSql: string): string {
     const selects = this.locations.map(
       (location, i) => `SELECT '${i}' AS rank, obj_description(oid, 'pg_class') AS comment, row_security_active(oid)::text AS secured,
-        (${buildIsAlteredSql('t.oid')})::text AS altered,
+        (${isAlteredSql})::text AS altered,
         quote_ident(current_user) AS role, ${MAY_USE_PUBLIC_SQL}::text AS may_use_public FROM (${buildOidSql(location)}) AS t`,
     )
     return selects.join(' UNION ALL ')
@@ -68,7 +79,7 @@ export class TableSetup {
 
   /** Sets {@link current} without changing the database. Resolves to a row for each table that exists, the selected one first. */
   async locate(connection: DriverConnection): Promise<readonly PostgresRow[]> {
-    return this.select(await connection.query(this.locateSql, ''))
+    return this.select(await runLocateSql(this, (sql) => connection.query(sql, '')))
   }
 
   private select(located: readonly PostgresRow[]): readonly PostgresRow[] {
@@ -101,7 +112,7 @@ export class TableSetup {
     const changes = [
       isSecured ? await checkPolicies(connection, this.location, getColumn(table, 'role'), this.prefix) : buildRowSecuritySql(name),
     ]
-    if (getColumn(table, 'altered') === 'true') await probeTable(connection, name, this.prefix)
+    if (getColumn(table, 'altered') === 'true') await this.checkAltered(connection, name)
     const mayUsePublic = getColumn(table, 'may_use_public') === 'true'
     if (this.location === IN_OWN_SCHEMA) changes.push(mayUsePublic ? FINDS_PUBLIC_TABLE_SQL : `EXISTS (${buildOidSql(IN_PUBLIC)})`)
     this.current = new LockTable(this.location, changes.join(' OR '), !connection.isDirect)
@@ -116,6 +127,12 @@ export class TableSetup {
     }
   }
 
+  private async checkAltered(connection: DriverConnection, table: string): Promise<void> {
+    if (await isUnlogged(connection, table))
+      this.warnings.warnOnce('UNLOGGED', `The lock table ${table} is unlogged. ${UNLOGGED.risk} ${UNLOGGED.remedy.slice(0, -1)}`)
+    await probeTable(connection, table, this.prefix)
+  }
+
   private async reportBackupProblem(connection: DriverConnection): Promise<void> {
     // Locking works even if the catalog cannot be read.
     const problem = await findBackupProblem(connection, qualify(this.location)).catch(() => undefined)
@@ -128,6 +145,11 @@ export class TableSetup {
       this.warnings.warn('TWO_TABLES', `In the PostgreSQL database, ${what}. ${risk} ${remedy.slice(0, -1)}`)
     this.hadTwoTables = hasTwoTables
   }
+}
+
+/** Calls `run` with the query that locates the table, and again with the restricted query if the server does not allow the first. */
+export function runLocateSql<Result>(table: TableSetup, run: (sql: string) => Promise<Result>): Promise<Result> {
+  return run(table.locateSql).catch((error) => (isUnavailableFeature(error) ? run(table.restrictedLocateSql) : Promise.reject(error)))
 }
 
 /** The format version is in the table's comment. A table without one was created manually, and is assumed to have the current format. */

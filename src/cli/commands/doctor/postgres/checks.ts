@@ -6,6 +6,7 @@ import type { PostgresSettings } from '../../../../store/postgres/connection/sto
 import type { DriverConnection, PostgresRow } from '../../../../store/postgres/drivers/driver-connection.js'
 import { getColumn } from '../../../../store/postgres/table/lock-table.js'
 import { TWO_TABLES } from '../../../../store/postgres/table/table-setup.js'
+import { isUnlogged, UNLOGGED } from '../../../../store/postgres/table/unlogged-table.js'
 import { wallMs } from '../../../../util/time/native-timers.js'
 import { type Finding, note, problem, unchecked, warning } from '../finding.js'
 import { checkClockSkew, measureLatency } from '../latency.js'
@@ -75,6 +76,8 @@ async function checkServer(
 async function checkTable(connection: DriverConnection, { table }: PostgresSettings): Promise<Finding[]> {
   const tables = await table.locate(connection)
   const findings = await checkPrivileges(connection, table.current.qualifiedName)
+  if (await isUnlogged(connection, table.current.qualifiedName))
+    findings.push(warning('the lock table is unlogged', UNLOGGED.risk, UNLOGGED.remedy))
   return tables.length > 1 ? [problem(TWO_TABLES.what, TWO_TABLES.risk, TWO_TABLES.remedy), ...findings] : findings
 }
 
