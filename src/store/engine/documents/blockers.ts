@@ -10,10 +10,10 @@ import { getSessionId } from '../../../util/claim-id.js'
 import type { HolderEntry, SharedState, WaiterEntry } from '../rules/lock-state.js'
 import type { SessionNotification } from './notification-codec.js'
 
-/** Returns the sessions that the grants are bound to, each once. */
+/** Returns the sessions whose exit would end a grant, each once. A retained entry still names its session, but outlasts it. */
 export function getHolderSessions(holders: readonly HolderEntry[]): string[] {
   const sessions = new Set<string>()
-  for (const { session } of holders) if (session !== undefined) sessions.add(session)
+  for (const { session, isRetained } of holders) if (session !== undefined && !isRetained) sessions.add(session)
   return [...sessions]
 }
 
