@@ -148,13 +148,14 @@ end
 
 -- Called when a new lease expires in `lease` ms, which may be sooner than the waiters expect. Each waiter polls at least twice per its own
 -- lease and several times per claim window. Prompts the first waiter whose next poll could be too late to poll now and learn the expiry.
-local function notify_short_lease(state, lease)
+-- With `notifies_all`, prompts every such waiter among those examined.
+local function notify_short_lease(state, lease, notifies_all)
   if lease >= CLAIM_WINDOW / 2 then return end
   for _, member in ipairs(redis.call('ZRANGE', state.queue, 0, MAX_WAITERS_SCANNED - 1)) do
     local id = string.sub(member, 18)
     local record = redis.call('HGET', state.waiters, id)
     local waiter = record and parse_waiter(record)
-    if waiter and waiter.ttl / 2 >= lease and notify(state.key, id, waiter.wake, 'c') > 0 then return end
+    if waiter and waiter.ttl / 2 >= lease and notify(state.key, id, waiter.wake, 'c') > 0 and not notifies_all then return end
   end
 end
 

@@ -41,12 +41,14 @@ local function release(key, fields)
     redis.call('HDEL', state.key, id)
     record_token(state, tonumber(token))
     holder.expires, holder.lease = now + keep_ms + 1, keep_ms + 1
+    -- If this becomes the earliest of several leases, the first waiter may get another holder's permits and leave before it ends.
+    local notifies_all = holder.permits < state.used and holder.expires < state.ends
     state.ends = holder.mode == 'x' and holder.expires or math.min(state.ends, holder.expires)
     state.span = holder.mode == 'x' and holder.lease or math.max(state.span, holder.lease)
     redis.call('HSET', state.key, id .. RETAINED_SUFFIX, format_holder(holder),
       'ends', format_int(state.ends), 'span', format_int(state.span))
     refresh_ttl(state, holder.lease)
-    if state.ticket then notify_short_lease(state, holder.lease) end
+    if state.ticket then notify_short_lease(state, holder.lease, notifies_all) end
     return '1'
   end
   local was_waiting
