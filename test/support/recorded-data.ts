@@ -7,7 +7,7 @@ import { guard } from '../../src/fence/index.js'
 import { createLocksmith, type HeldLock, type Locksmith, type LocksmithOptions } from '../../src/index.js'
 import { createRateLimiter } from '../../src/rate-limit/index.js'
 import { createRecordStore } from '../../src/store/index.js'
-import { type ReleasedVersion, requireRelease, SINCE_3_3 } from './released.js'
+import { type ReleasedVersion, requireRelease, SINCE_3_3, SINCE_3_4 } from './released.js'
 import { until } from './util/until.js'
 
 /** Longer than any retention. Other numbers of 13 digits are random. */
@@ -15,6 +15,8 @@ const TIME_RANGE_MS = 40 * 86_400_000
 const KEEP_MS = 3_600_000
 const RESULT = { at: new Date(5), ids: new Set([1n]) }
 const LIMITS = { windowMs: KEEP_MS, maxCalls: 3, maxWeight: 100, concurrency: 2 }
+const MERGED_LIMITS = { windowMs: KEEP_MS, maxCalls: 41, maxWeight: 1_000 }
+const IDEMPOTENT = { owner: 'run-3', idempotent: true, ttlMs: KEEP_MS }
 
 /** A database that is empty at first. */
 export interface RecordedDatabase<Data> {
@@ -31,6 +33,8 @@ export interface RecordedDatabase<Data> {
 interface RecordedOwners {
   readonly fencingToken: number
   readonly serialized: string
+  /** Since 3.4.0: the token of an idempotent request. */
+  readonly committedToken?: number
 }
 
 /**
@@ -99,18 +103,31 @@ async function record<Data>(release: ReleasedVersion, database: RecordedDatabase
   return { data: (await until(() => database.dump())) as Data, serialized, fencingToken: lock.fencingToken, owners }
 }
 
-/** Leaves two locks with an owner, of which one is serialized, and the permits of two calls of a rate limiter. */
+/** Leaves two locks with an owner, of which one is serialized, and the permits of two calls of a rate limiter. Since 3.4.0, also its formats. */
 export async function recordOwners(release: ReleasedVersion, locksmith: Locksmith): Promise<RecordedOwners> {
   const { fencingToken } = await locksmith.acquire('cart', { owner: 'run-1', ttlMs: KEEP_MS, metadata: { step: 'one' } })
   const serialized = (await locksmith.semaphore('seats', 3).acquire({ owner: 'run-2', permits: 2, ttlMs: KEEP_MS })).serialize()
   const limiter = requireRelease(release, 'rate-limit').createRateLimiter(locksmith, 'api', LIMITS)
   for (const weight of [30, 50]) await limiter.using({ weight }, () => {})
   await until(async () => (await locksmith.query({ name: 'api:queue' })).held.length === 0)
-  return { fencingToken, serialized }
+  if (!SINCE_3_4.includes(release)) return { fencingToken, serialized }
+  await recordMergesAndPause(release, locksmith)
+  return { fencingToken, serialized, committedToken: (await locksmith.acquire(['order', 'stock'], IDEMPOTENT)).fencingToken }
+}
+
+/** Leaves a limiter with merged and corrected permits, and a paused one. */
+async function recordMergesAndPause(release: ReleasedVersion, locksmith: Locksmith): Promise<void> {
+  const create = requireRelease(release, 'rate-limit').createRateLimiter
+  const { using } = create(locksmith, 'merged', MERGED_LIMITS)
+  await Promise.all(Array.from({ length: 40 }, () => using({ weight: 10, actualWeight: () => 4 }, () => {})))
+  await until(async () => (await locksmith.query({ name: 'merged:calls' })).held.some(({ permits }) => permits > 1))
+  await until(async () => (await locksmith.query({ name: 'merged:queue' })).held.length === 0)
+  await create(locksmith, 'paused', LIMITS).pause(KEEP_MS)
 }
 
 /** Asserts that a locksmith of the current version can use what {@link recordOwners} has left. */
-export async function continueFromOwners(locksmith: Locksmith, { fencingToken, serialized }: RecordedOwners): Promise<void> {
+export async function continueFromOwners(locksmith: Locksmith, owners: RecordedOwners): Promise<void> {
+  const { fencingToken, serialized, committedToken } = owners
   expect((await locksmith.query({ name: 'cart' })).held).toMatchObject([{ owner: 'run-1', fencingToken, metadata: { step: 'one' } }])
   expect(await locksmith.tryAcquire('cart')).toBeNull()
   const cart = await locksmith.restore({ name: 'cart', owner: 'run-1' })
@@ -128,4 +145,20 @@ export async function continueFromOwners(locksmith: Locksmith, { fencingToken, s
   const results = []
   for (const weight of [21, 20, 0]) results.push(await limiter.tryUsing({ weight }, () => {}))
   expect(results).toMatchObject([{ ran: false }, { ran: true }, { ran: false }])
+  if (committedToken === undefined) return
+
+  await continueFromMergesAndPause(locksmith)
+  const repeated = await locksmith.acquire(['order', 'stock'], { ...IDEMPOTENT, waitMs: 0 })
+  expect(repeated.fencingToken).toBe(committedToken)
+  expect(await repeated.release()).toEqual({ released: true })
+}
+
+async function continueFromMergesAndPause(locksmith: Locksmith): Promise<void> {
+  const merged = createRateLimiter(locksmith, 'merged', MERGED_LIMITS)
+  expect(await merged.status()).toMatchObject({ calls: 40, weight: 160 })
+  expect([await merged.tryUsing(() => {}), await merged.tryUsing(() => {})]).toMatchObject([{ ran: true }, { ran: false }])
+
+  const paused = createRateLimiter(locksmith, 'paused', LIMITS)
+  expect(await paused.status()).toMatchObject({ calls: 0, weight: 0 })
+  expect(await paused.tryUsing(() => {})).toEqual({ ran: false, retryAfterMs: expect.toSatisfy((ms) => ms > 0.9 * KEEP_MS) })
 }

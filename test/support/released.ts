@@ -34,21 +34,34 @@ const FIFTH = load('a99f9cb')
 const SIXTH = load('d418083')
 /** 3.3.0. Added locks with an owner, and the rate limiter, which keeps one holder for each call. */
 const SEVENTH = load('ab22b93')
+/** 3.4.0. Added idempotent requests, a rate limiter's pauses and merged permits, and the expiry of leases in a voter record. */
+const EIGHTH = load('236b8e8')
 
 /** The versions whose processes may share locks with the current version. */
-export const RELEASES: readonly ReleasedVersion[] = [FIRST_RELEASE, SECOND, THIRD_RELEASE, FOURTH, FIFTH, SIXTH, SEVENTH]
+export const RELEASES: readonly ReleasedVersion[] = [FIRST_RELEASE, SECOND, THIRD_RELEASE, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH]
 /** The versions that reject a semaphore request while other processes use a different limit. */
 export const WITH_FIXED_LIMITS = [FIRST_RELEASE, SECOND]
 /** The versions whose `once` reads results as plain JSON. */
 export const WITH_PLAIN_RESULTS = [SECOND]
 /** The versions that have the SQLite and PostgreSQL stores. */
-export const ON_ALL_STORES = [THIRD_RELEASE, FOURTH, FIFTH, SIXTH, SEVENTH]
+export const ON_ALL_STORES = [THIRD_RELEASE, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH]
 /** The versions that have the formats that 3.1.0 added. */
-export const SINCE_3_1 = [FIFTH, SIXTH, SEVENTH]
+export const SINCE_3_1 = [FIFTH, SIXTH, SEVENTH, EIGHTH]
 /** The versions that have locks with an owner, and the rate limiter. */
-export const SINCE_3_3 = [SEVENTH]
+export const SINCE_3_3 = [SEVENTH, EIGHTH]
+/** The versions that have the formats that 3.4.0 added. */
+export const SINCE_3_4 = [EIGHTH]
 /** The versions that exchange a document with their backend as a state and a queue, as the current one does. */
-export const WITH_SPLIT_DOCUMENTS = [SIXTH, SEVENTH]
+export const WITH_SPLIT_DOCUMENTS = [SIXTH, SEVENTH, EIGHTH]
+
+/**
+ * Selects the versions for a slow suite, so that a release does not make CI slower. `npm run test:ci` gets only `count` of them: the latest,
+ * and the oldest ones, which differ the most. The matrix and a direct run of Vitest get all.
+ */
+export function limitInCi(releases: readonly ReleasedVersion[], count: number): readonly ReleasedVersion[] {
+  if (process.env.npm_lifecycle_event !== 'test:ci') return releases
+  return releases.filter((_, index) => index < count - 1 || index === releases.length - 1)
+}
 
 const unpacked = new Map<string, string>()
 

@@ -10,7 +10,7 @@ import {
   type RateLimitResult,
 } from '../../../src/rate-limit/index.js'
 import { spawnWorker, useWorkers, type Worker } from '../../support/processes/processes.js'
-import { type ReleasedVersion, requireRelease, SINCE_3_3, unpackRelease } from '../../support/released.js'
+import { limitInCi, type ReleasedVersion, requireRelease, SINCE_3_3, SINCE_3_4, unpackRelease } from '../../support/released.js'
 import { describeEachStore, type StoreFixture } from '../../support/stores.js'
 import { eventually, until } from '../../support/util/until.js'
 
@@ -55,7 +55,7 @@ function expectWithinLimit(startsMs: readonly number[], limit: number, windowMs:
 
 describeEachStore(
   (store) => {
-    describe.each(SINCE_3_3)('$commit and the current version', (release) => {
+    describe.each(limitInCi(SINCE_3_3, 1))('$commit and the current version', (release) => {
       describe('in two processes', () => testTwoProcesses(store, release))
       describe('in one process', () => testOneProcess(store, release))
     })
@@ -188,6 +188,22 @@ function testOneProcess(store: StoreFixture, release: ReleasedVersion): void {
       expectWithinLimit(startsMs.flat(), 3, 200)
     })
   })
+
+  if (SINCE_3_4.includes(release)) {
+    test.each(['limiter', 'locksmith'])('with the released %s, a correction and a pause reach the current version', async (part) => {
+      const limits = { windowMs: HOUR_MS, maxCalls: 5, maxWeight: 100 }
+      const mixed =
+        part === 'limiter'
+          ? requireRelease(release, 'rate-limit').createRateLimiter(store.create(), 'api', limits)
+          : createRateLimiter(createReleasedLocksmith(), 'api', limits)
+      const current = createRateLimiter(store.create(), 'api', limits)
+      await mixed.using({ weight: 40, actualWeight: () => 10 }, () => {})
+      expect(await current.status()).toMatchObject({ calls: 1, weight: 10 })
+      await mixed.pause(HOUR_MS)
+      expect(await current.tryUsing(() => {})).toMatchObject({ ran: false })
+    })
+    return
+  }
 
   test('on a released locksmith, the current limiter has status(), keeps the estimated weight, and cannot pause', async () => {
     const limiter = createRateLimiter(createReleasedLocksmith(), 'api', { windowMs: HOUR_MS, maxCalls: 5, maxWeight: 100 })

@@ -3,7 +3,7 @@ import { dirname, join } from 'node:path'
 import { describe } from 'vitest'
 import { DocumentStore } from '../../../src/store/engine/documents/document-store.js'
 import type { LockStore } from '../../../src/store/store.js'
-import { ON_ALL_STORES, THIRD_RELEASE, unpackRelease, WITH_SPLIT_DOCUMENTS } from '../../support/released.js'
+import { limitInCi, ON_ALL_STORES, THIRD_RELEASE, unpackRelease, WITH_SPLIT_DOCUMENTS } from '../../support/released.js'
 import { documentSuite } from '../../support/store/document-suite.js'
 import { addReleasedMembers, openReleasedStore, type ReleasedDocumentStoreClass } from '../../support/store/released-document-store.js'
 import { testCases } from '../../support/store/store-cases.js'
@@ -37,7 +37,7 @@ function alternate(older: LockStore, newer: LockStore): LockStore {
   return new Proxy(newer, { get } as ProxyHandler<LockStore>)
 }
 
-describe.each(ON_ALL_STORES)('$commit alternating with the current version', (release) => {
+describe.each(limitInCi(ON_ALL_STORES, 5))('$commit alternating with the current version', (release) => {
   const module = join(
     dirname(unpackRelease(release)),
     release === THIRD_RELEASE ? 'store/documents/document-store.js' : 'chunks/documents.js',

@@ -3,7 +3,7 @@ import { getRejection } from '../../support/locksmiths.js'
 import { testHandoff, testSharedFeatures, testStoredData, useMixedFleet } from '../../support/mixed-fleet.js'
 import { useObserver } from '../../support/observer.js'
 import { testRecordedData } from '../../support/recorded-data.js'
-import { ON_ALL_STORES, requireRelease, SINCE_3_1, THIRD_RELEASE } from '../../support/released.js'
+import { limitInCi, ON_ALL_STORES, requireRelease, SINCE_3_1, THIRD_RELEASE } from '../../support/released.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 
 /** Processes of a released version and of the current version share one lock table. */
@@ -11,7 +11,7 @@ import { usePostgres } from '../../support/servers/postgres.js'
 const postgres = usePostgres()
 const observer = useObserver(postgres)
 
-describe.each(ON_ALL_STORES)('$commit and the current version', (release) => {
+describe.each(limitInCi(ON_ALL_STORES, 5))('$commit and the current version', (release) => {
   const sides = useMixedFleet(release, postgres)
   testHandoff(sides, observer)
   testSharedFeatures(sides, observer)

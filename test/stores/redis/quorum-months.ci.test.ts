@@ -6,7 +6,7 @@ import { createLocksmith, type Locksmith } from '../../../src/index.js'
 import { VoterAdmission } from '../../../src/store/redis/quorum/voter-admission.js'
 import { systemClock } from '../../../src/util/time/clock.js'
 import { useMachineClocks } from '../../support/processes/machine-clocks.js'
-import { requireRelease, SINCE_3_3 } from '../../support/released.js'
+import { requireRelease, SINCE_3_3, SINCE_3_4 } from '../../support/released.js'
 import { startQuorumServers } from '../../support/servers/quorum.js'
 import { until } from '../../support/util/until.js'
 
@@ -103,7 +103,9 @@ for (const release of SINCE_3_3) {
     await useAt(0, useLease(HOUR_MS))
     await useAt(10 * DAY_MS, useLease(HOUR_MS), released)
     await useAt(10 * DAY_MS + HOUR_MS, lockBriefly)
-    expect(await restartAt(11 * DAY_MS + HOUR_MS, [0])).toBe(60)
+    // 3.3.0 goes on using a lease for a day after it has announced it.
+    const inUseForMs = SINCE_3_4.includes(release) ? 0 : DAY_MS
+    expect(await restartAt(10 * DAY_MS + inUseForMs + HOUR_MS, [0])).toBe(60)
     expect(await restartAt(12 * DAY_MS, [1])).toBe(0)
   })
 

@@ -7,7 +7,7 @@ import { createTempFile, expectNoFailures, startCycles } from '../../support/pro
 import { type LockWorker, type RemoteLock, spawnLockWorker } from '../../support/processes/lock-worker.js'
 import { stopPolling } from '../../support/processes/polling.js'
 import { useWorkers } from '../../support/processes/processes.js'
-import { ON_ALL_STORES, RELEASES, unpackRelease } from '../../support/released.js'
+import { limitInCi, ON_ALL_STORES, RELEASES, unpackRelease } from '../../support/released.js'
 import { startQuorumServers } from '../../support/servers/quorum.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { settles } from '../../support/util/settles.js'
@@ -23,7 +23,7 @@ useWorkers('file')
 const waitForAbort = (signal: AbortSignal) =>
   new Promise<void>((resolve) => (signal.aborted ? resolve() : signal.addEventListener('abort', () => resolve(), { once: true })))
 
-describe.each(RELEASES)('$commit and the current version', (release) => {
+describe.each(limitInCi(RELEASES, 7))('$commit and the current version', (release) => {
   const sides = useMixedFleet(release, redis)
   let released: LockWorker
   beforeEach(() => {

@@ -7,14 +7,14 @@ import { getRejection } from '../../support/locksmiths.js'
 import { testHandoff, testSharedFeatures, testStoredData, useMixedFleet } from '../../support/mixed-fleet.js'
 import { useObserver } from '../../support/observer.js'
 import { continueFromOwners, getRecording, recordOwners } from '../../support/recorded-data.js'
-import { ON_ALL_STORES, requireRelease, SINCE_3_3 } from '../../support/released.js'
+import { limitInCi, ON_ALL_STORES, requireRelease, SINCE_3_3 } from '../../support/released.js'
 
 /** Processes of a released version and of the current version share a lock directory. */
 
 const storeOptions = { url: `file:${useLockDir()}` }
 const observer = useObserver(storeOptions)
 
-describe.each(ON_ALL_STORES)('$commit and the current version', (release) => {
+describe.each(limitInCi(ON_ALL_STORES, 5))('$commit and the current version', (release) => {
   const sides = useMixedFleet(release, storeOptions)
   testHandoff(sides, observer)
   testSharedFeatures(sides, observer)
