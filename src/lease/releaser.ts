@@ -12,6 +12,7 @@ import { CompactingMap } from '../util/collections/compacting-map.js'
 import { type Clock, missedMs, type Timer } from '../util/time/clock.js'
 import type { Warnings } from '../warnings.js'
 import type { Lease } from './lease.js'
+import type { LeaseHandle } from './lease-handle.js'
 import type { SharedGrant } from './shared-grant.js'
 import type { SilenceMonitor } from './silence-monitor.js'
 import { toUnavailableError } from './store-errors.js'
@@ -20,11 +21,11 @@ import { toUnavailableError } from './store-errors.js'
 const RELEASE_TIMEOUT_MS = 5_000
 const CANCEL: ReleaseOptions = { withdraw: true }
 
-type ReleaseResult = ReturnType<Lease['finishRelease']>
+type ReleaseResult = ReturnType<LeaseHandle['finishRelease']>
 
 export class Releaser {
   /** The releases of held locks that are in flight. */
-  readonly releases = new CompactingMap<Lease, Promise<ReleaseResult>>()
+  readonly releases = new CompactingMap<LeaseHandle, Promise<ReleaseResult>>()
   /** The cancellations of abandoned requests that are in flight. They never reject. */
   readonly cancellations = new Set<Promise<unknown>>()
   /** When the store last responded to the release of a held lock. */
@@ -38,8 +39,9 @@ export class Releaser {
   ) {}
 
   /** Releases a held lock. See {@link ReleaseOptions} for `keepMs` and `outcome`. */
-  release(lease: Lease, nowMs: number, keepMs: number, outcome: CachedResult | undefined): Promise<ReleaseResult> {
+  release(handle: LeaseHandle, nowMs: number, keepMs: number, outcome: CachedResult | undefined): Promise<ReleaseResult> {
     const { store, clock } = this
+    const { lease } = handle
     const { terms, sharedGrant, id } = lease
     const { name } = terms
     const options = buildReleaseOptions(sharedGrant, keepMs, outcome)
@@ -54,23 +56,23 @@ export class Releaser {
         const { status, isInDoubt } = result
         timer?.cancel()
         this.warnIfNotCached(name, result)
-        this.releases.delete(lease)
+        this.releases.delete(handle)
         if (status === 'unanswered') void this.send(name, id, lease.deadlineMs, options)
         else this.lastReplyAtMs = clock.now()
         // If the lock is absent although its lease is certainly still valid, an earlier attempt released it and the reply was lost.
         const wasReleased = status === 'absent' && isInDoubt && clock.now() + missedMs(clock, sharedGrant.validFromMs) < lease.deadlineMs
-        return lease.finishRelease(wasReleased ? 'released' : status)
+        return handle.finishRelease(wasReleased ? 'released' : status)
       },
       (error) => {
         timer?.cancel()
-        this.releases.delete(lease)
+        this.releases.delete(handle)
         // The lock's key contains other data, so the lock no longer exists.
-        if (error instanceof StoreFailure && error.kind === 'conflict') return lease.finishRelease('absent')
-        lease.emit('halocksmith:dropped', {})
+        if (error instanceof StoreFailure && error.kind === 'conflict') return handle.finishRelease('absent')
+        handle.emit('halocksmith:dropped', {})
         throw toUnavailableError(error, 'release', name, '. The lock will expire with its lease')
       },
     )
-    this.releases.set(lease, releasing)
+    this.releases.set(handle, releasing)
     this.finishGrant(lease, lease.deadlineMs, options)
     return releasing
   }

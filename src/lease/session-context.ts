@@ -14,4 +14,6 @@ export interface SessionContext {
   readonly silenceMonitor: SilenceMonitor
   readonly releaser: Releaser
   readonly warnings: Warnings
+  /** Whether the owner of a lock has raised its token, by acquiring it together with further names. */
+  readonly isRaisedByOwner: (name: string, id: string) => Promise<boolean>
 }

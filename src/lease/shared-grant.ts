@@ -122,6 +122,13 @@ export class SharedGrant {
     if (isLonger) this.setValid(validUntilMs, leaseMs)
   }
 
+  /** Takes over the token and the mode from another record of the same grant, which `restore()` has made. */
+  merge(other: SharedGrant): void {
+    this.raiseToken(other.lastToken)
+    this.disableHandoff()
+    if (this.request.mode === 'exclusive' && other.request.mode === 'counted') this.downgrade()
+  }
+
   /** Shortens the lease, because the lock was transferred to another process. */
   capValidity(untilMs: number, leaseMs: number): void {
     if (untilMs < this.validUntilMs) this.setValid(untilMs, leaseMs)

@@ -1,7 +1,7 @@
 /** Supports `guard()` from `halocksmith/fence`, which ties a transaction to a lock: finds the row that shows if the lock is held. */
 
 import { LockOptionError } from '../errors.js'
-import type { Lease } from '../lease/lease.js'
+import type { LeaseHandle } from '../lease/lease-handle.js'
 import { toCommitKey } from '../store/commit-key.js'
 import { type GuardRow, type LockStore, StoreFailure } from '../store/store.js'
 import { sleep } from '../util/async/timeout.js'
@@ -28,7 +28,7 @@ export interface GuardTarget extends GuardRow {
   readonly fencingToken: number
   /** The holder's id in the store. */
   readonly id: string
-  /** No earlier call has guarded this grant, which is exclusive. */
+  /** No earlier call has guarded this handle, whose grant is exclusive. */
   readonly isFirstOfGrant: boolean
   /** Another process may guard this grant too. */
   readonly isTransferred: boolean
@@ -40,7 +40,7 @@ export interface GuardTarget extends GuardRow {
   disableAllHandoffs(): void
 }
 
-const guardedGrants = new WeakSet<object>()
+const guardedHandles = new WeakSet<object>()
 
 /** The stores whose locks have guarded a REPEATABLE READ or SERIALIZABLE transaction. */
 const storesWithoutHandoff = new WeakSet<LockStore>()
@@ -56,7 +56,8 @@ export function areHandoffsDisabled(store: LockStore): boolean {
  * @returns undefined if the store has no guard row
  * @throws LockOptionError if the lock is a semaphore with a limit above 1
  */
-export function prepareGuardTarget({ sharedGrant, terms, belongsTo }: Lease, store: LockStore): GuardTarget | undefined {
+export function prepareGuardTarget(handle: LeaseHandle, store: LockStore): GuardTarget | undefined {
+  const { sharedGrant, terms, belongsTo } = handle.lease
   const { mode, limit } = sharedGrant.request
   if (mode === 'counted' && limit > 1) {
     const reason = 'cannot guard a transaction: a semaphore with a limit above 1 has several concurrent holders'
@@ -65,15 +66,15 @@ export function prepareGuardTarget({ sharedGrant, terms, belongsTo }: Lease, sto
   const row = store.guardRow?.(terms.name)
   if (row === undefined) return undefined
   sharedGrant.disableHandoff()
-  const isFirstOfGrant = mode === 'exclusive' && !guardedGrants.has(sharedGrant)
-  guardedGrants.add(sharedGrant)
+  const isFirstOfGrant = mode === 'exclusive' && !guardedHandles.has(handle)
+  guardedHandles.add(handle)
   return {
     ...row,
     isFirstOfGrant,
     isTransferred: belongsTo !== 'process' || sharedGrant.isRestored,
     commitKey: toCommitKey(row.key),
     id: sharedGrant.id,
-    fencingToken: sharedGrant.firstToken,
+    fencingToken: handle.isRestored ? handle.grantedToken : sharedGrant.firstToken,
     isSealed: true,
     disableAllHandoffs: () => void storesWithoutHandoff.add(store),
   }

@@ -23,7 +23,7 @@ const ROLLBACK_WAIT_MS = 1_000
 export interface LockPart extends ManagedLock {
   raiseToken(fencingToken: number): Promise<void>
   releaseUnused(): Promise<ReleaseOutcome>
-  /** See `LeaseManager.renewUntilStart()`. A name that is shared with an enclosing holder lacks this method. */
+  /** See `lease/start-renewal.ts`. A name that is shared with an enclosing holder lacks this method. */
   renewUntilStart?(): (() => Promise<unknown>) | undefined
 }
 

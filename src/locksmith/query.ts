@@ -27,8 +27,8 @@ export async function queryLocks(
   return {
     held: await mapYielding(held, (record) => {
       const lease = leaseManager.get(record.id)
-      if (lease === undefined || lease.belongsTo === 'owner' || lease.effectiveToken === record.fencingToken) return record
-      return { ...record, fencingToken: lease.effectiveToken, info: lease.terms.info, ageMs: Math.floor(nowMs - lease.grantedAtMs) }
+      if (lease === undefined || lease.belongsTo === 'owner' || lease.fencingToken === record.fencingToken) return record
+      return { ...record, fencingToken: lease.fencingToken, info: lease.terms.info, ageMs: Math.floor(nowMs - lease.grantedAtMs) }
     }),
     pending: filter.holdersOnly === true ? [] : await mergeLocalClaims(waiters, localOnly, filter, nowMs),
   }

@@ -3,6 +3,7 @@
 import type { AcquireCoordinator } from '../acquire/acquire-coordinator.js'
 import { LockClosedError } from '../errors.js'
 import type { Lease } from '../lease/lease.js'
+import { getHandles } from '../lease/lease-handle.js'
 import { type LockServices, releaseUnlessDetached } from '../locks/held-lock.js'
 import { waitAtMost } from '../util/async/timeout.js'
 import type { Subscription } from './subscription.js'
@@ -16,12 +17,15 @@ const DISCONNECT_TIMEOUT_MS = 200
 export async function shutDown(drainMs: number, services: LockServices, coordinator: AcquireCoordinator, subscription: Subscription) {
   const { clock, leaseManager, releaser } = services
   const isSection = ({ terms }: Lease) => terms.isSection === true
-  const release = (leases: Lease[]) => Promise.allSettled(leases.map((lease) => releaseUnlessDetached(lease, services, 'close')))
+  const release = (leases: Lease[]) => {
+    for (const lease of leases) if (!lease.isActive) releaseExpired(lease, services)
+    return Promise.allSettled(leases.flatMap(getHandles).map((handle) => releaseUnlessDetached(handle, services, 'close')))
+  }
   // Must come first, or locks would be handed off to claims that are about to be rejected.
   const claimsCanceled = coordinator.close()
   if (drainMs > 0) await leaseManager.waitUntilDrained(drainMs, (lease) => lease.belongsTo === 'process' || isSection(lease))
   const cause = new LockClosedError('The locksmith was closed')
-  for (const lease of leaseManager.leases) lease.requestStop('its locksmith is closing', cause)
+  for (const handle of [...leaseManager.leases].flatMap(getHandles)) handle.requestStop('its locksmith is closing', cause)
   const handlesReleased = release([...leaseManager.leases].filter((lease) => !isSection(lease)))
   await leaseManager.waitUntilDrained(GRACE_PERIOD_MS, isSection)
   const sectionsReleased = release([...leaseManager.leases])
@@ -36,4 +40,10 @@ export async function shutDown(drainMs: number, services: LockServices, coordina
     await waitAtMost(waitMs, clock, allReleased)
   await waitAtMost(DISCONNECT_TIMEOUT_MS, clock, Promise.all([leaseManager.close(), subscription.close()]))
   services.silenceMonitor.close()
+}
+
+/** A lease that has just expired has no handles left, but the store keeps it for the rest of its safety margin. */
+function releaseExpired(lease: Lease, { leaseManager, releaser }: LockServices): void {
+  leaseManager.untrack(lease)
+  if (lease.belongsTo === 'process') releaser.releaseLost(lease)
 }

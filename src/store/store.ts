@@ -6,7 +6,7 @@
  * *before* its request was sent, so `validUntilMs` is never later than the actual expiry.
  */
 
-import type { Clock } from '../util/time/clock.js'
+import type { Clock, Timer } from '../util/time/clock.js'
 
 /** A lock request. It is idempotent: resending an `id` returns its existing grant or queue position, and never creates a second one. */
 export interface ClaimRequest {
@@ -318,6 +318,8 @@ export interface LockStore {
   readonly claimWindowMs: number
   /** The interval in milliseconds at which a waiter polls if it receives no notification. */
   readonly checkEveryMs: number
+  /** The interval in milliseconds at which a restored lock, or that of an owner, is verified. Absent: `checkEveryMs`. */
+  readonly verifyEveryMs?: number | undefined
   /** Whether the store has ever responded to a request. */
   readonly hasAnswered: boolean
   /**
@@ -360,6 +362,8 @@ export interface LockStore {
   readonly isSynchronous?: boolean | undefined
   /** Whether independent servers each have a record of a holder. @internal */
   readonly isQuorum?: boolean | undefined
+  /** Calls `onChange` whenever a verification may get another reply, other than by expiry. Returns undefined if it cannot tell. @internal */
+  watchLeases?(onChange: () => void): Timer | undefined
   /** A single attempt has had no response for half of its time limit. The store may repeat its requests on a new connection. */
   reconnectIfSilent?(): void
   /** Loads the code needed to connect, and never rejects. Wait timeouts start afterwards. Returns undefined if nothing is left to load. */

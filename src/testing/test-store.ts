@@ -37,6 +37,8 @@ export class TestStore extends MemoryStore {
   private readonly sessions = new Set<SessionListener>()
   private readonly pendingReleases = new Set<() => void>()
   private isConnected = true
+  /** @internal */
+  protected override readonly builtinRenew: unknown = TestStore.prototype.renew
 
   /**
    * Takes a lock from its holders and grants it to the next waiter, as after data loss or `forceRelease()`. Resolves once the holders'
@@ -60,6 +62,7 @@ export class TestStore extends MemoryStore {
   async disconnect(): Promise<void> {
     if (!this.isConnected) return
     this.isConnected = false
+    this.notifyLeaseWatchers()
     for (const session of this.sessions) session.disconnected(disconnectedFailure())
     await flushMicrotasks()
   }

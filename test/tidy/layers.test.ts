@@ -203,6 +203,20 @@ test('files import only from lower layers', () => {
   expect(findViolations(actual)).toEqual([])
 })
 
+test.each(['acquire/', 'lease/', 'options/roles.ts'])('%s imports nothing of the rate limiter', (part) => {
+  const targets = Object.entries(actual).flatMap(([file, imports]) => (file.startsWith(part) ? [file, ...imports] : []))
+  expect(targets).not.toEqual([])
+  expect(targets.filter((target) => /limiter|rate-limit/.test(target))).toEqual([])
+})
+
+test('the core sends renewals in one place for each thread', () => {
+  const files = Object.keys(actual).filter((file) => CORE.includes(getPart(file) as string))
+  expect(files.filter((file) => /\bstore\.renew\(/.test(read(`src/${file}`))).sort()).toEqual([
+    'lease/renewal-worker.ts',
+    'lease/renewal.ts',
+  ])
+})
+
 test('the code of the core names no store', () => {
   const files = Object.keys(actual).filter((file) => CORE.includes(getPart(file) as string))
   const withoutComments = (file: string) => read(`src/${file}`).replace(/\/\*.*?\*\/|^\s*\/\/[^\n]*/gms, '')

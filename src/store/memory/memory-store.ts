@@ -4,7 +4,7 @@ import { checkDuration, checkObject, readOption, rejectUnknownOptions } from '..
 import { LockOptionError } from '../../errors.js'
 import { keepInTick, TickBudget } from '../../util/async/yielding.js'
 import { getSessionId } from '../../util/claim-id.js'
-import { type Clock, MemoryClock } from '../../util/time/clock.js'
+import { type Clock, MemoryClock, type Timer } from '../../util/time/clock.js'
 import { wallMs } from '../../util/time/native-timers.js'
 import { addDeprecatedReplyFields, builtinStores, defineDeprecatedNames, normalizeRequest } from '../deprecated-names.js'
 import { getUnexpectedLeaseEnd } from '../engine/rules/lease-end.js'
@@ -28,6 +28,7 @@ import {
   type SessionListener,
   type StoreFilter,
   type StoreSnapshot,
+  VERIFY_TTL_MS,
   type WaiterRecord,
 } from '../store.js'
 import { toTokenTimeUs } from '../token-time.js'
@@ -76,6 +77,9 @@ export class MemoryStore implements LockStore {
   private readonly context: RulesContext
   private readonly locks = new Map<string, LockStateMachine>()
   private readonly listeners = new Map<string, SessionListener>()
+  private readonly leaseWatchers = new Set<() => void>()
+  /** Any other `renew()`, of a subclass or a mock, may have replies that this class cannot foresee. @internal */
+  protected readonly builtinRenew: unknown = MemoryStore.prototype.renew
   private readonly tickBudget = new TickBudget()
   private nextEvictionMs: number
   private isClosed = false
@@ -118,8 +122,20 @@ export class MemoryStore implements LockStore {
     }
   }
 
+  /** @internal */
+  watchLeases(onChange: () => void): Timer | undefined {
+    if (this.renew !== this.builtinRenew) return undefined
+    this.leaseWatchers.add(onChange)
+    return { cancel: () => void this.leaseWatchers.delete(onChange) }
+  }
+
+  /** @internal */
+  protected notifyLeaseWatchers(): void {
+    for (const onChange of this.leaseWatchers) onChange()
+  }
+
   async acquire(request: ClaimRequest): Promise<ClaimReply> {
-    const nowMs = this.begin()
+    const nowMs = this.beginChange()
     rejectMinReplicas(request.minReplicas)
     const lock = this.getOrCreateLock(request.name)
     const reply = addDeprecatedReplyFields(this.watchLeaseEnd(lock, nowMs, () => lock.acquire(normalizeRequest(request), nowMs)))
@@ -129,19 +145,19 @@ export class MemoryStore implements LockStore {
   }
 
   async renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate, minReplicas?: number): Promise<RenewReply> {
-    const nowMs = this.begin()
+    const nowMs = ttlMs > VERIFY_TTL_MS ? this.beginChange() : this.begin()
     rejectMinReplicas(minReplicas)
     return this.locks.get(name)?.renew(id, ttlMs, nowMs, holder) ?? { status: 'lost' }
   }
 
   async release(name: string, id: string, options: ReleaseOptions = {}): Promise<ReleaseReply> {
-    const nowMs = this.begin()
+    const nowMs = this.beginChange()
     const lock = options.withdraw ? this.getOrCreateLock(name) : this.locks.get(name)
     return lock ? this.watchLeaseEnd(lock, nowMs, () => lock.release(id, options, nowMs)) : { status: 'absent' }
   }
 
   async forceRelease(name: string, id?: string): Promise<number> {
-    const nowMs = this.begin()
+    const nowMs = this.beginChange()
     const lock = this.locks.get(name)
     return lock ? this.watchLeaseEnd(lock, nowMs, () => lock.forceRelease(nowMs, id)) : 0
   }
@@ -153,7 +169,7 @@ export class MemoryStore implements LockStore {
   }
 
   async replacePermits(request: ReplaceRequest): Promise<ReplaceReply> {
-    const nowMs = this.begin()
+    const nowMs = this.beginChange()
     rejectMinReplicas(request.minReplicas)
     const lock = this.getOrCreateLock(request.name)
     return this.watchLeaseEnd(lock, nowMs, () => lock.replacePermits(request, nowMs))
@@ -187,8 +203,15 @@ export class MemoryStore implements LockStore {
 
   async close(): Promise<void> {
     this.isClosed = true
+    this.notifyLeaseWatchers()
     this.locks.clear()
     this.listeners.clear()
+  }
+
+  /** Starts an operation that can end or extend a lease. */
+  private beginChange(): number {
+    this.notifyLeaseWatchers()
+    return this.begin()
   }
 
   /** Starts an operation and returns the current time. */

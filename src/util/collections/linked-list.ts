@@ -8,7 +8,7 @@ export interface ListNode<T> {
 
 export class LinkedList<T extends ListNode<T>> {
   first: T | undefined
-  private last: T | undefined
+  last: T | undefined
 
   has(entry: T): boolean {
     return entry.prev !== undefined || this.first === entry

@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { AcquireOptions, HeldLock, Locksmith, LocksmithOptions } from '../../../src/index.js'
-import { LeaseManager } from '../../../src/lease/lease-manager.js'
+import { SingleHeldLock } from '../../../src/locks/held-lock.js'
 import { waitForWaiters } from '../../support/locksmiths.js'
 import { DEFAULT_HANDOFF } from '../../support/mode.mjs'
 import { msToNs, Observer } from '../../support/observer.js'
@@ -24,7 +24,7 @@ describeEachStore((store) => {
   const makeLocksmith = (options?: LocksmithOptions) => create({ ...DEFAULT_HANDOFF, ...options })
 
   test('a locksmith that releases a lock to its own waiter needs no renewal, however long that has waited', async () => {
-    const renew = vi.spyOn(LeaseManager.prototype, 'restart')
+    const renew = vi.spyOn(SingleHeldLock.prototype, 'renewBeforeStart')
     onTestFinished(() => renew.mockRestore())
     const locksmith = create({ handOverLimit: 0 })
     const first = await locksmith.acquire('own')

@@ -1,5 +1,6 @@
 import { execFile, fork } from 'node:child_process'
 import { once } from 'node:events'
+import { existsSync } from 'node:fs'
 import { resolve } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, test } from 'vitest'
@@ -40,6 +41,18 @@ describeEachStore(
         await until(async () => (await connections()) > initialConnections, { description: 'the thread is connected', timeoutMs: 30_000 })
         child.send('block')
         expect((await once(child, 'message'))[0]).toBe('held')
+      })
+
+    if (redis)
+      test('reports the loss if the worker finds another grant under the same id', async () => {
+        const worker = await spawn(redis.url, { renewInThread: true })
+        const file = resolve(createTempDir(), 'blocked')
+        const blocking = worker.acquireAndBlock({ name: 'late' }, 4_000, { file })
+        await until(() => existsSync(file))
+        // As if the lock had been deleted, and a late copy of its request had been granted with a new token.
+        await redis.command('HINCRBY', '__halocksmith:{late}', 'token', '5000')
+        expect(await blocking).toMatchObject({ state: 'lost', aborted: true })
+        await worker.process.kill()
       })
 
     if (redis)

@@ -71,6 +71,40 @@ describeEachStore((store) => {
     expect(lock.state).toBe('lost')
   })
 
+  describe('a lock that one locksmith has restored twice', () => {
+    async function restoreTwice() {
+      const [worker, serialized] = [create(), (await create().acquire('job')).serialize()]
+      const earlier = await worker.restore(serialized)
+      return { worker, earlier, signal: earlier.signal, later: await worker.restore(serialized) }
+    }
+
+    test('publishes no loss at its release, which ends the other handle', async () => {
+      const { earlier, signal, later } = await restoreTwice()
+      const losses = await collectEvents('halocksmith:lost', async () => {
+        expect([await later.release(), await earlier.release()]).toEqual([{ released: true }, { released: false, reason: 'lost' }])
+      })
+      expect([losses, signal.aborted, later.signal.aborted]).toEqual([[], true, false])
+    })
+
+    test('stays held after it was passed on, whatever becomes of the other handle', async () => {
+      const { worker, earlier, signal, later } = await restoreTwice()
+      const serialized = later.serialize()
+      expect([signal.aborted, later.state]).toEqual([true, 'held'])
+      await earlier[Symbol.asyncDispose]()
+      await worker.close()
+      expect(await (await create().restore(serialized)).release()).toEqual({ released: true })
+    })
+
+    test('publishes a real loss once', async () => {
+      const { signal, later } = await restoreTwice()
+      const losses = await collectEvents('halocksmith:lost', async () => {
+        await create().forceRelease('job')
+        await expect(later.extend()).rejects.toMatchObject({ code: 'LOCK_LOST' })
+      })
+      expect([losses.length, signal.aborted]).toEqual([1, true])
+    })
+  })
+
   test.each(SCOPE_EXITS)('%s keeps a serialized lock held for restore()', async (_, serializeAndExit) => {
     const [locksmith, worker, other] = [create(), create(), create()]
     const serialized = await serializeAndExit(locksmith)

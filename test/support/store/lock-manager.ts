@@ -59,6 +59,7 @@ export function createContext(store: LockStore, clock: Clock): SessionContext {
     session: 'session',
     silenceMonitor,
     releaser: new Releaser(store, clock, silenceMonitor, processWarnings),
+    isRaisedByOwner: async () => false,
     warnings: processWarnings,
   }
 }

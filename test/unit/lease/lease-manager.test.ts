@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
-import { Lease, type LeaseTerms } from '../../../src/lease/lease.js'
+import type { Lease, LeaseTerms } from '../../../src/lease/lease.js'
+import { getHandles, type LeaseHandle } from '../../../src/lease/lease-handle.js'
 import { LeaseManager } from '../../../src/lease/lease-manager.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { createSharedGrant } from '../../support/lease/shared-grants.js'
@@ -29,7 +30,7 @@ afterEach(() => {
   vi.restoreAllMocks()
 })
 
-function addLease(terms: Partial<LeaseTerms> = {}, { pushed = false, validForMs = terms.ttlMs ?? TTL_MS } = {}): Lease {
+function addHandle(terms: Partial<LeaseTerms> = {}, { pushed = false, validForMs = terms.ttlMs ?? TTL_MS } = {}): LeaseHandle {
   const id = `s.${++count}`
   const defaults = { name: 'a', claimId: id, info: '', ttlMs: TTL_MS, autoExtend: true, maxHoldMs: Number.POSITIVE_INFINITY, minHoldMs: 0 }
   const leaseTerms = { ...defaults, ...terms }
@@ -40,10 +41,10 @@ function addLease(terms: Partial<LeaseTerms> = {}, { pushed = false, validForMs 
     validUntilMs: clock.now() + validForMs,
     pushed,
   })
-  const lease = new Lease(leaseTerms, { sharedGrant, fencingToken: count }, clock)
-  manager.track(lease)
-  return lease
+  return manager.open(leaseTerms, { sharedGrant, fencingToken: count })
 }
+
+const addLease = (...args: Parameters<typeof addHandle>): Lease => addHandle(...args).lease
 
 const held = (validForMs = TTL_MS) => ({ status: 'held' as const, validUntilMs: clock.now() + validForMs })
 
@@ -52,8 +53,7 @@ describe('a managed lease', () => {
     Object.assign(store, { isSynchronous })
     const { terms, sharedGrant, fencingToken } = addLease()
     sharedGrant.info = undefined
-    const next = new Lease(terms, { sharedGrant, fencingToken: fencingToken + 1 }, clock)
-    manager.track(next)
+    const next = manager.open(terms, { sharedGrant, fencingToken: fencingToken + 1 })
     expect([next.canStart, store.pending]).toEqual([isSynchronous, isSynchronous ? ['renew'] : []])
   })
 
@@ -78,26 +78,26 @@ describe('a managed lease', () => {
   })
 
   test('expires at its deadline without a request if autoExtend is false', async () => {
-    const lease = addLease({ autoExtend: false })
+    const handle = addHandle({ autoExtend: false })
     await clock.advance(DEADLINE_MS - 1)
-    expect(lease.state).toBe('held')
-    const { signal } = lease
+    expect(handle.state).toBe('held')
+    const { signal } = handle
     await clock.advance(1)
     expect(signal.aborted).toBe(true)
     expect(store.pending).toEqual([])
-    expect(manager.has(lease.id)).toBe(false)
+    expect(manager.has(handle.lease.id)).toBe(false)
     await expectNoTimer(clock)
   })
 
   test('expires after maxHoldMs and is not renewed beyond it', async () => {
-    const lease = addLease({ maxHoldMs: 10_000 })
+    const handle = addHandle({ maxHoldMs: 10_000 })
     store.autoReply('renew', (_name, _id, ttlMs) => held(ttlMs))
-    const { signal } = lease
+    const { signal } = handle
     await clock.advance(10_000 - TTL_MS / 3 - 41)
     expect(signal.aborted).toBe(false)
     await clock.advance(TTL_MS / 3 + 41)
     expect(signal.aborted).toBe(true)
-    expect(manager.has(lease.id)).toBe(false)
+    expect(manager.has(handle.lease.id)).toBe(false)
   })
 
   test('is no longer renewed after it is removed', async () => {
@@ -201,29 +201,29 @@ describe('a failed renewal', () => {
     ['permanent error', refusedFailure()],
     ['unexpected error', 'a plain string'],
   ])('loses the lock if retries fail until the deadline: %s', async (_, error) => {
-    const lease = addLease()
-    const { signal } = lease
+    const handle = addHandle()
+    const { signal } = handle
     vi.spyOn(store, 'renew').mockRejectedValue(error)
     await clock.advance(DEADLINE_MS - 1)
-    expect(lease.state).toBe('unknown')
+    expect(handle.state).toBe('unknown')
     expect(signal.aborted).toBe(false)
     await clock.advance(1)
     expect(signal.aborted).toBe(true)
-    expect(manager.has(lease.id)).toBe(false)
+    expect(manager.has(handle.lease.id)).toBe(false)
     await expectNoTimer(clock)
     expect(vi.mocked(store.renew).mock.calls.length).toBeGreaterThan(3)
   })
 
   test('aborts the signal at the deadline even if the request never settles', async () => {
-    const lease = addLease()
-    const { signal } = lease
+    const handle = addHandle()
+    const { signal } = handle
     await clock.advance(DEADLINE_MS)
     expect(store.pending).toEqual(['renew'])
     expect(signal.aborted).toBe(true)
     // A late reply does not revive a lost lease.
     await store.take('renew').reply(held())
-    expect(lease.state).toBe('lost')
-    expect(manager.has(lease.id)).toBe(false)
+    expect(handle.state).toBe('lost')
+    expect(manager.has(handle.lease.id)).toBe(false)
     await expectNoTimer(clock)
   })
 
@@ -252,13 +252,13 @@ describe('a failed renewal', () => {
 
 describe('the reply to a renewal', () => {
   test('"lost" marks the lease lost immediately', async () => {
-    const lease = addLease()
-    const { signal } = lease
+    const handle = addHandle()
+    const { signal } = handle
     await clock.advance(FIRST_RENEWAL_MS)
     await store.take('renew').reply({ status: 'lost' })
     expect(signal.aborted).toBe(true)
     expect(signal.reason.message).toContain('the store no longer has it')
-    expect(manager.has(lease.id)).toBe(false)
+    expect(manager.has(handle.lease.id)).toBe(false)
     await expectNoTimer(clock)
   })
 
@@ -274,22 +274,22 @@ describe('the reply to a renewal', () => {
   })
 
   test('"lost" is ignored if the lease was released in the meantime', async () => {
-    const lease = addLease()
+    const handle = addHandle()
     await clock.advance(FIRST_RENEWAL_MS)
-    manager.untrack(lease)
-    lease.markReleased()
+    manager.untrack(handle.lease)
+    handle.markReleased()
     await store.take('renew').reply({ status: 'lost' })
-    expect(lease.state).toBe('released')
+    expect(handle.state).toBe('released')
     await expectNoTimer(clock)
   })
 
   test('"held" does not revive a released lease', async () => {
-    const lease = addLease()
+    const handle = addHandle()
     await clock.advance(FIRST_RENEWAL_MS)
-    manager.untrack(lease)
-    lease.markReleased()
+    manager.untrack(handle.lease)
+    handle.markReleased()
     await store.take('renew').reply(held())
-    expect(manager.has(lease.id)).toBe(false)
+    expect(manager.has(handle.lease.id)).toBe(false)
     await expectNoTimer(clock)
   })
 })
@@ -360,11 +360,9 @@ describe('a notification that a lock may have been force-released', () => {
 
 describe('a lease after a handoff', () => {
   function handOffLease(first: Lease, fencingToken: number): Lease {
-    const lease = new Lease({ ...first.terms, claimId: 's.next', info: 'next' }, { sharedGrant: first.sharedGrant, fencingToken }, clock)
     manager.untrack(first)
     first.markReleased()
-    manager.track(lease)
-    return lease
+    return manager.open({ ...first.terms, claimId: 's.next', info: 'next' }, { sharedGrant: first.sharedGrant, fencingToken }).lease
   }
 
   test('stays managed when the lease of the previous holder is removed again', async () => {
@@ -436,7 +434,7 @@ describe('multiple leases', () => {
     const first = addLease({ autoExtend: false })
     await clock.advance(5)
     const second = addLease({ autoExtend: false })
-    const signals = [first.signal, second.signal]
+    const signals = [first, second].flatMap(getHandles).map(({ signal }) => signal)
     await clock.advance(DEADLINE_MS - 5)
     expect(signals.map(({ aborted }) => aborted)).toEqual([true, false])
     await clock.advance(5)
@@ -455,8 +453,8 @@ test('an explicit extension postpones the next renewal', async () => {
 })
 
 test('loses the lock without a request if the process stalled past the deadline', async () => {
-  const lease = addLease()
-  const { signal } = lease
+  const handle = addHandle()
+  const { signal } = handle
   // Both the renewal timer and the deadline timer fire late.
   const now = vi.spyOn(clock, 'now').mockReturnValue(clock.now() + 10 * TTL_MS)
   await clock.advance(FIRST_RENEWAL_MS)
@@ -464,5 +462,5 @@ test('loses the lock without a request if the process stalled past the deadline'
   expect(store.pending).toEqual([])
   now.mockRestore()
   await flushPromises()
-  expect(manager.has(lease.id)).toBe(false)
+  expect(manager.has(handle.lease.id)).toBe(false)
 })

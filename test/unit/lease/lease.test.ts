@@ -2,6 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { LockLostError } from '../../../src/errors.js'
 import { Lease, type LeaseTerms } from '../../../src/lease/lease.js'
+import { LeaseHandle } from '../../../src/lease/lease-handle.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { toPublicId } from '../../../src/util/claim-id.js'
 import { createSharedGrant } from '../../support/lease/shared-grants.js'
@@ -16,7 +17,7 @@ beforeEach(() => {
   clock = new FakeClock(50_000)
 })
 
-function createLease(terms: Partial<LeaseTerms> = {}, pushed = false, validForMs = TTL_MS): Lease {
+function createHandle(terms: Partial<LeaseTerms> = {}, pushed = false, validForMs = TTL_MS): LeaseHandle {
   const defaults = {
     name: 'a',
     claimId: 's.1',
@@ -27,15 +28,12 @@ function createLease(terms: Partial<LeaseTerms> = {}, pushed = false, validForMs
     minHoldMs: 0,
   }
   const leaseTerms = { ...defaults, ...terms }
-  return new Lease(
-    leaseTerms,
-    {
-      sharedGrant: createSharedGrant(clock.now(), { ttlMs: leaseTerms.ttlMs, validUntilMs: clock.now() + validForMs, pushed }),
-      fencingToken: 7,
-    },
-    clock,
-  )
+  const sharedGrant = createSharedGrant(clock.now(), { ttlMs: leaseTerms.ttlMs, validUntilMs: clock.now() + validForMs, pushed })
+  const grant = { sharedGrant, fencingToken: 7 }
+  return new LeaseHandle(new Lease(leaseTerms, grant, clock), leaseTerms, grant)
 }
+
+const createLease = (...args: Parameters<typeof createHandle>): Lease => createHandle(...args).lease
 
 describe('expiry', () => {
   test('marks the lease lost at its deadline, one safety margin before it expires in the store', async () => {
@@ -50,25 +48,25 @@ describe('expiry', () => {
   })
 
   test.each([
-    ['state', (lease: Lease) => lease.state === 'lost'],
-    ['signal', (lease: Lease) => lease.signal.aborted],
-    ['remainingMs', (lease: Lease) => lease.remainingMs === 0],
-    ['lossError', (lease: Lease) => lease.lossError !== undefined],
+    ['state', (handle: LeaseHandle) => handle.state === 'lost'],
+    ['signal', (handle: LeaseHandle) => handle.signal.aborted],
+    ['remainingMs', (handle: LeaseHandle) => handle.remainingMs === 0],
+    ['lossError', (handle: LeaseHandle) => handle.lossError !== undefined],
   ])('is visible in %s without a timer, so a stalled process detects it on access', (_, isLost) => {
-    const lease = createLease()
-    expect(isLost(lease)).toBe(false)
-    vi.spyOn(clock, 'now').mockReturnValue(lease.deadlineMs)
-    expect(isLost(lease)).toBe(true)
+    const handle = createHandle()
+    expect(isLost(handle)).toBe(false)
+    vi.spyOn(clock, 'now').mockReturnValue(handle.lease.deadlineMs)
+    expect(isLost(handle)).toBe(true)
   })
 
   test('does not affect a released lease', async () => {
-    const lease = createLease()
-    lease.markReleased()
+    const handle = createHandle()
+    handle.markReleased()
     await clock.advance(10 * TTL_MS)
-    expect(lease.state).toBe('released')
-    expect(lease.signal.aborted).toBe(false)
-    expect(lease.lossError).toBeUndefined()
-    expect(lease.remainingMs).toBe(0)
+    expect(handle.state).toBe('released')
+    expect(handle.signal.aborted).toBe(false)
+    expect(handle.lossError).toBeUndefined()
+    expect(handle.remainingMs).toBe(0)
   })
 })
 
@@ -90,25 +88,25 @@ describe('a confirmed renewal', () => {
   })
 
   test.each(['lost', 'released'])('is ignored if the lease is %s', (state) => {
-    const lease = createLease()
-    if (state === 'lost') lease.markLost('gone')
-    else lease.markReleased()
-    lease.confirm(clock.now() + 10 * TTL_MS, TTL_MS)
-    expect(lease.state).toBe(state)
-    expect(lease.remainingMs).toBe(0)
+    const handle = createHandle()
+    if (state === 'lost') handle.lease.markLost('gone')
+    else handle.markReleased()
+    handle.lease.confirm(clock.now() + 10 * TTL_MS, TTL_MS)
+    expect(handle.state).toBe(state)
+    expect(handle.remainingMs).toBe(0)
   })
 })
 
 describe('the unknown state', () => {
   test('keeps the lease active until the deadline', async () => {
-    const lease = createLease()
-    lease.markUnknown(new Error('no answer'))
-    expect(lease.isActive).toBe(true)
-    expect(lease.remainingMs).toBe(TTL_MS - MARGIN_MS)
-    expect(lease.signal.aborted).toBe(false)
+    const handle = createHandle()
+    handle.lease.markUnknown(new Error('no answer'))
+    expect(handle.lease.isActive).toBe(true)
+    expect(handle.remainingMs).toBe(TTL_MS - MARGIN_MS)
+    expect(handle.signal.aborted).toBe(false)
     await clock.advance(TTL_MS)
-    expect(lease.state).toBe('lost')
-    expect(lease.lossError?.message).toContain('no renewal succeeded')
+    expect(handle.state).toBe('lost')
+    expect(handle.lossError?.message).toContain('no renewal succeeded')
   })
 
   test('is skipped after the deadline: the lease is lost', () => {
@@ -121,9 +119,9 @@ describe('the unknown state', () => {
 
 describe('losing a lease', () => {
   test('aborts the signal with a LockLostError that names the lock and the reason', () => {
-    const lease = createLease()
-    const { signal } = lease
-    lease.markLost('the store no longer has it', new Error('the cause'))
+    const handle = createHandle()
+    const { signal } = handle
+    handle.lease.markLost('the store no longer has it', new Error('the cause'))
     expect(signal.aborted).toBe(true)
     expect(signal.reason).toBeInstanceOf(LockLostError)
     expect(signal.reason).toMatchObject({ code: 'LOCK_LOST', key: 'a', message: 'Lock "a" was lost: the store no longer has it' })
@@ -131,32 +129,32 @@ describe('losing a lease', () => {
   })
 
   test('aborts a signal that is first accessed afterwards', () => {
-    const lease = createLease()
-    lease.markLost('gone')
-    expect(lease.signal.aborted).toBe(true)
-    expect(lease.signal.reason).toBe(lease.lossError)
-    expect(lease.signal).toBe(lease.signal)
+    const handle = createHandle()
+    handle.lease.markLost('gone')
+    expect(handle.signal.aborted).toBe(true)
+    expect(handle.signal.reason).toBe(handle.lossError)
+    expect(handle.signal).toBe(handle.signal)
   })
 
   test('happens once and keeps the first reason', () => {
-    const lease = createLease()
+    const handle = createHandle()
     let aborts = 0
-    lease.signal.addEventListener('abort', () => (aborts += 1))
-    lease.markLost('first')
-    lease.markLost('second')
-    lease.finishRelease('absent')
+    handle.signal.addEventListener('abort', () => (aborts += 1))
+    handle.lease.markLost('first')
+    handle.lease.markLost('second')
+    handle.finishRelease('absent')
     expect(aborts).toBe(1)
-    expect(lease.lossError?.message).toContain('first')
+    expect(handle.lossError?.message).toContain('first')
   })
 
   test('is ignored after a release, unless the release itself detected the loss', () => {
-    const lease = createLease()
-    lease.markReleased()
-    lease.markLost('gone')
-    expect(lease.state).toBe('released')
-    lease.finishRelease('absent')
-    expect(lease.state).toBe('lost')
-    expect(lease.signal.aborted).toBe(true)
+    const handle = createHandle()
+    handle.markReleased()
+    handle.lease.markLost('gone')
+    expect(handle.state).toBe('released')
+    handle.finishRelease('absent')
+    expect(handle.state).toBe('lost')
+    expect(handle.signal.aborted).toBe(true)
   })
 })
 
@@ -245,33 +243,33 @@ describe('events', () => {
   }
 
   test('emits unknown, held and lost once per transition', () => {
-    const lease = createLease()
+    const handle = createHandle()
     const error = new Error('no answer')
     const base = { name: 'a', id: toPublicId('s.1'), fencingToken: 7 }
     const markUnknownTwice = () => {
-      lease.markUnknown(error)
-      lease.markUnknown(error)
+      handle.lease.markUnknown(error)
+      handle.lease.markUnknown(error)
     }
     expect(recordEvents('halocksmith:unknown', markUnknownTwice)).toEqual([{ ...base, error }])
     const confirmTwice = () => {
-      lease.confirm(clock.now() + TTL_MS, TTL_MS)
-      lease.confirm(clock.now() + TTL_MS, TTL_MS)
+      handle.lease.confirm(clock.now() + TTL_MS, TTL_MS)
+      handle.lease.confirm(clock.now() + TTL_MS, TTL_MS)
     }
     expect(recordEvents('halocksmith:held', confirmTwice)).toEqual([base])
     const loseTwice = () => {
-      lease.markLost('gone')
-      lease.markLost('gone')
+      handle.lease.markLost('gone')
+      handle.lease.markLost('gone')
     }
-    expect(recordEvents('halocksmith:lost', loseTwice)).toEqual([{ ...base, error: lease.lossError }])
+    expect(recordEvents('halocksmith:lost', loseTwice)).toEqual([{ ...base, error: handle.lossError }])
   })
 })
 
 test('requestStop() aborts the signal with an error that announces the release, and keeps the lock held', () => {
-  const lease = createLease()
-  const { signal } = lease
+  const handle = createHandle()
+  const { signal } = handle
   const cause = new Error('shutdown')
-  lease.requestStop('the locksmith is closing', cause)
+  handle.requestStop('the locksmith is closing', cause)
   expect(signal.reason).toBeInstanceOf(LockLostError)
   expect(signal.reason).toMatchObject({ message: 'Lock "a" is about to be released: the locksmith is closing', key: 'a', cause })
-  expect(lease.state).toBe('held')
+  expect(handle.state).toBe('held')
 })

@@ -121,3 +121,10 @@ test('renews leases together if they become overdue at most 10 ms apart', async 
   await clock.advance(1)
   expect(renew.mock.calls.map(([, id]) => id)).toEqual(['s.0', 's.10'])
 })
+
+test("reports the store's token for a verification and for a renewal", async () => {
+  worker.track(createEntry())
+  store.autoReply('renew', () => ({ ...held(), fencingToken: 8 }))
+  await clock.advance(OVERDUE_MS)
+  expect(reports).toMatchObject([1, TTL_MS].map((leaseMs) => ({ renewed: { leaseMs, fencingToken: 8 } })))
+})

@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { LockLostError, LockOptionError, LockUnavailableError } from '../../../src/errors.js'
-import { Lease, type LeaseTerms } from '../../../src/lease/lease.js'
+import type { Lease, LeaseTerms } from '../../../src/lease/lease.js'
 import { LeaseManager } from '../../../src/lease/lease-manager.js'
 import { type LockServices, SingleHeldLock } from '../../../src/locks/held-lock.js'
 import { parseSerializedLocks } from '../../../src/locks/serialization.js'
@@ -31,13 +31,10 @@ beforeEach(() => {
 function hold(terms: Partial<LeaseTerms> = {}, { inDoubt = false } = {}): SingleHeldLock {
   const defaults = { name: 'a', claimId: ID, info: '', ttlMs: TTL_MS, autoExtend: false, maxHoldMs: Number.POSITIVE_INFINITY, minHoldMs: 0 }
   const leaseTerms = { ...defaults, ...terms }
-  lease = new Lease(
-    leaseTerms,
-    { sharedGrant: createSharedGrant(clock.now(), { id: ID, ttlMs: leaseTerms.ttlMs, inDoubt }), fencingToken: 7 },
-    clock,
-  )
-  leaseManager.track(lease)
-  return new SingleHeldLock(lease, { ...createContext(store, clock), leaseManager, handOff })
+  const sharedGrant = createSharedGrant(clock.now(), { id: ID, ttlMs: leaseTerms.ttlMs, inDoubt })
+  const handle = leaseManager.open(leaseTerms, { sharedGrant, fencingToken: 7 })
+  lease = handle.lease
+  return new SingleHeldLock(handle, { ...createContext(store, clock), leaseManager, handOff })
 }
 
 test('exposes its name, token, state and remaining time', () => {
@@ -232,8 +229,8 @@ describe('release() with handoff', () => {
     hold()
     const sharedGrant = createSharedGrant(clock.now(), { allowsHandoff: true })
     expect(sharedGrant.handOff(clock.now() + 1, 0, Number.POSITIVE_INFINITY, { maxCount: 1, maxDurationMs: 1 })).toBeDefined()
-    lease = new Lease(lease.terms, { sharedGrant, fencingToken: sharedGrant.lastToken }, clock)
-    new SingleHeldLock(lease, {
+    const handle = leaseManager.open(lease.terms, { sharedGrant, fencingToken: sharedGrant.lastToken })
+    new SingleHeldLock(handle, {
       ...createContext(store, clock),
       leaseManager,
       handOff,
@@ -351,7 +348,7 @@ describe('assertHeld()', () => {
     const lock = hold()
     lease.markLost('force-released')
     expect(() => lock.assertHeld()).toThrow('Lock "a" was lost: force-released')
-    expect(() => lock.serialize()).toThrow(lease.lossError)
+    expect(() => lock.serialize()).toThrow(lock.signal.reason)
     expect(lock.remainingMs).toBe(0)
   })
 

@@ -245,6 +245,20 @@ test.concurrent.for(CLIENT_KINDS)('%s: late request of a claim that was resent, 
   expect(await fixture.holders()).toEqual([])
 })
 
+test.concurrent("late request of an owner's lock that was deleted: a new handle does not revive an earlier one", async (context) => {
+  const fixture = await openFixture(context)
+  const [locksmith, other] = [await fixture.createLocksmith(), await fixture.createLocksmith({ direct: true })]
+  await fixture.warmUp(locksmith, other)
+  const lost = loseRequest(fixture)
+  const lock = await locksmith.acquire(fixture.name, { ttlMs: 600_000, owner: 'run-1' })
+  await fixture.redis.command('DEL', fixture.keys.stateKey(fixture.name))
+  await other.using(fixture.name, () => {})
+  await deliverLate(fixture, lost)
+  await expect(locksmith.restore({ name: fixture.name, owner: 'run-1' })).rejects.toMatchObject({ code: 'LOCK_LOST' })
+  await expect(lock.extend()).rejects.toMatchObject({ code: 'LOCK_LOST' })
+  await fixture.eventually(async () => expect(await fixture.holders()).toEqual([]))
+})
+
 test.concurrent.for(['extend', 'restore'])('late request of a lock that was deleted: %s() reports the loss', async (method, context) => {
   const fixture = await openFixture(context)
   const [locksmith, other] = [await fixture.createLocksmith(), await fixture.createLocksmith({ direct: true })]

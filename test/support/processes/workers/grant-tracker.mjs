@@ -20,7 +20,7 @@ export async function getLeaseManager(locksmith) {
   const { objectId } = privateProperties.find((/** @type {{ name: string }} */ { name }) => name === '#manager').value
   await session.post('Runtime.callFunctionOn', { objectId, functionDeclaration: 'function () { inspected = this }' })
   session.disconnect()
-  const { leaseManager } = scope.inspected
+  const { leaseManager } = scope.inspected.session
   delete scope.inspected
   return leaseManager
 }
@@ -31,12 +31,12 @@ export class GrantTracker {
 
   /** @param {import('../../../../src/lease/lease-manager.js').LeaseManager} leaseManager */
   constructor(leaseManager) {
-    const track = leaseManager.track.bind(leaseManager)
-    leaseManager.track = (lease) => {
-      const { terms, sharedGrant, fencingToken } = lease
+    const open = leaseManager.open.bind(leaseManager)
+    leaseManager.open = (terms, grant) => {
+      const { sharedGrant, fencingToken } = grant
       const grants = this.#names.get(terms.name)?.grants ?? []
       if (grants.push({ id: `${sharedGrant.id}:${sharedGrant.firstToken}`, fencingToken }) > MAX_RECENT_GRANTS) grants.shift()
-      track(lease)
+      return open(terms, grant)
     }
   }
 

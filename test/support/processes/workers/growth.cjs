@@ -35,7 +35,7 @@ const { REDIS_URL: url = '', SCENARIO: scenario = '' } = process.env
 const locksmith = halocksmith.createLocksmith({ url })
 const holder = halocksmith.createLocksmith({ url })
 
-const { coordinator, leaseManager, services } = getLockManager(locksmith)
+const { coordinator, leaseManager, services } = getLockManager(locksmith).session
 
 const WARM_UP_COUNT = 2_000
 

@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { encodeClaimInfo, getOwnerFilter } from '../../../../../src/locks/lock-info.js'
+import { encodeClaimInfo } from '../../../../../src/locks/lock-info.js'
+import { getOwnerFilter } from '../../../../../src/locksmith/owner-holds.js'
 import { QuorumNode } from '../../../../../src/store/redis/quorum/quorum-node.js'
 import { QuorumStore } from '../../../../../src/store/redis/quorum/quorum-store.js'
 import { VoterAdmission } from '../../../../../src/store/redis/quorum/voter-admission.js'

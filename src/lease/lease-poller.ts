@@ -1,0 +1,51 @@
+/**
+ * Regularly verifies the leases that can end without a notification: restored ones, and those of an owner. A store notifies only the
+ * session that acquired a lock, and only of a forced release.
+ */
+
+import type { Timer } from '../util/time/clock.js'
+import type { Lease } from './lease.js'
+import type { SessionContext } from './session-context.js'
+
+export class LeasePoller {
+  private readonly leases = new Set<Lease>()
+  private timer: Timer | undefined
+  /** Takes the place of the timer while a store in memory is unchanged. A test that runs all timers would otherwise run every poll. */
+  private changeWatch: Timer | undefined
+
+  constructor(
+    private readonly context: Pick<SessionContext, 'store' | 'clock'>,
+    private readonly verify: (id: string) => void,
+  ) {}
+
+  add(lease: Lease): void {
+    this.leases.add(lease)
+    this.schedule()
+  }
+
+  delete(lease: Lease): void {
+    if (this.leases.size > 0 && this.leases.delete(lease) && this.leases.size === 0) this.stop()
+  }
+
+  stop(): void {
+    this.changeWatch?.cancel()
+    this.timer?.cancel()
+    this.timer = undefined
+  }
+
+  private schedule(): void {
+    const { store, clock } = this.context
+    this.changeWatch?.cancel()
+    this.timer ??= clock.after(store.verifyEveryMs ?? store.checkEveryMs, () => this.poll())
+  }
+
+  private poll(): void {
+    this.timer = undefined
+    this.changeWatch = this.context.store.watchLeases?.(() => this.schedule())
+    if (this.changeWatch === undefined) this.schedule()
+    for (const lease of [...this.leases]) {
+      lease.registerFinalizer()
+      this.verify(lease.id)
+    }
+  }
+}

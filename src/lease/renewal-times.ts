@@ -1,0 +1,53 @@
+/** Decides when a lease is next due: for a renewal, for a verification, or else for its expiry. */
+
+import type { Clock } from '../util/time/clock.js'
+import { renewalDueMs, retryDelayMs } from '../util/time/lease-timing.js'
+import type { Lease } from './lease.js'
+
+/** A lease that {@link Lease.needsConfirmation} is renewed after this time. Shorter critical sections save that request. */
+const CONFIRM_AFTER_MS = 50
+
+/** The delay before renewing again if the clock may have missed time since the request was sent. */
+const RECHECK_MS = 25
+
+/** Near the end of `maxHoldMs`, a lease is renewed only if that extends it by more than this. */
+const MIN_GAIN_MS = 50
+
+/** Another process may have extended an owner's lock, so it is checked from this long before its deadline, until this little remains. */
+const LAST_CHECKS_FROM_MS = 1_000
+const LAST_CHECKS_UNTIL_MS = 100
+
+export function getFirstDueMs(lease: Lease, clock: Clock): number {
+  const { ttlMs } = lease.terms
+  const sinceMs = lease.sharedGrant.isUnconfirmed ? lease.sharedGrant.receivedAtMs : lease.grantedAtMs
+  if (lease.needsConfirmation) return Math.max(clock.now(), sinceMs + Math.min(CONFIRM_AFTER_MS, ttlMs / 4))
+  return lease.willRenew ? renewalDueMs(lease.deadlineMs, ttlMs) : lease.deadlineMs
+}
+
+export function getNextDueMs(lease: Lease, clock: Clock): number {
+  if (lease.mayHaveExpired) return clock.now() + RECHECK_MS
+  if (lease.needsConfirmation) return getFirstDueMs(lease, clock)
+  const { deadlineMs, grantedAtMs } = lease
+  if (lease.belongsTo === 'owner') {
+    const halfMs = (deadlineMs - clock.now()) / 2
+    return halfMs < LAST_CHECKS_UNTIL_MS / 2 ? deadlineMs : deadlineMs - Math.min(halfMs, LAST_CHECKS_FROM_MS)
+  }
+  const { ttlMs, maxHoldMs } = lease.terms
+  const dueMs = renewalDueMs(deadlineMs, ttlMs)
+  // `maxHoldMs` truncates the last renewal. Another one would be due immediately and gain almost nothing.
+  const gainMs = grantedAtMs + maxHoldMs - deadlineMs
+  const extendable = lease.willRenew && gainMs > (dueMs > clock.now() ? MIN_GAIN_MS : ttlMs / 3)
+  return extendable ? dueMs : deadlineMs
+}
+
+/** Returns when to repeat a failed renewal. An owner's lock is polled anyway, so its delays double, up to an eighth of the remaining time. */
+export function getRetryDueMs(lease: Lease, nowMs: number): number {
+  const remainingMs = lease.deadlineMs - nowMs
+  const backoffMs = lease.belongsTo === 'owner' ? Math.min(nowMs - lease.unknownSinceMs, remainingMs / 8) : 0
+  return nowMs + Math.max(retryDelayMs(remainingMs), backoffMs)
+}
+
+/** Only regular renewals are sent early. Retries and confirmations keep their delays. */
+export function canRenewEarly(lease: Lease, nowMs: number): boolean {
+  return lease.dueMs <= nowMs + lease.terms.ttlMs / 30 && lease.state === 'held' && !lease.needsConfirmation && lease.belongsTo !== 'owner'
+}

@@ -1,0 +1,94 @@
+/** Creates and connects the components of one locksmith: {@link AcquireCoordinator} waits for its locks, and {@link LeaseManager} renews them. */
+
+import { randomBytes } from 'node:crypto'
+import { AcquireCoordinator } from '../acquire/acquire-coordinator.js'
+import { LeaseManager } from '../lease/lease-manager.js'
+import { Releaser } from '../lease/releaser.js'
+import type { RenewalWorkerClient } from '../lease/renewal-worker-client.js'
+import type { SharedGrant } from '../lease/shared-grant.js'
+import { SilenceMonitor } from '../lease/silence-monitor.js'
+import type { LockServices } from '../locks/held-lock.js'
+import { appendClaimCount, type ClientIdentity, encodeClaimInfo } from '../locks/lock-info.js'
+import type { ResolvedAcquireOptions } from '../options/acquire.js'
+import type { HandoffLimits } from '../options/locksmith.js'
+import type { LockStore, StoreFilter, StoreSnapshot } from '../store/store.js'
+import { withProcessAlive } from '../util/process/keep-alive.js'
+import type { Clock } from '../util/time/clock.js'
+import { DeadlockDetector } from './diagnostics/deadlock-detector.js'
+import { HolderLookup } from './diagnostics/holder-lookup.js'
+import { SlowWaitReporter } from './diagnostics/slow-wait-reporter.js'
+import { WaitMonitor } from './diagnostics/wait-monitor.js'
+import { isRaisedByOwner } from './owner-holds.js'
+import { queryLocks } from './query.js'
+import { shutDown } from './shutdown.js'
+import { Subscription } from './subscription.js'
+
+export interface SessionOptions extends Pick<LockServices, 'assertSameRequest'> {
+  readonly store: LockStore
+  readonly clock: Clock
+  readonly defaults: ResolvedAcquireOptions
+  readonly identity: ClientIdentity
+  readonly handoffLimits: HandoffLimits
+  /** Whether claims know which locks their enclosing sections hold. */
+  readonly detectDeadlocks: boolean
+  readonly createWorker?: ((session: string) => RenewalWorkerClient) | undefined
+  /** Appended to errors, to suggest enabling the worker. */
+  readonly stallHint?: string | undefined
+  /** Undefined if the application has created the store. */
+  readonly storeName?: string | undefined
+}
+
+export class Session {
+  readonly services: LockServices
+  readonly leaseManager: LeaseManager
+  readonly coordinator: AcquireCoordinator
+  readonly subscription: Subscription
+  readonly holderLookup: HolderLookup
+  readonly deadlockDetector: DeadlockDetector
+  /** The claim info of a request that has nothing to add to the identity. */
+  readonly defaultInfo: string
+  isClosed = false
+
+  /** @param onRestored called when the store is reachable again */
+  constructor(
+    readonly options: SessionOptions,
+    onRestored: () => void,
+  ) {
+    const { store, clock, defaults, identity, handoffLimits, createWorker, stallHint, assertSameRequest } = options
+    const { warnings } = defaults
+    // 128 random bits. The session must stay secret, because it allows releasing this locksmith's locks.
+    const session = randomBytes(16).toString('base64url')
+    const silenceMonitor = new SilenceMonitor(store, clock)
+    const releaser = new Releaser(store, clock, silenceMonitor, warnings)
+    const context = { store, clock, session, silenceMonitor, releaser, warnings, isRaisedByOwner: isRaisedByOwner.bind(undefined, store) }
+    this.defaultInfo = encodeClaimInfo(identity)
+    this.leaseManager = new LeaseManager(context, { worker: createWorker?.(session), stallHint })
+    this.subscription = new Subscription(context, this.leaseManager, () => this.coordinator, onRestored)
+    const query = (filter: StoreFilter) => this.query(filter)
+    this.holderLookup = new HolderLookup(query, clock, identity)
+    this.deadlockDetector = new DeadlockDetector(query, clock, () => this.coordinator, this.holderLookup)
+    const slowWaitReporter = new SlowWaitReporter(this.holderLookup, clock, warnings, query, () => this.leaseManager.leases)
+    const waitObserver = new WaitMonitor(clock, [slowWaitReporter, this.deadlockDetector])
+    this.coordinator = new AcquireCoordinator(context, { handoffLimits, notifications: this.subscription, waitObserver, appendClaimCount })
+    const handOff = (name: string, sharedGrant: SharedGrant, nowMs: number) => this.coordinator.handOff(name, sharedGrant, nowMs)
+    this.services = { ...context, leaseManager: this.leaseManager, handOff, assertSameRequest }
+  }
+
+  /** Whether there are no pending claims, held locks or releases in flight. */
+  get isIdle(): boolean {
+    return this.coordinator.isIdle && this.leaseManager.isEmpty && this.services.releaser.releases.size === 0
+  }
+
+  createId(): string {
+    return String(this.coordinator.nextId())
+  }
+
+  query(filter: StoreFilter): Promise<StoreSnapshot> {
+    return queryLocks(filter, this.services, this.leaseManager, this.coordinator)
+  }
+
+  close(drainMs: number): Promise<void> {
+    this.isClosed = true
+    return withProcessAlive(() => shutDown(drainMs, this.services, this.coordinator, this.subscription))
+  }
+}
