@@ -61,5 +61,8 @@ export class CollectionCheck {
 /** @param shards those to which a router sends a query for one `_id` */
 function findDefect(options: Reply | undefined, shards: readonly unknown[] = []): string | undefined {
   if (options?.capped) return 'is capped, so the server would delete held locks'
-  return shards.length > 1 ? 'is sharded by another key than _id, so each shard could grant the same lock' : undefined
+  if (shards.length <= 1) return undefined
+  // With a collation, the router asks all shards whatever the shard key, and no index keeps equal names apart.
+  if (options?.collation) return 'has a default collation and spans several shards, so names that it equates could lose their locks'
+  return 'is sharded by another key than _id, so each shard could grant the same lock'
 }

@@ -74,6 +74,12 @@ describe('a lock collection on two shards', () => {
     await expectExclusion(create(options), create(options))
   })
 
+  test('is rejected for its default collation, not for its shard key', async () => {
+    await client.db().createCollection('collated', { collation: { locale: 'en', strength: 2 } })
+    await client.db('admin').command({ shardCollection: 'app.collated', key: { _id: 'hashed' }, collation: { locale: 'simple' } })
+    await expectPermanentError(() => create({ mongodb: { collection: 'collated' } }).acquire('k'), /has a default collation/)
+  })
+
   test('is rejected if it is sharded by another field', async () => {
     const options = await shardBy('version')
     await expectPermanentError(() => create(options).acquire('k'), /sharded by another key than _id/)
