@@ -61,6 +61,7 @@ export class RedisStore implements LockStore {
   readonly clock: Clock
   readonly claimWindowMs: number
   readonly checkEveryMs: number
+  readonly verifyEveryMs: number
   private readonly client: RedisClient
   private readonly keys: Keyspace
   /** Whether a library adds its key prefix to the keys of a script depends on its version. None adds it to the pattern of SCAN. */
@@ -82,6 +83,7 @@ export class RedisStore implements LockStore {
     this.scannedKeyspaces = keyPrefix ? [this.keys, new Keyspace(keyPrefix + options.prefix)] : [this.keys]
     this.claimWindowMs = options.claimWindowMs ?? 5_000
     this.checkEveryMs = options.checkEveryMs ?? (hasNotifications ? 2_000 : 200)
+    this.verifyEveryMs = Math.max(this.checkEveryMs, 2_000)
     const script = scriptFor({
       inboxPrefix: this.keys.inboxPrefix,
       claimWindowMs: this.claimWindowMs,

@@ -106,6 +106,10 @@ export class DocumentStore implements LockStore {
     return this.backend.deliversMessages ? this.timings.checkEveryMs : Math.min(FALLBACK_POLL_MS, this.timings.checkEveryMs)
   }
 
+  get verifyEveryMs(): number {
+    return this.timings.checkEveryMs
+  }
+
   get lastReplyAtMs(): number | undefined {
     return this.backend.lastReplyAtMs
   }

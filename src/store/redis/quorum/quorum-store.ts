@@ -71,6 +71,7 @@ export class QuorumStore implements LockStore {
   readonly clock: Clock
   readonly claimWindowMs: number
   readonly checkEveryMs: number
+  readonly verifyEveryMs: number
   private readonly nodes: readonly QuorumNode[]
   private readonly majority: number
   private readonly admission: VoterAdmission
@@ -93,6 +94,7 @@ export class QuorumStore implements LockStore {
     const [{ store }] = this.nodes as [QuorumNode]
     this.claimWindowMs = store.claimWindowMs
     this.checkEveryMs = store.checkEveryMs
+    this.verifyEveryMs = store.verifyEveryMs
     this.acquirer = new QuorumAcquirer(
       this.nodes,
       clock,

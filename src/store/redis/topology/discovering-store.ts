@@ -83,6 +83,10 @@ export class DiscoveringStore implements LockStore {
     return this.current?.store.checkEveryMs ?? CHECK_EVERY_MS
   }
 
+  get verifyEveryMs(): number | undefined {
+    return this.current?.store.verifyEveryMs
+  }
+
   /** A quorum does not allow this, and any list of several addresses may turn out to be a quorum. */
   get canAcquireBeforeSubscribe(): boolean {
     return this.nodes.length === 1

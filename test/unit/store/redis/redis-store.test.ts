@@ -227,7 +227,7 @@ describe('the connection', () => {
   test('is polled more often if it cannot receive notifications', () => {
     expect(store.checkEveryMs).toBe(2_000)
     client.wake = 'none'
-    expect(createStore().checkEveryMs).toBe(200)
+    expect(createStore()).toMatchObject({ checkEveryMs: 200, verifyEveryMs: 2_000 })
     expect(createStore({ checkEveryMs: 70, claimWindowMs: 300 })).toMatchObject({ checkEveryMs: 70, claimWindowMs: 300 })
   })
 
