@@ -61,8 +61,9 @@ export class OutageReporter {
   }
 
   private report(queues: readonly WaitQueue[]): void {
-    const [{ name, lastError }] = queues as [WaitQueue]
-    const error = this.store.lastError ?? lastError
+    const [queue] = queues as [WaitQueue]
+    const name = queue.waiters.first?.claim.role?.shownName ?? queue.name
+    const error = this.store.lastError ?? queue.lastError
     // A store that is recovering has no error, which is not a new cause.
     if (error === undefined && this.reportedCauses.size > 0) return
     const cause = error?.message ?? 'no response'

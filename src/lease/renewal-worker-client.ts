@@ -56,9 +56,9 @@ export class RenewalWorkerClient {
   ) {}
 
   /** Called when a lock was acquired or renewed. Removes the lock from the worker if it is no longer to be renewed. */
-  track({ id, terms, sharedGrant, willRenew, belongsTo, grantedAtMs }: Lease): void {
+  track({ id, terms, sharedGrant, outlastsStall, belongsTo, grantedAtMs }: Lease): void {
     if (this.isDisabled) return
-    if (!willRenew || belongsTo !== 'process') return this.removeFromWorker([id])
+    if (!outlastsStall || belongsTo !== 'process') return this.removeFromWorker([id])
     const { name, ttlMs, maxHoldMs, minReplicas } = terms
     const lease: TrackedLease = { id, name, ttlMs, validUntilMs: sharedGrant.validUntilMs, endsMs: grantedAtMs + maxHoldMs, minReplicas }
     const previous = this.tracked.get(id)

@@ -107,7 +107,8 @@ export class Claimer {
     const info = hasOwnInfo
       ? encodeClaimInfo(this.session.options.identity, metadata, ownership, role?.shownLimit)
       : this.session.defaultInfo
-    const keepForMs = this.session.services.store.detectsProcessExit === true && autoExtend ? maxHoldMs : undefined
+    const keepForMs =
+      this.session.services.store.detectsProcessExit === true && autoExtend && !role?.expiresIfStalled ? maxHoldMs : undefined
     const claim: Claim = {
       name,
       mode,

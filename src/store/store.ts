@@ -269,7 +269,7 @@ export interface StoreFilter {
   readonly prefix?: string
   /** If true, the caller does not need waiters. A store may still return them. */
   readonly holdersOnly?: boolean
-  /** With `holdersOnly`, the caller needs only the holders whose info contains this text. A store may still return the others. @internal */
+  /** The caller relies only on the requests whose info contains this text. A store may still return the others. @internal */
   readonly infoIncludes?: string
 }
 

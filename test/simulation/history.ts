@@ -90,6 +90,8 @@ export interface Run {
   readonly releases: (Call & { readonly hold: Hold })[]
   /** When the engine scheduled the step that releases the lock. */
   lastStepAtMs: number
+  /** When a last step began in which `restore()` rejected with `LOCK_LOST` for every name. */
+  foundEmptyAtMs?: number
   /** What the owner still held after that step had succeeded, and all attempts had ended. */
   readonly remains: { readonly name: string; readonly atMs: number; readonly kind: 'committed' | 'provisional' | 'unknown' }[]
 }

@@ -89,6 +89,7 @@ const FAULTS: Record<string, Fault> = {
     '[...locks, ...kept].map((lock) => lock.releaseUnused())',
     'kept.map((lock) => lock.releaseUnused())',
   ],
+  'restore() overlooks a waiting attempt': [WORKFLOWS, 'if (hold !== void 0) return hold;', 'return hold;'],
   'restore() finds a provisional lock': [WORKFLOWS, ' || ownership.isProvisional) continue', ') continue'],
   "an attempt does not renew its owner's names": [WORKFLOWS, 'kept.map((lock) => lock.renewUntilStart())', '[]'],
   'the first name is not renewed during the wait for the second': [WORKFLOWS, 'part?.renewUntilStart?.()', 'void 0'],

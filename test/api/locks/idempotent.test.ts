@@ -32,6 +32,21 @@ describeEachStore((store) => {
     expect(await first.query()).toEqual({ held: [], pending: [] })
   })
 
+  test('restore() reports no loss while an attempt waits, also behind another run of its process', async () => {
+    const [worker, last, controller] = [store.create(), store.create(), new AbortController()]
+    const restore = (owner: string) => last.restore({ name: 'cart', owner })
+    const blocker = await last.acquire('cart')
+    const acquiring = worker.acquire('cart', STEP)
+    const canceled = getRejection(worker.acquire('cart', { ...STEP, owner: 'run-2', signal: controller.signal }))
+    await waitForWaiters(worker, 'cart', 2)
+    const errors = await Promise.all(['run-1', 'run-2', 'run-3'].map((owner) => getRejection(restore(owner))))
+    expect(errors.map(({ code }) => code)).toEqual(['LOCK_UNAVAILABLE', 'LOCK_UNAVAILABLE', 'LOCK_LOST'])
+    controller.abort()
+    await Promise.all([canceled, blocker.release(), acquiring])
+    expect(await (await restore('run-1')).release()).toEqual({ released: true })
+    for (const owner of ['run-1', 'run-2']) await eventually(() => expect(restore(owner)).rejects.toMatchObject({ code: 'LOCK_LOST' }))
+  })
+
   test('attempts that wait behind another run get one hold, and none takes the lock after its release', async () => {
     const [observer, ...workers] = [store.create(), store.create(), store.create(), store.create()] as const
     const blocker = await observer.acquire('cart', { ...STEP, owner: 'run-0' })

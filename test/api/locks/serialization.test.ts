@@ -71,6 +71,14 @@ describeEachStore((store) => {
     expect(lock.state).toBe('lost')
   })
 
+  test('a failed restore() of several names lets the others expire', async () => {
+    const [producer, worker] = [create(), create()]
+    const serialized = (await producer.acquire(['a', 'b', 'c'])).serialize()
+    await producer.forceRelease('b')
+    await expect(worker.restore(serialized)).rejects.toMatchObject({ code: 'LOCK_LOST', key: 'b' })
+    expect((await worker.query()).held.map(({ expiresInMs }) => Number(expiresInMs) < 40_000)).toEqual([true, true])
+  })
+
   describe('a lock that one locksmith has restored twice', () => {
     async function restoreTwice() {
       const [worker, serialized] = [create(), (await create().acquire('job')).serialize()]

@@ -26,8 +26,6 @@ import { findExcess, isRelying } from './safety.js'
 
 /** Attempts that are called within this time of each other count as simultaneous. */
 const SIMULTANEOUS_MS = 250
-/** How long a single attempt waits for earlier ones. */
-const MAX_SINGLE_WAIT_MS = 12_000
 
 const getHolds = ({ requests }: Run): Hold[] => requests.flatMap(({ holds }) => holds)
 const covers = (wider: LockRequest, { names }: LockRequest): boolean => names.every((name) => wider.names.includes(name))
@@ -39,9 +37,7 @@ export const OWNERS: Record<string, Invariant> = {
     for (const request of history.runs.flatMap(({ requests }) => requests)) {
       const { method, options, holds, error, calledAtMs, settledAtMs, label } = request
       if (holds.length > 0 || settledAtMs === NEVER) continue
-      // An attempt can also time out while it waits for its turn.
-      if (hasWaitedForSlowAttempts(history, request)) continue
-      const isRefused = options.idempotent && error === undefined && isOrderly(history, calledAtMs, settledAtMs) && !hasRival(request)
+      const isRefused = options.idempotent && error === undefined && isOrderly(history, calledAtMs, settledAtMs)
       if (!isRefused && !(error?.code === 'LOCK_LOST' && (method === 'restore' || !hasRival(request)))) continue
       const hold = findLastingHolds(history, request, calledAtMs, settledAtMs)[0]
       if (hold !== undefined && !mayLoseVotes(history, settledAtMs) && !mayMissHolder(history, request))
@@ -207,14 +203,6 @@ function mayMissHolder({ scenario, clockChanges }: History, { calledAtMs, settle
   return isDatabase && clockChanges.some(({ atMs, byMs }) => byMs < 0 && atMs > calledAtMs && atMs < settledAtMs)
 }
 
-/** Whether a single attempt has given up behind attempts of its owner that are far from the store. */
-function hasWaitedForSlowAttempts({ participants }: History, request: LockRequest): boolean {
-  const { options, error, calledAtMs, settledAtMs, run } = request
-  if (options.waitMs > 0 || error !== undefined || settledAtMs - calledAtMs < MIN_RATE * MAX_SINGLE_WAIT_MS) return false
-  const isEarlier = (other: LockRequest) => other.options.idempotent && other.calledAtMs < calledAtMs && other.settledAtMs > calledAtMs
-  return getRoundTripMs(participants) > SIMULTANEOUS_MS && (run as Run).requests.some(isEarlier)
-}
-
 /** On a quorum, a step that was called before an attempt has raised the token can write the earlier one back. */
 function mayUndoRaise({ requests }: Run, raised: Hold): boolean {
   const isUnderWay = (other: LockRequest) => other.calledAtMs < raised.startMs && other.settledAtMs > raised.request.calledAtMs
@@ -227,8 +215,10 @@ function mayLoseVotes({ scenario, partialLossesMs }: History, untilMs: number): 
 }
 
 /** Whether the manual allows an attempt to acquire the lock after the last step has looked for it. */
-function mayAcquireLate(history: History, { requests, lastStepAtMs }: Run, attempt: LockRequest): boolean {
+function mayAcquireLate(history: History, { requests, lastStepAtMs, foundEmptyAtMs = 0 }: Run, attempt: LockRequest): boolean {
   const { calledAtMs, abortedAtMs } = attempt
+  // `restore()` sees an attempt that has reached the store, and has not lost its turn.
+  if (calledAtMs + getStepMs(history) < foundEmptyAtMs && isOrderly(history, calledAtMs, getWaitEndMs(attempt))) return false
   const supersedes = (other: LockRequest) =>
     other.options.idempotent &&
     other.calledAtMs > calledAtMs + SIMULTANEOUS_MS + getRoundTripMs(history.participants) &&

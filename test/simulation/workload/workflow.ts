@@ -8,6 +8,10 @@ import { selectMutex, selectNames, selectReadWrite, selectSemaphore, type Target
 import { createOptions } from './options.js'
 
 const MAX_ATTEMPTS = 4
+/** The last step fails for as long as an attempt of its run waits for the lock. */
+const MAX_RELEASE_ATTEMPTS = 12
+/** An engine may tell an attempt of its timeout only with a later heartbeat. */
+const MAX_ABORT_DELAY_MS = 30_000
 /** A step that keeps working outlasts several checks of its handle. */
 const MAX_LINGER_MS = 12_000
 
@@ -52,7 +56,9 @@ export class Workflow {
   async execute(): Promise<void> {
     const { engine, run } = this
     const { dice, process } = engine
-    const acquire = (names: readonly string[]) => this.retry((worker, signal) => this.acquire(worker, names, signal))
+    // A canceled run goes on to its last step, without waiting for the current attempt.
+    const acquire = (names: readonly string[]) =>
+      this.retry((worker, signal) => this.acquire(worker, names, signal), dice.chance(0.25) ? 1 : MAX_ATTEMPTS)
     let isHeld = await acquire(run.isIdempotent && dice.chance(0.3) ? [dice.pick(run.names)] : run.names)
     for (let stepCount = dice.intInRange([0, 2]); isHeld && stepCount > 0; stepCount--) {
       await process.sleep(dice.logUniform(0.1, Math.min(1.2 * run.ttlMs, 3_000)))
@@ -60,20 +66,21 @@ export class Workflow {
       else await this.retry((worker) => this.resume(worker))
     }
     run.lastStepAtMs = process.nowMs
-    if (!(await this.retry((worker) => this.release(worker))) || !run.isIdempotent) return
+    const isRepeated = run.isIdempotent && dice.chance(0.5)
+    if (!(await this.retry((worker) => this.release(worker, isRepeated), MAX_RELEASE_ATTEMPTS)) || !run.isIdempotent) return
     while (this.attempts.some(({ worker, isDone }) => !isDone && worker.process.isAlive)) await process.sleep(500)
     if (engine.isRunning) await this.findRemains()
   }
 
   /** Resolves to whether an attempt has succeeded in time. The results of earlier attempts are ignored. */
-  private async retry(step: Step): Promise<boolean> {
+  private async retry(step: Step, maxCount = MAX_ATTEMPTS): Promise<boolean> {
     const { dice, process, deployment } = this.engine
-    for (let count = 0; count < MAX_ATTEMPTS; count++) {
+    for (let count = 0; count < maxCount; count++) {
       const previous = this.attempts.at(-1)?.worker
       const worker = previous?.isRunning && dice.chance(0.3) ? previous : dice.pick(deployment.applications.filter((one) => one.isRunning))
       if (worker === undefined) return false
-      if (await this.attempt(worker, step, this.timeoutMs * 2 ** count)) return true
-      await process.sleep(dice.logUniform(0.1, 500))
+      if (await this.attempt(worker, step, this.timeoutMs * 2 ** Math.min(count, MAX_ATTEMPTS - 1))) return true
+      await process.sleep(count < MAX_ATTEMPTS ? dice.logUniform(0.1, 500) : dice.between(500, 3_000))
     }
     return false
   }
@@ -86,7 +93,10 @@ export class Workflow {
     this.attempts.push(attempt)
     return new Promise((resolve) => {
       process.at(timeoutAtMs, () => resolve(false))
-      worker.process.at(timeoutAtMs + dice.logUniform(0.1, 1_000), () => attempt.isDone || controller?.abort(APPLICATION_ERROR))
+      worker.process.at(
+        timeoutAtMs + dice.logUniform(0.1, MAX_ABORT_DELAY_MS),
+        () => attempt.isDone || controller?.abort(APPLICATION_ERROR),
+      )
       worker.spawn(process.nowMs + dice.logUniform(0.1, 100), async () => {
         deployment.disturb(worker)
         const hasSucceeded = await step(worker, controller?.signal)
@@ -120,18 +130,23 @@ export class Workflow {
     return holder !== undefined || worker.dice.chance(0.5)
   }
 
-  /** The last step succeeds if the owner holds none of the names afterward. */
-  private async release(worker: Application): Promise<boolean> {
+  /** The last step succeeds if the owner holds none of the names afterward. If `isRepeated`, it goes on until it finds none. */
+  private async release(worker: Application, isRepeated: boolean): Promise<boolean> {
     const { names, releases } = this.run
+    const startMs = worker.process.nowMs
+    let isFound = false
     const releaseName = async (name: string) => {
       let error: LockRequest['error']
       const holder = await this.restore(worker, name, (request) => (error = request.error))
       if (holder === undefined) return error?.code === 'LOCK_LOST'
+      isFound = true
       const call = { ...holder.createRelease(), hold: holder.hold }
       releases.push(call)
       return (await holder.release(call))?.released === true
     }
-    return !(await Promise.all(names.map(releaseName))).includes(false)
+    if ((await Promise.all(names.map(releaseName))).includes(false)) return false
+    if (!isFound) this.run.foundEmptyAtMs = startMs
+    return isFound && isRepeated ? this.release(worker, true) : true
   }
 
   /** Only a lock that belongs to its owner can be restored. */

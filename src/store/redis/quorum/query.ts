@@ -1,6 +1,6 @@
 /** Merges the holders and waiters that the nodes of a quorum report into one snapshot. */
 
-import type { HolderRecord, StoreSnapshot, WaiterRecord } from '../../store.js'
+import type { HolderRecord, StoreFilter, StoreSnapshot, WaiterRecord } from '../../store.js'
 import { findSharedToken } from './vote-tally.js'
 
 /**
@@ -28,6 +28,12 @@ export function mergeSnapshots(snapshots: readonly StoreSnapshot[], majority: nu
 export function areHoldersDecided(snapshots: readonly StoreSnapshot[], pendingCount: number, majority: number, text = ''): boolean {
   const selected = groupHolders(snapshots).filter((records) => records.some(({ info }) => info.includes(text)))
   return selected.every(({ length }) => length >= majority || length + pendingCount < majority)
+}
+
+/** Whether the caller may need a waiter. A claim that a majority of the nodes does not list is none. */
+export function needsWaiters(snapshots: readonly StoreSnapshot[], { holdersOnly, infoIncludes }: StoreFilter): boolean {
+  if (holdersOnly === true) return false
+  return infoIncludes === undefined || snapshots.some(({ pending }) => pending.some(({ info }) => info.includes(infoIncludes)))
 }
 
 /** Whether a majority agrees on the token and the info of each holder. */

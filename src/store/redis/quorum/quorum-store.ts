@@ -36,7 +36,7 @@ import type { RedisClient } from '../clients/client.js'
 import { voterKey } from '../protocol/keys.js'
 import { HybridClock } from './hybrid-clock.js'
 import { asStoreFailure, describeSilentNodes, pollQuorum } from './poll.js'
-import { areHoldersDecided, areRecordsDecided, mergeSnapshots } from './query.js'
+import { areHoldersDecided, areRecordsDecided, mergeSnapshots, needsWaiters } from './query.js'
 import { PUSH_WINDOW_MS, QuorumAcquirer } from './quorum-acquirer.js'
 import { QuorumNode, type QuorumNodeOptions } from './quorum-node.js'
 import { type RenewedLock, VoteRestorer } from './vote-restorer.js'
@@ -253,10 +253,10 @@ export class QuorumStore implements LockStore {
       this.nodes,
       (node) => node.request(proposedUs, (store) => store.query(filter)),
       ({ received, pendingCount, failureCount }) => {
-        // `restore()` looks up an owner with `holdersOnly`, and its lease must not run out because of a slow node.
+        // `restore()` looks up an owner, and its lease must not run out because of a slow node.
         const isComplete =
           pendingCount === 0 ||
-          (filter.holdersOnly === true && areHoldersDecided(received, pendingCount + failureCount, majority, filter.infoIncludes))
+          (!needsWaiters(received, filter) && areHoldersDecided(received, pendingCount + failureCount, majority, filter.infoIncludes))
         return isComplete && received.length >= majority ? mergeSnapshots(received, majority, pendingCount + failureCount) : undefined
       },
       { clock, graceMs: RECORD_GRACE_MS, isFinal: ({ received }) => areRecordsDecided(received, majority) },
