@@ -13,6 +13,7 @@ import {
   isOnImpairedQuorum,
   isOrderly,
   isUndisturbed,
+  MIN_RATE,
   mayBeRevoked,
   sharesName,
   suitsNetwork,
@@ -117,6 +118,14 @@ function mayBeAcquiring(history: History, attempt: LockRequest, call: Call): boo
   return isKilled || settledAtMs + getStepMs(history) > call.calledAtMs || !isUndisturbed(history, [caller], calledAtMs, settledAtMs)
 }
 
+/** A single attempt waits 12 seconds for other attempts of its owner. Any attempt gives up if its lease keeps expiring before the commit. */
+function mayGiveUp(history: History, request: LockRequest): boolean {
+  const { options, calledAtMs, settledAtMs, caller, run } = request
+  const hasWaited = options.waitMs === 0 && settledAtMs - calledAtMs >= MIN_RATE * 12_000
+  const isInTheWay = (other: LockRequest) => other !== request && mayBeAcquiring(history, other, request)
+  return (hasWaited && run?.requests.some(isInTheWay) === true) || !suitsNetwork(options.ttlMs, [caller])
+}
+
 /** Whether an idempotent attempt may have waited for a name during a call, while its owner held a later one. */
 function mayWaitOutOfOrder(attempt: LockRequest, call: Call): boolean {
   const { options, names, calledAtMs, settledAtMs, run } = attempt
@@ -152,6 +161,7 @@ function isErrorExpected(history: History, call: Call & Partial<LockRequest & Li
       // One of several names was lost while the request waited for the others.
       if (call.names.length > 1 && Object(error.cause).code === 'LOCK_LOST') return mayLoseName(history, call as LockRequest)
       if (method === 'restore' && call.run?.requests.some((attempt) => mayBeAcquiring(history, attempt, call))) return true
+      if (options?.idempotent && mayGiveUp(history, call as LockRequest)) return true
       const isBlocked = ['steal', 'downgrade'].includes(method) && history.transactions.length > 0
       const isSlow = ROUND_TRIPS_PER_REQUEST * getRoundTripMs(history.participants) > Math.min(1_000, options?.ttlMs ?? NEVER)
       const hasFault =
