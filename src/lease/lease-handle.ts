@@ -2,6 +2,8 @@
 
 import { LockLostError } from '../errors.js'
 import { type AsyncContext, captureContext, runInContext, tieContextTo } from '../util/async/context.js'
+import type { Clock, Timer } from '../util/time/clock.js'
+import { deadlineMs } from '../util/time/lease-timing.js'
 import { AbortController } from '../util/time/native-timers.js'
 import { type HoldEvent, type HoldEventFields, publishHoldEvent } from './claim-events.js'
 import {
@@ -31,7 +33,10 @@ export class LeaseHandle implements LeaseObserver {
   readonly grantedToken: number
   /** The token that the holder sends with its writes: the granted one, or the shared token of several locks. */
   fencingToken: number
+  /** Whether `serialize()` has been called. */
+  isSerialized = false
   private context: AsyncContext
+  private maxHoldTimer: Timer | undefined
   /** Undefined while the handle has the state of its lease. */
   private finalState: 'lost' | 'released' | undefined
   /** Undefined until the first release. `unconfirmed`: the store did not reply to it. */
@@ -138,8 +143,19 @@ export class LeaseHandle implements LeaseObserver {
     this.abort(this.stopReason)
   }
 
+  /** Called before a newer handle gives the lease its terms. This one still ends with its own `maxHoldMs`. */
+  keepMaxHold(clock: Clock): void {
+    const { name, maxHoldMs, ttlMs } = this.terms
+    if (maxHoldMs === Number.POSITIVE_INFINITY) return
+    this.maxHoldTimer ??= clock.after(deadlineMs(this.lease.grantedAtMs + maxHoldMs, ttlMs) - clock.now(), () => {
+      this.setLost(createLostError(name, 'its maxHoldMs has elapsed'))
+      this.announceLoss(this.lease.handles.first === undefined)
+    })
+  }
+
   /** The lease no longer notifies this handle. */
   remove(): void {
+    this.maxHoldTimer?.cancel()
     if (this.isActive) this.lease.handles.remove(this)
   }
 

@@ -10,8 +10,8 @@ import type { SessionContext } from './session-context.js'
 export class LeasePoller {
   private readonly leases = new Set<Lease>()
   private timer: Timer | undefined
-  /** Takes the place of the timer while a store in memory is unchanged. A test that runs all timers would otherwise run every poll. */
-  private changeWatch: Timer | undefined
+  /** While a store in memory is unchanged, no timer is set. A test that runs all timers would otherwise run every poll. */
+  private watchers: Set<() => void> | undefined
 
   constructor(
     private readonly context: Pick<SessionContext, 'store' | 'clock'>,
@@ -28,21 +28,21 @@ export class LeasePoller {
   }
 
   stop(): void {
-    this.changeWatch?.cancel()
+    this.watchers?.delete(this.schedule)
     this.timer?.cancel()
     this.timer = undefined
   }
 
-  private schedule(): void {
+  private readonly schedule = (): void => {
     const { store, clock } = this.context
-    this.changeWatch?.cancel()
+    this.watchers?.delete(this.schedule)
     this.timer ??= clock.after(store.verifyEveryMs ?? store.checkEveryMs, () => this.poll())
   }
 
   private poll(): void {
     this.timer = undefined
-    this.changeWatch = this.context.store.watchLeases?.(() => this.schedule())
-    if (this.changeWatch === undefined) this.schedule()
+    this.watchers = this.context.store.leaseWatchers?.add(this.schedule)
+    if (this.watchers === undefined) this.schedule()
     for (const lease of [...this.leases]) {
       lease.registerFinalizer()
       this.verify(lease.id)

@@ -25,6 +25,8 @@ export interface RenewalTarget {
 export interface Renewal {
   readonly ttlMs: number
   readonly holder?: HolderUpdate | undefined
+  /** Default: that of the target. */
+  readonly minReplicas?: number | undefined
   readonly binding?: OwnerBinding | undefined
 }
 
@@ -32,14 +34,14 @@ export interface Renewal {
 export async function sendRenewal<T>(
   { store, isRaisedByOwner }: SessionContext,
   target: RenewalTarget,
-  { ttlMs, holder, binding }: Renewal,
+  { ttlMs, holder, minReplicas = target.terms.minReplicas, binding }: Renewal,
   apply: (reply: CheckedReply) => T,
 ): Promise<T> {
   const { id, terms } = target
   // From now on any reply can have this token, even if this request fails.
   if (holder !== undefined) target.sharedGrant.raiseToken(holder.fencingToken)
   const bindings = binding !== undefined && store.detectsProcessExit === true ? [binding] : []
-  const reply = await store.renew(terms.name, id, ttlMs, holder, terms.minReplicas, ...bindings)
+  const reply = await store.renew(terms.name, id, ttlMs, holder, minReplicas, ...bindings)
   if (target.belongsTo === 'owner' && hasUnknownToken(target, reply) && (await isRaisedByOwner(terms.name, id)))
     target.sharedGrant.raiseToken(getToken(reply))
   return apply(checkRenewal(target, reply))

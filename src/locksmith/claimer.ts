@@ -1,3 +1,5 @@
+/** Turns the names and options of an acquire call into claims, and their grants into held locks. */
+
 import { createClosedError } from '../acquire/acquire-errors.js'
 import type { CacheHit, Claim, GrantedClaim, WaitOptions } from '../acquire/claim.js'
 import { publishGranted } from '../lease/claim-events.js'
@@ -11,7 +13,6 @@ import { acquireAll } from './acquire-all.js'
 import { dropWhenCollected } from './finalizers.js'
 import { runWithHeldLocks } from './section/lock-context.js'
 import { getLinkedLocks, shareEnclosingLock } from './section/reentrant.js'
-
 import type { Session } from './session.js'
 
 /** A claim can receive a cached result instead of the lock only if its mode accepts one. */

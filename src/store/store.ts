@@ -6,7 +6,7 @@
  * *before* its request was sent, so `validUntilMs` is never later than the actual expiry.
  */
 
-import type { Clock, Timer } from '../util/time/clock.js'
+import type { Clock } from '../util/time/clock.js'
 
 /** A lock request. It is idempotent: resending an `id` returns its existing grant or queue position, and never creates a second one. */
 export interface ClaimRequest {
@@ -362,8 +362,8 @@ export interface LockStore {
   readonly isSynchronous?: boolean | undefined
   /** Whether independent servers each have a record of a holder. @internal */
   readonly isQuorum?: boolean | undefined
-  /** Calls `onChange` whenever a verification may get another reply, other than by expiry. Returns undefined if it cannot tell. @internal */
-  watchLeases?(onChange: () => void): Timer | undefined
+  /** The store calls these whenever a verification may get another reply, other than by expiry. Undefined if it cannot tell. @internal */
+  readonly leaseWatchers?: Set<() => void> | undefined
   /** A single attempt has had no response for half of its time limit. The store may repeat its requests on a new connection. */
   reconnectIfSilent?(): void
   /** Loads the code needed to connect, and never rejects. Wait timeouts start afterwards. Returns undefined if nothing is left to load. */

@@ -38,7 +38,7 @@ export class TestStore extends MemoryStore {
   private readonly pendingReleases = new Set<() => void>()
   private isConnected = true
   /** @internal */
-  protected override readonly builtinRenew: unknown = TestStore.prototype.renew
+  protected override readonly builtinRenew: unknown = BUILTIN_RENEW
 
   /**
    * Takes a lock from its holders and grants it to the next waiter, as after data loss or `forceRelease()`. Resolves once the holders'
@@ -170,6 +170,8 @@ export class TestStore extends MemoryStore {
     if (!this.isConnected) throw disconnectedFailure()
   }
 }
+
+const BUILTIN_RENEW = TestStore.prototype.renew
 
 function disconnectedFailure(): StoreFailure {
   return new StoreFailure('unreachable', 'the test disconnected the store')

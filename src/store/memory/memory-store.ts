@@ -4,7 +4,7 @@ import { checkDuration, checkObject, readOption, rejectUnknownOptions } from '..
 import { LockOptionError } from '../../errors.js'
 import { keepInTick, TickBudget } from '../../util/async/yielding.js'
 import { getSessionId } from '../../util/claim-id.js'
-import { type Clock, MemoryClock, type Timer } from '../../util/time/clock.js'
+import { type Clock, MemoryClock } from '../../util/time/clock.js'
 import { wallMs } from '../../util/time/native-timers.js'
 import { addDeprecatedReplyFields, builtinStores, defineDeprecatedNames, normalizeRequest } from '../deprecated-names.js'
 import { getUnexpectedLeaseEnd } from '../engine/rules/lease-end.js'
@@ -77,9 +77,9 @@ export class MemoryStore implements LockStore {
   private readonly context: RulesContext
   private readonly locks = new Map<string, LockStateMachine>()
   private readonly listeners = new Map<string, SessionListener>()
-  private readonly leaseWatchers = new Set<() => void>()
+  private readonly changeListeners = new Set<() => void>()
   /** Any other `renew()`, of a subclass or a mock, may have replies that this class cannot foresee. @internal */
-  protected readonly builtinRenew: unknown = MemoryStore.prototype.renew
+  protected readonly builtinRenew: unknown = BUILTIN_RENEW
   private readonly tickBudget = new TickBudget()
   private nextEvictionMs: number
   private isClosed = false
@@ -123,15 +123,13 @@ export class MemoryStore implements LockStore {
   }
 
   /** @internal */
-  watchLeases(onChange: () => void): Timer | undefined {
-    if (this.renew !== this.builtinRenew) return undefined
-    this.leaseWatchers.add(onChange)
-    return { cancel: () => void this.leaseWatchers.delete(onChange) }
+  get leaseWatchers(): Set<() => void> | undefined {
+    return this.renew === this.builtinRenew ? this.changeListeners : undefined
   }
 
   /** @internal */
   protected notifyLeaseWatchers(): void {
-    for (const onChange of this.leaseWatchers) onChange()
+    for (const onChange of this.changeListeners) onChange()
   }
 
   async acquire(request: ClaimRequest): Promise<ClaimReply> {
@@ -256,6 +254,8 @@ export class MemoryStore implements LockStore {
     })
   }
 }
+
+const BUILTIN_RENEW = MemoryStore.prototype.renew
 
 defineDeprecatedNames(MemoryStore.prototype, 'store')
 

@@ -103,6 +103,20 @@ describeEachStore((store) => {
       expect(await (await create().restore(serialized)).release()).toEqual({ released: true })
     })
 
+    test('stays with the later handle if the earlier one passes it on, and outlasts close()', async () => {
+      const { worker, earlier, later } = await restoreTwice()
+      const serialized = earlier.serialize()
+      await earlier[Symbol.asyncDispose]()
+      await later.extend()
+      await worker.close()
+      expect(await (await create().restore(serialized)).release()).toEqual({ released: true })
+    })
+
+    test('can be passed on by both handles', async () => {
+      const { earlier, later } = await restoreTwice()
+      expect(later.serialize()).toBe(earlier.serialize())
+    })
+
     test('publishes a real loss once', async () => {
       const { signal, later } = await restoreTwice()
       const losses = await collectEvents('halocksmith:lost', async () => {
