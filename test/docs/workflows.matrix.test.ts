@@ -14,7 +14,7 @@ import { createShell, expectTranscript } from './transcripts.js'
 const redis = useRedis()
 const postgres = usePostgres()
 const startProgram = usePrograms()
-const HEADING = 'Running the steps with BullMQ'
+const HEADING = 'BullMQ'
 const CHARGE = 'delay(500, undefined, { signal })'
 let queueCount = 0
 
@@ -25,8 +25,8 @@ async function startCheckout(workerChanges: Record<string, string> = {}) {
   const runChanges = { ...queue, 'randomUUID())': "'run-42')", '5_000': '50' }
   const files = {
     'steps.mjs': getGuideExample('workflows', 'A checkout'),
-    'worker.mjs': getGuideExample('workflows', HEADING, { ...queue, ...workerChanges }),
-    'checkout.mjs': replaceInExample(getGuideBlock('workflows', HEADING, 'js', 1), runChanges, 'checkout.mjs'),
+    'worker.mjs': getGuideExample('workflow-engines', HEADING, { ...queue, ...workerChanges }),
+    'checkout.mjs': replaceInExample(getGuideBlock('workflow-engines', HEADING, 'js', 1), runChanges, 'checkout.mjs'),
   }
   writeExampleProject(cwd, files, { bullmq: await locatePackage('bullmq'), postgres: await locatePackage('postgres') })
   const name = `checkout_${queueCount}`
@@ -34,7 +34,7 @@ async function startCheckout(workerChanges: Record<string, string> = {}) {
   const env = { DATABASE_URL: postgres.server.url({ database: name }), REDIS_URL: redis.url }
 
   const run = createShell(startProgram, { cwd, env })
-  const [createTable = '', startRun = ''] = getGuideBlock('workflows', HEADING, 'sh').split('\n')
+  const [createTable = '', startRun = ''] = getGuideBlock('workflow-engines', HEADING, 'sh').split('\n')
   await run(`${createTable} && ${startRun}`)
   const worker = startProgram(process.execPath, ['worker.mjs'], { cwd, env })
   return {

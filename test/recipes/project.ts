@@ -18,7 +18,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
 const PEERS = ['pg', 'mysql2', 'mongodb', '@photostructure/sqlite', '@nestjs/common', '@nestjs/core']
 const STORE_OPTION = /(?<=(?:createLocksmith|forRoot)\(\{ )url: [^,}]+/
 
-/** Where the manuals of 3.3.0 and earlier have the examples that have moved since, as `page#heading`. */
+/** Where the manuals of releases have the examples that have since moved to a new page, as `page#heading`. */
 const FORMER_SECTIONS: Readonly<Record<string, string>> = {
   'graceful-shutdown#Finishing the running job': 'frameworks#Graceful shutdown',
   'http-servers#Express': 'frameworks#Express',
@@ -34,6 +34,7 @@ const FORMER_SECTIONS: Readonly<Record<string, string>> = {
   'single-flight#Cache invalidation': 'jobs#Cache invalidation',
   'single-flight#Token refresh': 'jobs#Token refresh',
   'webhooks#Webhook deduplication': 'jobs#Webhook deduplication',
+  'workflow-engines#BullMQ': 'workflows#Running the steps with BullMQ',
 }
 
 export interface Projects {
@@ -65,9 +66,9 @@ export async function createProjects(dir: string, selected: readonly Recipe[], c
 function createExampleReader(commit: string | undefined): GetExample {
   const git = (...args: string[]) => execFileSync('git', args, { cwd: root }).toString()
   const readPage = commit === undefined ? read : (file: string) => git('show', `${commit}:${file}`)
-  const isSplit = commit === undefined || git('ls-tree', commit, 'docs/scheduled-jobs.md') !== ''
+  const hasPage = (page: string) => commit === undefined || git('ls-tree', commit, `docs/${page}.md`) !== ''
   return (currentPage, currentHeading, replacements = {}, language = 'js', index = 0) => {
-    const former = isSplit ? undefined : FORMER_SECTIONS[`${currentPage}#${currentHeading}`]
+    const former = hasPage(currentPage) ? undefined : FORMER_SECTIONS[`${currentPage}#${currentHeading}`]
     const [page = currentPage, heading = currentHeading] = former?.split('#') ?? []
     const code = getGuideBlock(page, heading, language, index, readPage).replace(STORE_OPTION, '...fleet.options')
     return replaceInExample(code, replacements, `the example under "${heading}" in docs/${page}.md`)

@@ -311,7 +311,7 @@ export const RECIPES: readonly Recipe[] = [
       'main.mjs': "await Promise.all([import('./worker.mjs'), import('./checkout.mjs')])",
       'carts.mjs': read('test/recipes/carts.mjs'),
       'steps.mjs': getExample('workflows', 'A checkout'),
-      'worker.mjs': getExample('workflows', 'Running the steps with BullMQ', {
+      'worker.mjs': getExample('workflow-engines', 'BullMQ', {
         'import { createSteps }': "import { closeCarts, observeSteps, postgresArguments } from './carts.mjs'\nimport { createSteps }",
         '20_000': '3_000',
         'concurrency: 10': 'concurrency: 10, lockDuration: 6_000, stalledInterval: 2_000',
@@ -327,8 +327,8 @@ export const RECIPES: readonly Recipe[] = [
         'locksmith.close(), ': 'locksmith.close(), closeCarts(), ',
       }),
       'checkout.mjs': getExample(
-        'workflows',
-        'Running the steps with BullMQ',
+        'workflow-engines',
+        'BullMQ',
         {
           "import { randomUUID } from 'node:crypto'": "import { startRuns } from './carts.mjs'",
           '5_000': '500',
