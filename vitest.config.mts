@@ -47,9 +47,10 @@ export default defineConfig({
       project('tidy', 'tidy/*', { exclude: [] }),
       project('ci', '**/*.ci', on('memory|sqlite|redis|postgres')),
       project('ci-api', 'api/**/*', { ...FAST, ...on('postgres') }),
-      project('matrix', '**/*.matrix', { exclude: [...OTHER_DIRECTORIES, 'test/{lockfile,site}/**'] }),
+      project('matrix', '**/*.matrix', { exclude: [...OTHER_DIRECTORIES, 'test/{lockfile,site,temporal}/**'] }),
       project('matrix-lockfile', 'lockfile/**/*.matrix', { testTimeout: 1_200_000 }),
       project('matrix-site', 'site/*.matrix', { testTimeout: 300_000, hookTimeout: 600_000 }),
+      project('matrix-temporal', 'temporal/*.matrix', { testTimeout: 300_000, hookTimeout: 600_000, maxConcurrency: 20 }),
       project('matrix-api', 'api/**/*', { ...QUIET, exclude: ['test/api/released/**'], ...on('(mysql|mongodb)-.*') }),
       // These depend on real time or keep both cores busy, so each runs alone.
       project('timing', '**/*.timing', { maxWorkers: 1, sequence: { groupOrder: 1 } }),
