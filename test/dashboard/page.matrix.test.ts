@@ -372,11 +372,11 @@ test('stops polling while paused', async () => {
   page.on('request', () => {
     requests += 1
   })
-  await page.getByRole('button', { name: 'Pause' }).click()
-  await waitForText(page, 'paused')
+  await page.getByRole('button', { name: 'Freeze view' }).click()
+  await waitForText(page, 'frozen')
   requests = 0
   await new Promise((resolve) => setTimeout(resolve, 2_500))
   expect(requests).toBe(0)
-  await page.getByRole('button', { name: 'Resume' }).click()
+  await page.getByRole('button', { name: 'Unfreeze view' }).click()
   await eventually(async () => expect(requests).toBeGreaterThan(1))
 })

@@ -14,7 +14,7 @@ const token = /** @type {HTMLInputElement} */ (byId('token'))
 
 /** @type {string | null} the lock whose details are open */
 let name = null
-let isPaused = false
+let isFrozen = false
 /** @type {ReturnType<typeof setTimeout> | undefined} */
 let timer
 /** Numbers the requests, so that only the latest response is rendered. */
@@ -33,7 +33,7 @@ async function refresh() {
     .catch(() => undefined)
   if (requestId !== lastRequestId) return
   const nextInMs = render(result?.status, result?.body)
-  if (nextInMs === undefined || isPaused || document.hidden) return
+  if (nextInMs === undefined || isFrozen || document.hidden) return
   timer = setTimeout(refresh, nextInMs)
 }
 
@@ -76,10 +76,10 @@ function showError(message) {
 function showState() {
   const needsLogin = !byId('login').hidden
   byId('state').hidden = needsLogin
-  byId('pause').hidden = needsLogin
+  byId('freeze').hidden = needsLogin
   const isStale = !byId('error').hidden
-  setText(byId('state'), isPaused ? 'paused' : isStale ? 'disconnected' : 'live')
-  byId('state').className = isPaused ? 'state' : isStale ? 'state stale' : 'state live'
+  setText(byId('state'), isFrozen ? 'frozen' : isStale ? 'disconnected' : 'live')
+  byId('state').className = isFrozen ? 'state' : isStale ? 'state stale' : 'state live'
 }
 
 /** Routes by the URL fragment, which holds the name of the lock to show, or the access token of a shared link. */
@@ -99,9 +99,9 @@ async function route() {
   else if (previousName !== null) focusLock(previousName)
 }
 
-/** Resumes polling, or stops it while the page is paused or hidden. */
+/** Resumes polling, or stops it while the page is frozen or hidden. */
 function updatePolling() {
-  if (isPaused || document.hidden) clearTimeout(timer)
+  if (isFrozen || document.hidden) clearTimeout(timer)
   else void refresh()
 }
 
@@ -109,9 +109,9 @@ addEventListener('hashchange', route)
 document.addEventListener('visibilitychange', updatePolling)
 search.addEventListener('input', refresh)
 sort.addEventListener('change', refresh)
-byId('pause').addEventListener('click', () => {
-  isPaused = !isPaused
-  setText(byId('pause'), isPaused ? 'Resume' : 'Pause')
+byId('freeze').addEventListener('click', () => {
+  isFrozen = !isFrozen
+  setText(byId('freeze'), isFrozen ? 'Unfreeze view' : 'Freeze view')
   showState()
   updatePolling()
 })
