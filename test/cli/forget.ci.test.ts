@@ -7,11 +7,20 @@ import { useRedis } from '../support/servers/redis.js'
 
 const SKIPPED = /The job is skipped until .*\d\d:\d\d:\d\d \(in 21h 3\dm\)\. To run it sooner: halocksmith forget report\n$/
 
+const redis = useRedis()
+const cli = useCli(redis)
+
+test('forget names the server and the prefix, but no credentials', async () => {
+  // A user without a password accepts any.
+  const { out } = await cli.call('forget', '--url', `redis://default:secret@127.0.0.1:${redis.port}`, '--prefix', 'app:', 'report')
+  expect(out).toBe(`report has no cached result in Redis 127.0.0.1:${redis.port}, prefix "app:"\n`)
+})
+
 describe.each([
-  ['Redis', useRedis()],
+  ['Redis', redis],
   ['PostgreSQL', usePostgres()],
   ['SQLite', { url: `file:${useLockDir()}` }],
-])('on %s', (_, server) => {
+])('on %s', (store, server) => {
   const { call } = useCli(server)
   const createLocksmith = useLocksmiths(server)
   const runJob = (...flags: string[]) => call('run', ...flags, '--every', '24h', 'report', '--', 'echo', 'ran')
@@ -24,8 +33,8 @@ describe.each([
     expect(JSON.parse(json.out).skippedForMs).toBeGreaterThan(77_000_000)
     expect(skipped).toMatchObject({ code: 0, out: '', err: expect.stringMatching(SKIPPED) })
     expect(JSON.stringify(results)).not.toContain('secret')
-    expect(await call('forget', 'report')).toMatchObject({ code: 0, out: 'cleared the cached result of report\n' })
-    expect(await call('forget', 'report')).toMatchObject({ code: 0, out: 'report has no cached result\n' })
+    for (const outcome of ['cleared the cached result of report', 'report has no cached result'])
+      expect(await call('forget', 'report')).toMatchObject({ code: 0, out: expect.stringMatching(`^${outcome} in ${store} \\S`) })
     expect(await runJob()).toMatchObject({ code: 0, out: 'ran\n', err: '' })
   })
 

@@ -1,5 +1,6 @@
 /** `halocksmith forget`: clears the cached result of a job, so that it runs again. */
 
+import { getStoreLabel } from '../../labels.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { escapeControls } from '../../util/quote.js'
@@ -14,5 +15,7 @@ export async function forgetCommand(locksmith: Locksmith, parsed: ParsedArgs, op
   const name = validateForgetArgs(parsed)
   const wasCached = !reportMissingStore(options) && (await locksmith.forget(name))
   const label = escapeControls(name)
-  return { code: EXIT.success, output: wasCached ? `cleared the cached result of ${label}` : `${label} has no cached result` }
+  const outcome = wasCached ? `cleared the cached result of ${label}` : `${label} has no cached result`
+  // The job may use another store or prefix.
+  return { code: EXIT.success, output: `${outcome} in ${escapeControls(getStoreLabel(locksmith))}` }
 }
