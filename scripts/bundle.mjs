@@ -46,7 +46,7 @@ const CHUNKS = {
     'util/process/optional-require',
   ],
   sqlite: ['store/sqlite/open'],
-  summaries: ['locks/limiter-summary', 'labels'],
+  summaries: ['locks/limiter-summary', 'locks/run-summary', 'labels'],
   cli: ['cli/program'],
   'cli-list': ['cli/commands/list'],
   'cli-run': ['cli/args/run-args', 'cli/commands/run'],

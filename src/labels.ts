@@ -27,6 +27,8 @@ export function getUsageLabel(held: readonly { mode: string; permits: number; li
   return `${used} of ${limit} ${limit === 1 ? 'permit' : 'permits'}`
 }
 
+export const TURN_PREFIX = 'idempotent:'
+
 /** Whether a name is that of a turn: the mutex that orders the attempts of one owner to acquire a lock with `idempotent`. */
 export const isTurnName = (name: string): boolean => /^idempotent:[\w-]{22}$/.test(name)
 

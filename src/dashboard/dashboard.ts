@@ -101,12 +101,12 @@ class Dashboard {
     const store = getStoreLabel(this.locksmith)
     // An empty list would wrongly suggest that no locks are held.
     if (summaries === undefined) return json(503, { error: lastError, store })
-    const isGrouped = query.has('grouped')
-    const listed = isGrouped ? summaries.grouped : summaries.locks
-    const history = this.cache.getHistory(isGrouped)
+    const form = (['runs', 'grouped'] as const).find((parameter) => query.has(parameter)) ?? 'locks'
+    const listed = summaries[form]
+    const history = this.cache.getHistory(form)
     const common = { allowRelease: this.settings.allowRelease, store, names: listed.length, problem: lastError, nextInMs }
     const name = query.get('name')
-    if (name !== null) return json(200, { ...common, ...getLockDetails(summaries, name) } satisfies NameReply)
+    if (name !== null) return json(200, { ...common, ...getLockDetails(summaries, form, name) } satisfies NameReply)
     const list = await searchLocks(listed, query.get('search') ?? '', query.get('sort') ?? '')
     return json(200, { ...common, ...list, history } satisfies ListReply)
   }

@@ -3,7 +3,7 @@
 import type { Locksmith } from '../api.js'
 import { monotonicMs } from '../util/time/native-timers.js'
 import type { HistoryPoint } from './reply.js'
-import { type Summaries, summarizeLocks } from './summaries.js'
+import { type ListForm, type LockSummary, type Summaries, summarizeLocks } from './summaries.js'
 
 const MIN_INTERVAL_MS = 1_000
 /** The interval is at least this multiple of a query's duration, so that a store with many locks is not kept busy. */
@@ -12,12 +12,20 @@ const MAX_INTERVAL_MS = 10_000
 /** The time span of the chart. */
 const HISTORY_MS = 300_000
 
+type Totals = readonly [held: number, waiting: number]
+
+/** Of a rate limiter, only the concurrency slots count as holders. */
+const getTotals = (locks: readonly LockSummary[]): Totals => [
+  locks.reduce((sum, { limiter, held }) => sum + (limiter?.slots ?? held.length), 0),
+  locks.reduce((sum, { waiting }) => sum + waiting, 0),
+]
+
 export class QueryCache {
   /** The result of the last successful query, if any. */
   summaries: Summaries | undefined
   /** The error message of the last query, if it failed. */
   lastError: string | undefined
-  private readonly samples: { atMs: number; held: number; groupedHeld: number; waiting: number }[] = []
+  private readonly samples: { atMs: number; totals: Record<ListForm, Totals> }[] = []
   private inFlight: Promise<void> | undefined
   private nextAtMs = Number.NEGATIVE_INFINITY
   private previousTookMs = 0
@@ -43,10 +51,9 @@ export class QueryCache {
     return Math.max(0, Math.ceil(this.nextAtMs - monotonicMs()))
   }
 
-  /** @param isGrouped counts only the concurrency slots of a rate limiter as holders */
-  getHistory(isGrouped: boolean): HistoryPoint[] {
+  getHistory(form: ListForm): HistoryPoint[] {
     const nowMs = monotonicMs()
-    return this.samples.map(({ atMs, held, groupedHeld, waiting }) => [Math.round(nowMs - atMs), isGrouped ? groupedHeld : held, waiting])
+    return this.samples.map(({ atMs, totals }) => [Math.round(nowMs - atMs), ...totals[form]])
   }
 
   private async load(): Promise<void> {
@@ -56,7 +63,7 @@ export class QueryCache {
       const summaries = await summarizeLocks(snapshot)
       this.summaries = summaries
       this.lastError = undefined
-      this.addSample(snapshot.held.length, summaries)
+      this.addSample(summaries)
       const tookMs = monotonicMs() - startedMs
       // A single slow query has probably waited for a connection, so use the faster of the last two.
       const intervalMs = Math.min(MAX_INTERVAL_MS, INTERVAL_FACTOR * Math.min(tookMs, this.previousTookMs))
@@ -68,11 +75,9 @@ export class QueryCache {
     }
   }
 
-  private addSample(held: number, { grouped }: Summaries): void {
-    const groupedHeld = grouped.reduce((sum, group) => sum + (group.limiter?.slots ?? group.held.length), 0)
-    const waiting = grouped.reduce((sum, group) => sum + group.waiting, 0)
+  private addSample({ locks, grouped, runs }: Summaries): void {
     const atMs = monotonicMs()
-    this.samples.push({ atMs, held, groupedHeld, waiting })
+    this.samples.push({ atMs, totals: { locks: getTotals(locks), grouped: getTotals(grouped), runs: getTotals(runs) } })
     while ((this.samples[0]?.atMs ?? atMs) < atMs - HISTORY_MS) this.samples.shift()
   }
 }

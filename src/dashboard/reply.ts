@@ -18,7 +18,7 @@ export interface BaseReply {
 
 /**
  * The list of locks, optionally filtered by a search. With the parameter `grouped`, a rate limiter is one row and one of the `names`, and
- * its used quota does not count as holders in `history`.
+ * its used quota does not count as holders in `history`. The parameter `runs` also omits the turns of idempotent requests.
  */
 export interface ListReply extends BaseReply {
   /** The number of matching locks. */
@@ -56,6 +56,7 @@ export interface NameReply extends BaseReply {
   /** The highest fencing token among the holders, or 0. A force release sends it back, so that it cannot affect a newer holder. */
   readonly newestToken: number
   readonly held: readonly LockInfo[]
+  /** With the parameter `runs`, the requests that wait in their process follow, without a `position`. */
   readonly pending: readonly LockInfo[]
   /** The rate limiter that has this name, if any. The other fields describe the lock of that name. */
   readonly rateLimiter?: LimiterDetails | undefined

@@ -14,6 +14,7 @@ import {
   type LockGroup,
   summarizeProcesses,
 } from '../locks/limiter-summary.js'
+import { addWaitingRuns, isTurn } from '../locks/run-summary.js'
 import { forEachYielding, mapYielding } from '../util/async/yielding.js'
 import type { BaseReply, LimiterDetails, ListReply, LockListRow, NameReply } from './reply.js'
 
@@ -25,12 +26,16 @@ export interface LockSummary extends LockGroup {
   readonly waitedMs: number
 }
 
-/** The result of one query, in both forms that the list can have. */
+/** The result of one query, in each form that the list can have. */
 export interface Summaries {
   readonly locks: readonly LockSummary[]
   /** Each rate limiter replaces its locks. */
   readonly grouped: readonly LockSummary[]
+  /** Like `grouped`, and the waiting runs of each lock replace their turns. */
+  readonly runs: readonly LockSummary[]
 }
+
+export type ListForm = keyof Summaries
 
 /** Response size limits. Users search to find other locks. */
 const MAX_ROWS = 200
@@ -41,7 +46,12 @@ const SORT_BATCH_SIZE = 1_000
 export async function summarizeLocks(snapshot: LimiterEntries): Promise<Summaries> {
   const locks = await mapYielding(await groupByName(snapshot), summarize)
   const grouped = await mapYielding(await groupByLimiter(locks), (group) => ('waiting' in group ? group : summarize(group)))
-  return { locks, grouped }
+  const withRuns = await addWaitingRuns(grouped, snapshot.held)
+  const runs: LockSummary[] = []
+  await forEachYielding(withRuns, (lock) => {
+    if (!isTurn(lock)) runs.push(lock.pending.length === 0 ? lock : summarize(lock))
+  })
+  return { locks, grouped, runs }
 }
 
 function summarize({ name, held, pending, limiter }: LockGroup): LockSummary {
@@ -111,9 +121,11 @@ function matches({ name, held, pending }: LockSummary, term: string): boolean {
 }
 
 /** Returns the first holders and waiters of a lock, and the rate limiter of the same name. */
-export function getLockDetails({ locks, grouped }: Summaries, name: string): Omit<NameReply, keyof BaseReply> {
+export function getLockDetails(summaries: Summaries, form: ListForm, name: string): Omit<NameReply, keyof BaseReply> {
+  const { locks, grouped } = summaries
   const limiter = grouped.find((group): group is LockSummary & LimiterGroup => isLimiter(group) && group.name === name)
-  const { held, pending, waiting } = locks.find((lock) => lock.name === name) ?? { held: [], pending: [], waiting: 0 }
+  const isMatch = (lock: LockSummary) => lock.name === name && !isLimiter(lock)
+  const { held, pending, waiting } = summaries[form].find(isMatch) ?? locks.find(isMatch) ?? { held: [], pending: [], waiting: 0 }
   return {
     name,
     holders: held.length,

@@ -8,7 +8,7 @@ import { useRedis } from '../support/servers/redis.js'
 /** What the commands say about a lock with an owner, which outlives the process that acquired it. */
 
 const redis = useRedis({ args: ['--appendonly', 'yes', '--appendfsync', 'always'] })
-const { call } = useCli(redis)
+const { call, start } = useCli(redis)
 const makeLocksmith = useLocksmiths(redis)
 const ttlMs = 3_600_000
 
@@ -31,6 +31,16 @@ test('ls, show and run name the owner first', async () => {
     /^cart:7: held by owner run-42\nSTATE +OWNER OR PROCESS.*\nholds +owner run-42, acquired by api \(\S+\) .*\nwaits 1 +owner run-43, requested by api \(\S+\) /,
   )
   expect(run.err).toMatch(/^halocksmith: the lock "cart:7" is busy: owner run-42 has held it for .*\. Its lease expires in (59m|1h)/)
+})
+
+test('show needs no permission to scan', async () => {
+  const locksmith = makeLocksmith()
+  await locksmith.acquire('cart:7')
+  locksmith.acquire('cart:7', { owner: 'run-43', ttlMs, waitMs: ttlMs }).catch(() => {})
+  await waitForWaiters(locksmith, 'cart:7')
+  await redis.command('ACL', 'SETUSER', 'operator', 'on', '>secret', '~*', '&*', '+@all', '-scan')
+  const shown = await start(['show', 'cart:7'], { env: { HALOCKSMITH_URL: `redis://operator:secret@127.0.0.1:${redis.port}` } }).exited
+  expect(shown).toMatchObject({ code: 0, out: expect.stringContaining('owner run-43'), err: '' })
 })
 
 test('release selects an owner with --holder, and names it', async () => {
@@ -66,9 +76,10 @@ test('ls and show explain the turn of an idempotent request, and nothing advises
   const step = startStep(`locksmith.acquire('cart:7', { owner: 'run-42', ttlMs: ${ttlMs}, waitMs: ${ttlMs}, idempotent: true })`)
   await waitForWaiters(locksmith, 'cart:7')
   const [{ name } = { name: '' }] = (await locksmith.query({ prefix: 'idempotent:' })).held
-  const [ls, show] = await Promise.all([call('ls'), call('show', name)])
+  const [ls, show] = await Promise.all([call('ls', 'idempotent:'), call('show', name)])
   expect(ls.out).toMatch(/^idempotent:\S+ +attempt of owner run-42 to acquire cart:7 /m)
   expect(show.out).toContain('Attempts of owner run-42 to acquire cart:7 take turns under this lock.')
+  expect((await start(['__names', 'zsh'], { input: 'halocksmith\0show\0\0' }).exited).out).toBe('cart:7\0')
 
   step.child.kill('SIGKILL')
   await step.exited

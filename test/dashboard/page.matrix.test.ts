@@ -65,18 +65,22 @@ test('shows the store, and how much of a semaphore is in use', async () => {
   await Promise.all(locks.map((lock) => lock.release()))
 })
 
-test('names the owner of a lock before its process, and explains the turn of a waiting attempt', async () => {
+test('names the owner of a lock before its process, and lists waiting runs instead of their turns', async () => {
   const { url } = await serveLocks({ allowRelease: true })
   const [api, ttlMs] = [makeLocksmith({ name: 'api' }), 3_600_000]
   await api.acquire('cart:7', { owner: 'run-42', ttlMs })
   const waiting = api.acquire('cart:7', { owner: 'run-43', ttlMs, waitMs: ttlMs, idempotent: true })
   await waitForWaiters(api, 'cart:7')
+  const [turn] = (await api.query({ prefix: 'idempotent:' })).held
+  const last = api.acquire('cart:7', { owner: 'run-44', ttlMs, waitMs: ttlMs, idempotent: true })
   const page = await open(url)
   expect(await row(page, 'cart:7').innerText()).toMatch(/owner run-42\s+acquired by api \(/)
-  await page.getByRole('row').filter({ hasText: 'attempt of owner run-43 to acquire cart:7' }).getByRole('link').click()
+  expect(await page.locator('#rows').innerText()).not.toContain('idempotent:')
+  expect(await page.locator('#held').innerText()).toBe('1')
+  await page.goto(url + linkTo(turn!.name))
   await waitForText(page, 'Attempts of owner run-43 to acquire cart:7 take turns under this lock.')
   await page.locator('#turn').getByRole('link').click()
-  await waitForText(page, '1 waiter')
+  await waitForText(page, 'owner run-44')
   expect(await page.locator('#turn').isVisible()).toBe(false)
   expect(await page.locator('#holding').innerText()).toMatch(/^owner run-42.*acquired by\s+api \(/s)
   expect(await page.locator('#queue').innerText()).toMatch(/owner run-43.*requested by\s+api \(/s)
@@ -84,6 +88,7 @@ test('names the owner of a lock before its process, and explains the turn of a w
   expect(await page.locator('#warning').innerText()).toMatch(/^Owner run-42 has held the lock for .* meant to outlive its process/)
   await page.locator('#confirm-release').click()
   await (await waiting).release()
+  await (await last).release()
 })
 
 describe('a rate limiter', () => {
@@ -363,7 +368,7 @@ test('explains the fix behind a proxy that hides the host name', async () => {
   await waitForText(page, 'Released 1 holder.')
 })
 
-test('stops polling while paused', async () => {
+test('stops polling while the view is frozen', async () => {
   const { locksmith, url } = await serveLocks()
   await locksmith.acquire('a')
   const page = await open(url)
@@ -377,6 +382,6 @@ test('stops polling while paused', async () => {
   requests = 0
   await new Promise((resolve) => setTimeout(resolve, 2_500))
   expect(requests).toBe(0)
-  await page.getByRole('button', { name: 'Unfreeze view' }).click()
+  await page.getByRole('button', { name: 'Unfreeze' }).click()
   await eventually(async () => expect(requests).toBeGreaterThan(1))
 })

@@ -72,6 +72,7 @@ const SHARED_INTERNALS = [
   'events.ts',
   'limiter-contract.ts',
   'locks/limiter-summary.ts',
+  'locks/run-summary.ts',
   'version.generated.ts',
   'store/deprecated-names.ts',
 ]

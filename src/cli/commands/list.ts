@@ -4,8 +4,6 @@ import { formatCount, getLimiterUsageLabel, getTurn, getUsageLabel, isTurnName }
 import {
   countRequests,
   getLimiterName,
-  groupByLimiter,
-  groupByName,
   isLimiter,
   type LimiterGroup,
   type LimiterSummary,
@@ -13,7 +11,7 @@ import {
   queryLimiter,
   summarizeProcesses,
 } from '../../locks/limiter-summary.js'
-import type { LockInfo, QueryResult } from '../../locks/lock-info.js'
+import type { LockInfo } from '../../locks/lock-info.js'
 import { getResultTtlMs, type Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { escapeControls } from '../../util/quote.js'
@@ -24,13 +22,12 @@ import { quoteLockName } from '../completion/shell-words.js'
 import { type CliResult, EXIT } from '../output/cli-result.js'
 import { createStyler, formatTable, getDisplayWidth, toSafeJson, truncate } from '../output/table.js'
 import { getTerminalInfo, type TerminalInfo } from '../output/terminal.js'
+import { getLockWithRuns, listGroups, listWithRuns } from './lock-groups.js'
 import { describeMissingStore, queryOrReport } from './missing-store.js'
 
-/** Returns the locks and rate limiters in alphabetical order. @param prefix the filter of the query */
-export async function listGroups(snapshot: QueryResult, prefix?: string): Promise<LockGroup[]> {
-  const groups = await groupByLimiter(await groupByName(snapshot), prefix)
-  return groups.sort((a, b) => Number(a.name > b.name) - Number(a.name < b.name))
-}
+/** The widths that a narrow table keeps for names, and for a short owner with its process. */
+const MIN_NAME_WIDTH = 16
+const MIN_REQUESTER_WIDTH = 34
 
 export function validatePrefixArg({ positionals }: ParsedArgs): void {
   if (positionals.length > 1) throw new UsageError('expected at most one name prefix. Quote a prefix that contains spaces')
@@ -43,11 +40,11 @@ export const toQueryFilter = ({ positionals: [prefix = ''] }: ParsedArgs): { pre
 export async function listCommand(locksmith: Locksmith, parsed: ParsedArgs, options: LocksmithOptions): Promise<CliResult> {
   const filter = toQueryFilter(parsed)
   const snapshot = await queryOrReport(locksmith, options, filter)
-  const groups = await listGroups(snapshot, filter.prefix)
   if (parsed.values.json) {
-    const rateLimiters = groups.filter(isLimiter).map(toLimiterJson)
+    const rateLimiters = (await listGroups(snapshot, filter.prefix)).filter(isLimiter).map(toLimiterJson)
     return { code: EXIT.success, output: toSafeJson({ ...snapshot, ...(rateLimiters.length > 0 && { rateLimiters }) }) }
   }
+  const groups = await listWithRuns(locksmith, snapshot, filter.prefix)
   if (groups.length === 0) return { code: EXIT.success, output: 'no locks' }
   return { code: EXIT.success, output: formatLockTable(groups, getTerminalInfo()).join('\n') }
 }
@@ -66,7 +63,9 @@ export function formatLockTable(groups: readonly LockGroup[], stream: TerminalIn
     const { heldMs = 0 } = first
     return [escapeControls(name), formatHolder(first) + others, formatDuration(heldMs), formatLease(first), waiting, formatPastTime(heldMs)]
   })
-  const [header = '', ...lines] = formatTable([['NAME', 'HOLDER', 'AGE', 'LEASE', 'WAITERS', 'SINCE'], ...rows], stream.columns)
+  const ownerWidth = getOwnerWidth(groups.flatMap(({ held, limiter }) => (limiter === undefined ? held.slice(0, 1) : [])))
+  const layout = ownerWidth === 0 ? {} : { minWidths: { NAME: MIN_NAME_WIDTH, HOLDER: ownerWidth }, optional: ['SINCE', 'LEASE', 'AGE'] }
+  const [header = '', ...lines] = formatTable([['NAME', 'HOLDER', 'AGE', 'LEASE', 'WAITERS', 'SINCE'], ...rows], stream.columns, layout)
   // The state of a limiter spans all columns after its name.
   const body = lines.map((line, i) => {
     const limiter = groups[i]?.limiter
@@ -106,7 +105,7 @@ export async function showCommand(
     const additions = { ...(skippedForMs > 0 && { skippedForMs }), ...(limiter && { rateLimiter: toLimiterJson(limiter) }) }
     return { code: EXIT.success, output: toSafeJson({ ...snapshot, ...additions }) }
   }
-  const groups = [...(await groupByName(snapshot)), ...(limiter === undefined ? [] : [limiter])]
+  const groups = [...(await getLockWithRuns(locksmith, snapshot)), ...(limiter === undefined ? [] : [limiter])]
   const sections = groups.map((group) => formatDetails(group, getTerminalInfo()).join('\n'))
   const lines = [sections.join('\n\n') || `${escapeControls(name)} has no holders or waiters`]
   const parent = getLimiterName(snapshot)
@@ -157,26 +156,38 @@ function formatLimiterDetails(group: LimiterGroup, stream: TerminalInfo): string
 function formatLockDetails({ name, held, pending }: LockGroup, stream: TerminalInfo): string[] {
   const style = createStyler(stream)
   const entries = [...held, ...pending]
-  const rows = entries.map((info) => [
-    info.position === undefined ? 'holds' : `waits ${info.position}${info.claims === undefined ? '' : ` (${info.claims} requests)`}`,
-    formatRequester(info),
-    formatDuration(info.heldMs ?? info.waitingMs ?? 0),
-    info.position === undefined ? formatLease(info) : '',
-    info.mode === 'exclusive' ? 'exclusive' : `${info.permits} of ${info.limit ?? 'any'}`,
-    info.fencingToken === undefined ? '' : String(info.fencingToken),
-    formatPastTime(info.heldMs ?? info.waitingMs ?? 0),
-    formatMetadata(info),
-  ])
-  const requester = entries.some(({ owner }) => owner !== undefined) ? 'OWNER OR PROCESS' : 'PROCESS'
+  const ownerWidth = getOwnerWidth(entries)
+  const requester = ownerWidth === 0 ? 'PROCESS' : 'OWNER OR PROCESS'
+  const whole = Number.POSITIVE_INFINITY
+  const minWidths = { [requester]: Math.max(ownerWidth, MIN_REQUESTER_WIDTH), PERMITS: whole, TOKEN: whole }
   const [header = '', ...lines] = formatTable(
-    [['STATE', requester, 'AGE', 'LEASE', 'PERMITS', 'TOKEN', 'SINCE', 'METADATA'], ...rows],
+    [['STATE', requester, 'AGE', 'LEASE', 'PERMITS', 'TOKEN', 'SINCE', 'METADATA'], ...entries.map(formatEntry)],
     stream.columns,
+    ownerWidth === 0 ? {} : { minWidths, optional: ['SINCE', 'METADATA', 'PERMITS', 'TOKEN', 'LEASE'] },
   )
-  // The title repeats the owner, because a narrow table truncates it.
+  // The title repeats the owner, because the table truncates a very long one.
   const owner = getSoleOwner(held)
   const title = escapeControls(name) + (owner === undefined ? '' : `: held by ${formatOwner(owner)}`)
   return [style('bold', title), style('dim', header), ...lines, ...describeTurn(entries[0], stream)]
 }
+
+/** Returns the cells of a holder or waiter. The store knows less about requests that wait in their process, which have no position. */
+function formatEntry(info: LockInfo): string[] {
+  const { heldMs, waitingMs, position, claims } = info
+  const ageMs = heldMs ?? waitingMs
+  if (ageMs === undefined) return ['waits', `${claims} more ${claims === 1 ? 'request' : 'requests'} by ${formatProcess(info)}`]
+  const [requester, age, since] = [formatRequester(info), formatDuration(ageMs), formatPastTime(ageMs)]
+  const permits = info.mode === 'exclusive' ? 'exclusive' : `${info.permits} of ${info.limit ?? 'any'}`
+  if (heldMs !== undefined)
+    return ['holds', requester, age, formatLease(info), permits, String(info.fencingToken), since, formatMetadata(info)]
+  if (position === undefined) return ['waits', requester, age, '', '', '', since]
+  const state = `waits ${position}${claims === undefined ? '' : ` (${claims} requests)`}`
+  return [state, requester, age, '', permits, '', since, formatMetadata(info)]
+}
+
+/** Returns the width of a column that shows each owner whole, with a separator and an ellipsis after it. 0 if there is no owner. */
+const getOwnerWidth = (entries: readonly LockInfo[]): number =>
+  entries.reduce((widest, { owner }) => (owner === undefined ? widest : Math.max(widest, getDisplayWidth(formatOwner(owner)) + 2)), 0)
 
 /** Explains a turn, whose name is only a hash. Returns no lines for any other lock. */
 function describeTurn(info: LockInfo | undefined, { columns = Number.POSITIVE_INFINITY }: TerminalInfo): string[] {
@@ -207,7 +218,7 @@ export function formatHolder(info: LockInfo): string {
 /** Names the owner of a holder or waiter, if any, and the process that made the request. */
 export function formatRequester(info: LockInfo): string {
   if (info.owner === undefined) return formatProcess(info)
-  return `${formatOwner(info.owner)}, ${info.position === undefined ? 'acquired' : 'requested'} by ${formatProcess(info)}`
+  return `${formatOwner(info.owner)}, ${info.heldMs === undefined ? 'requested' : 'acquired'} by ${formatProcess(info)}`
 }
 
 export function formatProcess({ label, host, pid }: Pick<LockInfo, 'label' | 'host' | 'pid'>): string {

@@ -4,6 +4,7 @@ import { createInterface } from 'node:readline'
 import { PAUSE_OWNER } from '../../limiter-contract.js'
 import { isQuota, type LockGroup, queryLimiter, resetLimiter } from '../../locks/limiter-summary.js'
 import type { LockInfo } from '../../locks/lock-info.js'
+import { withWaitingRuns } from '../../locks/run-summary.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { escapeControls } from '../../util/quote.js'
@@ -153,7 +154,7 @@ function getReleaseQuestion({ held }: LockGroup): string {
 /** Shows the lock or limiter, and prompts for confirmation. Ctrl-C, Ctrl-D and any answer other than yes decline. */
 function confirm(group: LockGroup, question: string): Promise<boolean> {
   const { stdin: input, stderr: output } = process
-  output.write(`${formatDetails(group, { isTTY: output.isTTY, columns: output.columns }).join('\n')}\n`)
+  output.write(`${formatDetails(withWaitingRuns(group), { isTTY: output.isTTY, columns: output.columns }).join('\n')}\n`)
   const prompt = createInterface({ input, output })
   return new Promise((resolve) => {
     prompt.once('close', () => resolve(false))

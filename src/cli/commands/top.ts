@@ -12,7 +12,8 @@ import type { ParsedArgs } from '../args/options.js'
 import { type CliResult, EXIT } from '../output/cli-result.js'
 import { createStyler, getDisplayWidth, truncate } from '../output/table.js'
 import { getTerminalInfo, isTerminal } from '../output/terminal.js'
-import { formatDetails, formatHolder, formatLockTable, formatRequester, listGroups, toQueryFilter } from './list.js'
+import { formatCommand, formatDetails, formatHolder, formatLockTable, formatRequester, toQueryFilter } from './list.js'
+import { listWithRuns } from './lock-groups.js'
 import { describeMissingStore, queryExisting, queryOrReport } from './missing-store.js'
 
 const REFRESH_INTERVAL_MS = 1_000
@@ -26,7 +27,7 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 export async function topCommand(locksmith: Locksmith, parsed: ParsedArgs, options: LocksmithOptions): Promise<CliResult> {
   const filter = toQueryFilter(parsed)
   const toGroups = async (snapshot: QueryResult) =>
-    (await listGroups(snapshot, filter.prefix)).sort((a, b) => countRequests(b.pending) - countRequests(a.pending))
+    (await listWithRuns(locksmith, snapshot, filter.prefix)).sort((a, b) => countRequests(b.pending) - countRequests(a.pending))
   // Query before switching screens, so that an error stays visible below the prompt.
   const groups = await toGroups(await queryOrReport(locksmith, options, filter))
   if (!isTerminal(0) || !isTerminal(1))
@@ -207,7 +208,10 @@ class TopScreen {
       const group = this.allGroups.find((candidate) => isSameGroup(candidate, this.opened))
       if (group === undefined)
         return [`${escapeControls(this.opened.name)} ${isLimiter(this.opened) ? 'is idle' : 'has no holders or waiters'}`]
-      return formatDetails(group, size).slice(0, maxRows)
+      const details = formatDetails(group, size)
+      if (details.length <= maxRows) return details
+      const rest = `and ${details.length - maxRows + 1} more. To see all: ${formatCommand('show', group.name)}`
+      return [...details.slice(0, maxRows - 1), truncate(rest, columns)]
     }
     const { groups } = this
     if (groups.length === 0) return [this.search === '' ? 'no locks' : 'no matching locks']

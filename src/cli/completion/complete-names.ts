@@ -1,6 +1,7 @@
 /** Completes the names of locks and rate limiters by querying the store. The shell completion scripts call this as `halocksmith __names`. */
 
 import { readFileSync } from 'node:fs'
+import { getTurn, TURN_PREFIX } from '../../labels.js'
 import { createLocksmith } from '../../locksmith/locksmith.js'
 import { ALL_STORES } from '../../store/all-stores.js'
 import { setTimeout } from '../../util/time/native-timers.js'
@@ -58,7 +59,9 @@ async function findNames([, command = '', ...words]: readonly string[], getSpecs
     const timeout = new Promise<undefined>((resolve) => void setTimeout(() => resolve(undefined), QUERY_TIMEOUT_MS).unref())
     const snapshot = await Promise.race([locksmith.query(prefix === '' ? {} : { prefix }), timeout])
     const names = new Set<string>()
-    for (const { name, rateLimiter } of [...(snapshot?.held ?? []), ...(snapshot?.pending ?? [])]) {
+    for (const info of [...(snapshot?.held ?? []), ...(snapshot?.pending ?? [])]) {
+      if (getTurn(info) !== undefined && !prefix.startsWith(TURN_PREFIX)) continue
+      const { name, rateLimiter } = info
       if (command !== 'reset') names.add(name)
       if (COMMANDS_WITH_LIMITER_NAME.includes(command) && rateLimiter?.startsWith(prefix)) names.add(rateLimiter)
     }

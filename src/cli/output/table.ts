@@ -51,20 +51,47 @@ export function truncate(text: string, columns: number): string {
 /** Limits padding when the line width is unlimited, so that one long cell shifts only its own row. */
 const MAX_PADDED_WIDTH = 60
 
+const MIN_COLUMN_WIDTH = 8
+
+/** What a table keeps in a narrow terminal. Columns are identified by their titles. */
+export interface TableLayout {
+  readonly minWidths?: Readonly<Record<string, number>>
+  /** The columns to omit, in this order, until the others have their minimum widths. */
+  readonly optional?: readonly string[]
+}
+
 /** Returns the lines of a table. If it is wider than `columns`, the widest columns are truncated. */
-export function formatTable(rows: readonly (readonly string[])[], columns = Number.POSITIVE_INFINITY): string[] {
+export function formatTable(
+  rows: readonly (readonly string[])[],
+  columns = Number.POSITIVE_INFINITY,
+  { minWidths = {}, optional = [] }: TableLayout = {},
+): string[] {
+  const [titles = []] = rows
   const widths: number[] = []
   // No `Math.max(...)` here: there may be more rows than the limit on function arguments.
   for (const row of rows) for (const [i, cell] of row.entries()) widths[i] = Math.max(widths[i] ?? 0, getDisplayWidth(cell))
   const available = columns - 2 * (widths.length - 1)
-  for (let sum = total(widths); sum > available && Math.max(...widths) > 8; sum = total(widths)) {
-    const widest = Math.max(...widths)
-    widths[widths.indexOf(widest)] = widest - 1
+  const floors = widths.map((width, i) => Math.min(width, minWidths[titles[i] ?? ''] ?? MIN_COLUMN_WIDTH))
+  if (total(floors) > available && optional.length > 0) {
+    const narrower = rows.map((row) => row.filter((_, i) => titles[i] !== optional[0]))
+    return formatTable(narrower, columns, { minWidths, optional: optional.slice(1) })
   }
+  shrink(widths, available, floors)
+  shrink(widths, available)
   const formatCell = (cell: string, width: number): string =>
     columns === Number.POSITIVE_INFINITY ? pad(cell, Math.min(width, MAX_PADDED_WIDTH)) : pad(truncate(cell, width), width)
   const lines = rows.map((row) => widths.map((width, i) => formatCell(row[i] ?? '', width)).join('  '))
   return lines.map((line) => truncate(line.trimEnd(), columns))
+}
+
+/** Narrows the widest columns until their total is `available`, or each has reached its floor. */
+function shrink(widths: number[], available: number, floors: readonly number[] = []): void {
+  while (total(widths) > available) {
+    const candidates = widths.map((width, i) => (width > (floors[i] ?? MIN_COLUMN_WIDTH) ? width : 0))
+    const widest = Math.max(...candidates)
+    if (widest === 0) return
+    widths[candidates.indexOf(widest)] = widest - 1
+  }
 }
 
 const total = (numbers: readonly number[]): number => numbers.reduce((sum, value) => sum + value, 0)

@@ -75,18 +75,14 @@ const formatMetadata = (metadata) =>
     .map(([key, value]) => sanitize(`${key}=${value}`))
     .join(' ')
 
-/** @param {import('../../labels.js').Turn} turn */
-const describeTurn = ({ owner, lock }) => `attempt of owner ${sanitize(owner)} to acquire ${sanitize(lock)}`
-
 /** @param {string} name */
 export const focusLock = (name) => (rowElements.get(`lock ${name}`) ?? rowElements.get(`limiter ${name}`))?.querySelector('a')?.focus()
 
 /** @param {import('../reply.js').LockListRow} row */
 function createRow(row) {
-  const { name, usage, waiting, waitedMs, rateLimiter, turn } = row
+  const { name, usage, waiting, waitedMs, rateLimiter } = row
   const nameCell = element('td', 'name', createLink(name))
   if (rateLimiter !== undefined) nameCell.append(element('span', 'small', 'rate limiter'))
-  else if (turn !== undefined) nameCell.append(element('bdi', 'small', describeTurn(turn)))
   else if (usage !== undefined) nameCell.append(element('span', 'small', `${usage} in use`))
   const queueCell = element('td', 'queue', element('span', waiting > 0 ? 'count' : 'zero', waiting.toLocaleString('en')))
   if (waiting > 0) queueCell.append(element('span', 'small', `for ${formatDuration(waitedMs)}`))
@@ -107,11 +103,11 @@ function createLimiterCells(limiter, usage = '') {
 }
 
 /** @param {import('../reply.js').LockListRow} row */
-function createHolderCells({ holder, holders, turn }) {
+function createHolderCells({ holder, holders }) {
   const holderCell = element('td', 'holder', element('bdi', 'who', holder === undefined ? 'none' : formatHolder(holder)))
   if (holder?.owner !== undefined) holderCell.append(element('bdi', 'small', `acquired by ${formatLabeledProcess(holder)}`))
   else if (holder?.label) holderCell.append(element('bdi', 'small', formatProcess(holder)))
-  if (holder?.metadata && turn === undefined) holderCell.append(element('bdi', 'small', formatMetadata(holder.metadata)))
+  if (holder?.metadata) holderCell.append(element('bdi', 'small', formatMetadata(holder.metadata)))
   if (holders > 1) holderCell.append(element('span', 'small', `and ${pluralize(holders - 1, 'other', 'others')}`))
   const durationCell = element('td', 'since', holder === undefined ? '' : formatDuration(holder.heldMs ?? 0))
   if (holder !== undefined) durationCell.append(element('span', 'small', `since ${formatTime(holder.heldMs ?? 0, {})}`))

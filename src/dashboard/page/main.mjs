@@ -26,9 +26,10 @@ async function refresh() {
   clearTimeout(timer)
   lastRequestId += 1
   const requestId = lastRequestId
+  // During a deploy, the request may reach an older server, which knows `grouped` but not `runs`.
   /** @type {Record<string, string>} */
   const query = name === null ? { search: search.value, sort: sort.value, grouped: 'true' } : { name }
-  const result = await request('locks.json', query)
+  const result = await request('locks.json', { ...query, runs: 'true' })
     .then(async (response) => ({ status: response.status, body: await response.json() }))
     .catch(() => undefined)
   if (requestId !== lastRequestId) return
@@ -111,7 +112,7 @@ search.addEventListener('input', refresh)
 sort.addEventListener('change', refresh)
 byId('freeze').addEventListener('click', () => {
   isFrozen = !isFrozen
-  setText(byId('freeze'), isFrozen ? 'Unfreeze view' : 'Freeze view')
+  setText(byId('freeze'), isFrozen ? 'Unfreeze' : 'Freeze view')
   showState()
   updatePolling()
 })

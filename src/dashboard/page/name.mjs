@@ -42,7 +42,7 @@ export function showDetails({ name, holders, usage, waiting, held, pending, allo
   )
   updateChildren(
     byId('queue'),
-    pending.map((claim) => createCard(claim, false)),
+    pending.map((claim) => (claim.position === undefined ? createLocalCard(claim) : createCard(claim, false))),
   )
 }
 
@@ -81,8 +81,7 @@ function createCard(claim, canRelease) {
   const isWaiter = position !== undefined
   const head = element('p', 'head', element('bdi', 'who', formatHolder(claim)))
   if (isWaiter) head.prepend(element('span', 'position', String(position)))
-  const time = isWaiter ? `waiting for ${formatDuration(waitingMs)}` : `held for ${formatDuration(heldMs)}`
-  head.append(element('span', 'time', `${time}, since ${formatTime(isWaiter ? waitingMs : heldMs)}`))
+  head.append(isWaiter ? createAge('waiting', waitingMs) : createAge('held', heldMs))
   if (canRelease) head.append(element('button', 'danger', 'Release'))
   const fields = element('dl', 'fields')
   if (owner !== undefined) fields.append(field(isWaiter ? 'requested by' : 'acquired by', formatLabeledProcess(claim)))
@@ -94,6 +93,25 @@ function createCard(claim, canRelease) {
   for (const [key, value] of Object.entries(metadata)) fields.append(field(sanitize(key), sanitize(value)))
   return element('li', 'card', head, fields)
 }
+
+/**
+ * Describes requests that wait in their process: one run, or the number of those whose owners are unknown.
+ *
+ * @param {import('../../index.js').LockInfo} claim
+ */
+function createLocalCard(claim) {
+  const { owner, claims = 1, waitingMs } = claim
+  const title = owner === undefined ? pluralize(claims, 'more request', 'more requests') : formatHolder(claim)
+  const head = element('p', 'head', element('bdi', 'who', title))
+  if (waitingMs !== undefined) head.append(createAge('waiting', waitingMs))
+  return element('li', 'card', head, element('dl', 'fields', field('requested by', formatLabeledProcess(claim))))
+}
+
+/**
+ * @param {string} state
+ * @param {number} ageMs
+ */
+const createAge = (state, ageMs) => element('span', 'time', `${state} for ${formatDuration(ageMs)}, since ${formatTime(ageMs)}`)
 
 /**
  * In the SQLite store, a lock has no expiry and is held until its process exits.
