@@ -1,4 +1,4 @@
-/** The store's one connection, which is opened on demand and does not keep the process alive. It never occupies the application's pool. */
+/** A connection of the store, which is opened on demand and does not keep the process alive. It never occupies the application's pool. */
 
 import { systemClock } from '../../util/time/clock.js'
 import { setReplyTimer } from '../../util/time/reply-timer.js'
@@ -39,13 +39,19 @@ export type MysqlRow = readonly unknown[]
 
 export class MysqlConnection {
   readonly label: string
+  /** The last server that was reached is one of several primaries, and offers consistent reads. */
+  mayLag = false
   private session: Session | undefined
   private hasLoggedIn = false
   /** The name in the certificate of a server on this machine, once a check of the other one has failed. */
   private tlsName: string | undefined
   private isClosed = false
 
-  constructor(private readonly settings: MysqlSettings) {
+  /** @param isConsistent see {@link ServerFeatures.consistencySql} */
+  constructor(
+    private readonly settings: MysqlSettings,
+    private readonly isConsistent = false,
+  ) {
     this.label = `MySQL at ${settings.address}`
   }
 
@@ -103,10 +109,11 @@ export class MysqlConnection {
     let session: Session | undefined
     try {
       if (this.session === undefined || this.session.isEnded)
-        this.session = new Session(this.settings, this.session?.abandonedId, this.tlsName)
+        this.session = new Session(this.settings, this.session?.abandonedId, this.tlsName, this.isConsistent)
       session = this.session
       if (!session.isReady) await session.ready
       this.hasLoggedIn = true
+      this.mayLag = session.features.consistencySql !== undefined
       return await work(session)
     } catch (error) {
       const tlsName = findLoopbackIdentity(error, session?.host)
@@ -143,6 +150,7 @@ class Session {
     private readonly settings: MysqlSettings,
     public abandonedId: number | undefined,
     readonly tlsName: string | undefined,
+    private readonly isConsistent: boolean,
   ) {
     this.source = settings.getPool()
     this.ready = this.open(this.source)
@@ -200,6 +208,8 @@ class Session {
     this.features = parseFeatures(await this.limit(this.query(FEATURES_SQL), SETUP_STATEMENT_TIMEOUT_MS))
     if (this.abandonedId !== undefined) await waitForAbandonedStatement(() => this.findAbandoned())
     this.abandonedId = undefined
+    const { consistencySql } = this.features
+    if (this.isConsistent && consistencySql !== undefined) await this.limit(this.query(consistencySql), SETUP_STATEMENT_TIMEOUT_MS)
     this.isReady = true
   }
 

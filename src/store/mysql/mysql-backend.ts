@@ -28,14 +28,16 @@ export function openMysqlStore(settings: MysqlSettings, timings?: DocumentStoreT
 export class MysqlBackend implements BuiltInBackend {
   readonly guard: GuardBackend
   readonly label: string
+  readonly consistentBackend: BuiltInBackend | undefined
   conflictCount = 0
   private readonly connection: MysqlConnection
   private readonly table: LockTable
   /** The kinds of statements whose result has been read back unchanged. */
   private readonly verified = new Set<'insert' | 'update'>()
 
-  constructor(settings: MysqlSettings) {
-    this.connection = new MysqlConnection(settings)
+  constructor(settings: MysqlSettings, isConsistent = false) {
+    this.connection = new MysqlConnection(settings, isConsistent)
+    this.consistentBackend = isConsistent ? undefined : new MysqlBackend(settings, true)
     this.label = this.connection.label
     this.table = new LockTable(this.connection, settings.table)
     this.guard = new GuardRows(this.connection, this.table)
@@ -43,6 +45,10 @@ export class MysqlBackend implements BuiltInBackend {
 
   get isConnecting(): boolean {
     return this.connection.isConnecting
+  }
+
+  get mayLag(): boolean {
+    return this.connection.mayLag
   }
 
   /** Every grant follows a recent read of the time, so that read also checks the table. */
@@ -112,6 +118,7 @@ export class MysqlBackend implements BuiltInBackend {
 
   async close(): Promise<void> {
     this.connection.close()
+    await this.consistentBackend?.close()
   }
 
   private async insert(records: readonly RecordWrite[]): Promise<number> {

@@ -8,13 +8,15 @@ export interface ServerFeatures {
   readonly hasSkipLocked: boolean
   /** Galera, or Group Replication in multi-primary mode. Row locks are local to a server, and the others only check writes. */
   readonly isMultiPrimary: boolean
+  /** With several primaries, makes the session's reads wait until its server has applied the writes of the others. Needs no privilege. */
+  readonly consistencySql: string | undefined
   /** With the other formats, including MIXED, a statement that reads a system variable is logged as rows. */
   readonly logsStatements: boolean
 }
 
 /** The version in the greeting may be that of a proxy. */
 export const FEATURES_SQL =
-  "SHOW VARIABLES WHERE Variable_name IN ('version', 'binlog_format', 'wsrep_on', 'group_replication_single_primary_mode')"
+  "SHOW VARIABLES WHERE Variable_name IN ('version', 'binlog_format', 'wsrep_on', 'group_replication_single_primary_mode', 'group_replication_consistency')"
 
 export function parseFeatures(rows: readonly (readonly unknown[])[]): ServerFeatures {
   const variables = new Map(rows.map(([name, value]) => [`${name}`, `${value}`]))
@@ -22,12 +24,17 @@ export function parseFeatures(rows: readonly (readonly unknown[])[]): ServerFeat
   const [major = 0, minor = 0] = version.split('.').map(Number)
   // MySQL has all of these features since 8.0. An unknown version counts as recent.
   const isAtLeast = (mariadbMinor: number) => !(major < 8 || (/mariadb/i.test(version) && major === 10 && minor < mariadbMinor))
+  const isGalera = variables.get('wsrep_on') === 'ON'
+  const isGroup = variables.get('group_replication_single_primary_mode') === 'OFF'
+  // MySQL has this variable since 8.0.14.
+  const groupSql = isGroup && variables.has('group_replication_consistency') ? "SET group_replication_consistency = 'BEFORE'" : undefined
   return {
     version,
     isSupported: isAtLeast(11),
     hasNowait: isAtLeast(3),
     hasSkipLocked: isAtLeast(6),
-    isMultiPrimary: variables.get('wsrep_on') === 'ON' || variables.get('group_replication_single_primary_mode') === 'OFF',
+    isMultiPrimary: isGalera || isGroup,
+    consistencySql: isGalera ? 'SET wsrep_sync_wait = 1' : groupSql,
     logsStatements: variables.get('binlog_format') === 'STATEMENT',
   }
 }

@@ -246,7 +246,7 @@ export class RedisStore implements LockStore {
 
   private async inspect(name: string, filter: StoreFilter): Promise<StoreSnapshot> {
     try {
-      return await this.send(name, operations.encodeInspect(name, filter.holdersOnly === true))
+      return await this.send(name, operations.encodeInspect(name, filter.holdersOnly === true, filter.infoIncludes !== undefined))
     } catch (error) {
       // When listing all locks, skip names whose keys hold foreign data.
       if (filter.name === undefined && error instanceof StoreFailure && error.kind === 'conflict') return replies.EMPTY_SNAPSHOT

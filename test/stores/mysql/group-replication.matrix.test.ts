@@ -5,6 +5,7 @@ import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { MysqlServer, SETUP_TIMEOUT_MS } from '../../support/servers/record-servers.js'
 import { reservePort } from '../../support/servers/server-setup.js'
 import { CREATE_COUNTER, transactOnPool } from '../../support/store/guard-suite.js'
+import { expectConfirmedMisses } from '../../support/store/lagging-member.js'
 import { until } from '../../support/util/until.js'
 
 /** Group Replication in multi-primary mode, where a row lock on one member does not stop another. */
@@ -78,4 +79,18 @@ test('a request waits while its member does not show a row that another member h
   }
   const [result] = await Promise.all([behind.once('k', { keepMs: 600_000 }, () => 'second'), catchUp()])
   expect(result).toBe('first')
+})
+
+test('a member that lags reports no lock as missing, and keeps serving other locks', { timeout: SETUP_TIMEOUT_MS }, async () => {
+  const [first, second] = await startGroup()
+  const reader = await first.connect()
+  onTestFinished(() => reader.destroy())
+  await expectConfirmedMisses(create, [first, second], async (behind) => {
+    await reader.query('LOCK TABLES report READ')
+    await second.query('ALTER TABLE report ADD COLUMN note INT')
+    return async () => {
+      await behind.using('unrelated', () => {})
+      await reader.query('UNLOCK TABLES')
+    }
+  })
 })

@@ -16,6 +16,7 @@ import { reservePort } from '../../support/servers/server-setup.js'
 import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 import { tlsFile } from '../../support/servers/tls.js'
 import { CREATE_COUNTER, transactOnPool } from '../../support/store/guard-suite.js'
+import { expectConfirmedMisses } from '../../support/store/lagging-member.js'
 import { until } from '../../support/util/until.js'
 import { read } from '../../tidy/project-files.js'
 
@@ -214,9 +215,7 @@ class GaleraNode extends MysqlServer {
 describe('Galera', () => {
   const create = useLocksmiths()
 
-  test('excludes holders on two nodes, and fails a guarded commit after another node has granted the lock', {
-    timeout: 180_000,
-  }, async () => {
+  async function startCluster() {
     const startNode = async (port: number, seed: string) =>
       GaleraNode.launch([
         ...['--wsrep-on=ON', '--wsrep-provider=/usr/lib/galera/libgalera_smm.so', '--binlog-format=ROW', '--innodb-autoinc-lock-mode=2'],
@@ -225,7 +224,23 @@ describe('Galera', () => {
         `--wsrep-sst-receive-address=127.0.0.1:${await reservePort()}`,
       ])
     const port = await reservePort()
-    const nodes = [await startNode(port, ''), await startNode(await reservePort(), `127.0.0.1:${port}`)] as const
+    return [await startNode(port, ''), await startNode(await reservePort(), `127.0.0.1:${port}`)] as const
+  }
+
+  test('a node that lags reports no lock as missing', { timeout: 180_000 }, async () => {
+    const nodes = await startCluster()
+    const backup = await nodes[0].connect()
+    onTestFinished(() => backup.destroy())
+    await expectConfirmedMisses(create, nodes, async () => {
+      await backup.query('FLUSH TABLES WITH READ LOCK')
+      return () => backup.query('UNLOCK TABLES')
+    })
+  })
+
+  test('excludes holders on two nodes, and fails a guarded commit after another node has granted the lock', {
+    timeout: 180_000,
+  }, async () => {
+    const nodes = await startCluster()
     const [a, b] = [create({ url: nodes[0].url() }), create({ url: nodes[1].url() })]
     await nodes[0].query(CREATE_COUNTER)
     let holders = 0

@@ -389,7 +389,9 @@ describe('command counts', () => {
   })
 
   test('a forced release of an unused name writes nothing', async () => {
-    expect((await redis.countCommands(() => call('F '))).calls).toEqual({ time: 1, hmget: 1, hgetall: 2 })
+    // The deletion only checks that the server is a primary.
+    expect((await redis.countCommands(() => call('F '))).calls).toEqual({ time: 1, hmget: 1, hgetall: 2, hdel: 1 })
+    expect(await redis.command('DBSIZE')).toBe(0)
   })
 
   test('a new name is granted by the fast path', async () => {

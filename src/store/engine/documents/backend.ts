@@ -120,6 +120,8 @@ export interface DocumentBackend {
   update<Result>(name: string, apply: Apply<Result>, batch: OperationBatch): Promise<Result>
   /** A renewal has been submitted, so an update of this lock must not wait any longer before its retry. */
   expedite?(name: string): void
+  /** An update that writes nothing may have seen an outdated document. `list()` with a name still returns the latest. */
+  readonly mayLag?: boolean
   /** Whether one value in an update caused the error, so that the other operations would succeed. */
   isValueError?(error: unknown): boolean
   /**

@@ -97,7 +97,8 @@ export class DocumentStore implements LockStore {
     this.guardPoller = new GuardPoller(clock, (name, guardMark) => this.backend.isGuarded?.(name, guardMark), advanceQueue)
     this.detectsProcessExit = this.backend.exits !== undefined
     const { guardRow, load } = this.backend
-    this.guardRow = guardRow && ((name) => guardRow(name, (id) => this.update(name, (lock, nowMs) => lock.markGuarded(id, nowMs))))
+    this.guardRow =
+      guardRow && ((name) => guardRow(name, (id) => this.updateEntry(name, (lock, nowMs) => lock.markGuarded(id, nowMs), isFalse)))
     this.load = load
     this.claimWindowMs = timings.claimWindowMs
   }
@@ -189,26 +190,32 @@ export class DocumentStore implements LockStore {
       const remainingMs = reply.validUntilMs - Math.max(interval.latestMs, getWriteTimeMs(document))
       return remainingMs > ttlMs ? { ...reply, storedUntilMs: interval.localMs + remainingMs } : reply
     }
-    return await this.requestLease(name, ttlMs, renew, true)
+    return await this.updateEntry(name, renew, isLost, () => this.requestLease(name, ttlMs, renew, true))
   }
 
   release(name: string, id: string, options: ReleaseOptions = {}): Promise<ReleaseReply> {
-    const releasing = this.update(name, (lock, nowMs) => {
+    const release: Operation<ReleaseReply> = (lock, nowMs) => {
       this.blockingSessions.delete(id)
       this.localTimes.removeWaiter(id)
       return lock.release(id, options, nowMs)
-    })
+    }
+    // A withdrawal writes even if it finds nothing.
+    const releasing = this.updateEntry(name, release, ({ status }) => status === 'absent' && !options.withdraw)
     if ((options.outcome?.keepMs ?? 0) === 0) return releasing
     // A job whose cached result is lost would run again.
     return releasing.then((reply) => this.backend.persist?.().then(() => reply) ?? reply)
   }
 
   forceRelease(name: string, id?: string): Promise<number> {
-    return this.update(name, (lock, nowMs) => lock.forceRelease(nowMs, id))
+    return this.updateEntry(
+      name,
+      (lock, nowMs) => lock.forceRelease(nowMs, id),
+      (count) => count === 0,
+    )
   }
 
   downgrade(name: string, id: string, fencingToken: number): Promise<DowngradeReply> {
-    return this.update(name, (lock, nowMs) => lock.downgrade(id, fencingToken, nowMs))
+    return this.updateEntry(name, (lock, nowMs) => lock.downgrade(id, fencingToken, nowMs), isLost)
   }
 
   async replacePermits(request: ReplaceRequest): Promise<ReplaceReply> {
@@ -217,7 +224,7 @@ export class DocumentStore implements LockStore {
   }
 
   forget(name: string, text?: string): Promise<boolean> {
-    return this.update(name, (lock, nowMs) => lock.forget(nowMs, text))
+    return this.updateEntry(name, (lock, nowMs) => lock.forget(nowMs, text), isFalse)
   }
 
   async getResultTtlMs(name: string): Promise<number> {
@@ -300,6 +307,28 @@ export class DocumentStore implements LockStore {
       return this.localTimes.convertReply(reply, snapshot.interval, ttlMs)
     }
     return this.update(name, convert, holdersOnly)
+  }
+
+  /**
+   * Runs an operation on an existing holder or cached result. A server that lags may not show that entry yet, so a miss counts only if the
+   * operation also misses in the latest document.
+   */
+  private async updateEntry<Result>(
+    name: string,
+    operate: Operation<Result>,
+    isMiss: (result: Result) => boolean,
+    run = () => this.update(name, operate),
+  ): Promise<Result> {
+    // The listing waits for its server to catch up. Behind a load balancer, the update may use another server, and miss again.
+    for (let attempt = 0; attempt < 2; attempt += 1) {
+      const result = await run()
+      if (!this.backend.mayLag || !isMiss(result)) return result
+      const { entries, nowMs } = await this.backend.list({ name }, '')
+      const snapshot = { document: entries[0]?.document, nowMs, isListening: () => true }
+      const state = decodeState(snapshot.document, nowMs)
+      if (isMiss(operate(new LockStateMachine(name, state, this.createContext([])), nowMs, state, snapshot))) return result
+    }
+    throw new StoreFailure('unreachable', 'the server lags behind the other members of its cluster. Retry later')
   }
 
   /** @param holdersOnly the operation neither reads nor changes the queue */
@@ -438,4 +467,12 @@ function toMessage(notification: SessionNotification): SessionMessage {
 /** Whether the claim was denied because of other claims, and was not queued. */
 function isDenied({ status }: ClaimReply): boolean {
   return status === 'busy' || status === 'conflict'
+}
+
+function isLost({ status }: RenewReply | DowngradeReply): boolean {
+  return status === 'lost'
+}
+
+function isFalse(result: boolean): boolean {
+  return !result
 }

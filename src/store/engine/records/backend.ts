@@ -89,6 +89,10 @@ export interface BuiltInBackend extends RecordBackend {
   readonly guard?: GuardBackend
   /** How many inserts the server has rolled back because of a concurrent write. A member that lags behind does not show that write yet. */
   readonly conflictCount?: number
+  /** `read()` may miss writes that another server has committed. Known after the first reply. */
+  readonly mayLag?: boolean
+  /** Its reads wait for those writes. It has its own connection, so that renewals do not wait too, and is closed with this backend. */
+  readonly consistentBackend?: BuiltInBackend | undefined
   /** Returns why the table cannot store a record safely, if so. The record is then not written. */
   checkRecord?(record: RecordWrite): StoreFailure | undefined
   /** Reserves up to 128 distinct records with one request, and resolves to the number that it has reserved. */

@@ -65,7 +65,14 @@ class RecordEngine implements DocumentBackend, RowStorage {
     const { records, nowMs } = await this.readWithTime([...new Set(keys)])
     return orderBy(keys, records).map((record) => ({ records: record === undefined ? [] : [record], nowMs }))
   }, PAGE_SIZE)
+  private readonly readConsistently = coalesce(async (keys: readonly string[]) => {
+    const { consistentBackend = this.backend } = this.backend
+    const { records } = await this.consistentCaller.call(() => consistentBackend.read([...new Set(keys)], false))
+    return orderBy(keys, records).map((record) => (record === undefined ? [] : [record]))
+  }, PAGE_SIZE)
   private readonly caller: BackendCaller
+  /** Its timeouts are not outages: a server that lags still accepts writes. */
+  private readonly consistentCaller: BackendCaller
   private readonly watcher: RecordWatcher
   private closing: Promise<void> | undefined
 
@@ -78,6 +85,7 @@ class RecordEngine implements DocumentBackend, RowStorage {
     this.maxReservations = backend.reserveAll === undefined ? MAX_SINGLE_RESERVATIONS : undefined
     this.guardRow = guard && ((name, mark) => this.createGuardRow(guard, name, mark))
     this.caller = new BackendCaller(backend, (failure) => this.onHealthChange(failure))
+    this.consistentCaller = new BackendCaller(backend.consistentBackend ?? backend, () => {})
     this.watcher = new RecordWatcher({
       checkEveryMs,
       read: async (keys) => orderBy(keys, (await this.readRecords(keys, true)).records).map(decodeRecord),
@@ -95,6 +103,10 @@ class RecordEngine implements DocumentBackend, RowStorage {
     return this.caller.lastReplyAtMs
   }
 
+  get mayLag(): boolean {
+    return this.backend.mayLag === true
+  }
+
   update<Result>(name: string, apply: Apply<Result>, batch: OperationBatch): Promise<Result> {
     const key = toKey(this.prefix + name)
     if (Buffer.byteLength(key) <= MAX_KEY_BYTES) return this.updater.update(key, apply, batch)
@@ -107,7 +119,8 @@ class RecordEngine implements DocumentBackend, RowStorage {
     const start = toKey(this.prefix + (name ?? prefix))
     const { records, nowMs } = await this.readOne(start)
     const scan = () => this.backend.scan(cursor ?? start, Math.floor(nowMs), PAGE_SIZE + 1)
-    const page = (name === undefined ? await this.caller.call(scan) : records).filter(({ key }) => key.startsWith(start))
+    const found = name === undefined ? await this.caller.call(scan) : this.mayLag ? await this.readConsistently(start) : records
+    const page = found.filter(({ key }) => key.startsWith(start))
     const entries = page.slice(0, PAGE_SIZE).flatMap((record) => {
       const { document } = decodeRecord(record)
       return document === undefined ? [] : { name: fromKey(record.key).slice(this.prefix.length), document }
@@ -128,6 +141,7 @@ class RecordEngine implements DocumentBackend, RowStorage {
 
   close(): Promise<void> {
     this.caller.close()
+    this.consistentCaller.close()
     this.updater.close()
     this.watcher.close()
     this.closing ??= this.backend.close()

@@ -21,6 +21,8 @@
 local PERIOD_US = 10000000
 local period_start = now_us - now_us % PERIOD_US
 local replies, operations, has_array
+-- The indexes of the replies that only a primary may give, because they can mean that a grant or a cached result is gone.
+local misses
 -- The parsed fields of the previous claim. Claims in one batch often differ only in their id, and parsing costs as much as a command.
 local cached_claim, mode, permits, limit, ttl, claim_ticket, info, holder_record, lease_ends, state_ttl
 -- The most recently parsed numbers and their strings. Locks acquired in one batch are often released in one batch, with equal values.
@@ -74,11 +76,24 @@ for i = 1, #ARGV do
     -- A failed redis.call raises a table in Redis 7 and later, and a string in earlier versions.
     reply = { -1, type(reply) == 'table' and reply.err or tostring(reply) }
   end
+  -- A release that cancels a claim writes even if it finds nothing.
+  if operation == 'Q o' or reply == '0' and string.find('RLDFGW', opcode) and not string.find(operation, '^L %S+ %d+ 1') then
+    misses = misses or {}
+    misses[#misses + 1] = i
+  end
   has_array = has_array or type(reply) == 'table'
   -- Most batches contain one operation and need no reply table.
-  if #ARGV == 1 and not has_array then return server_us_text .. '\n' .. reply end
+  if #ARGV == 1 and not has_array and not misses then return server_us_text .. '\n' .. reply end
   replies = replies or { server_us_text }
   replies[i + 1] = reply
+end
+-- A replica rejects even a deletion that deletes nothing. It comes last, so that it admits no claim: see bypass_oom.
+if misses then
+  local probe
+  for _, i in ipairs(misses) do
+    probe = probe or redis.pcall('HDEL', KEYS[i], '')
+    if type(probe) == 'table' and string.find(probe.err, 'READONLY ', 1, true) then replies[i + 1], has_array = { -1, probe.err }, true end
+  end
 end
 -- Prefer a single string, because a nested array costs as much as a command.
 return has_array and replies or table.concat(replies, '\n')

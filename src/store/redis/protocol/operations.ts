@@ -106,8 +106,9 @@ export function encodeForget(expected?: string): Operation<number> {
   }
 }
 
-export function encodeInspect(name: string, holdersOnly: boolean): Operation<StoreSnapshot> {
-  return { kind: 'inspect', retryable: true, text: holdersOnly ? 'Q h' : 'Q', parse: (reply) => replies.parseInspectReply(name, reply) }
+export function encodeInspect(name: string, holdersOnly: boolean, isForOwner = false): Operation<StoreSnapshot> {
+  const text = holdersOnly ? `Q ${isForOwner ? 'o' : 'h'}` : 'Q'
+  return { kind: 'inspect', retryable: true, text, parse: (reply) => replies.parseInspectReply(name, reply) }
 }
 
 /** The result is false if the user may not publish. */

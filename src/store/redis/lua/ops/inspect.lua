@@ -1,4 +1,4 @@
--- Defines inspect, which is read-only. Fields: none | h: holders only
+-- Defines inspect, which is read-only. Fields: none | h: holders only | o: like h, for the lookup of an owner, which a replica rejects
 -- Reply: { 0, number of state strings, field, value, ..., number of members, member, ... in grant order, id, waiter, ... }, flat because
 --        old clients lose more deeply nested arrays | 0 the lock has no holders or waiters (from fast-path/inspect)
 
@@ -12,13 +12,13 @@ end
 
 local function inspect(key, fields)
   local state = load_state(key, '-')
-  if fields ~= 'h' and redis.call('EXISTS', state.queue, state.waiters) > 0 then validate_queue(state) end
+  if fields == '' and redis.call('EXISTS', state.queue, state.waiters) > 0 then validate_queue(state) end
   local entries = redis.call('HGETALL', key)
-  local members = fields == 'h' and {} or redis.call('ZRANGE', key .. ':queue', 0, MAX_LISTED_WAITERS - 1)
+  local members = fields ~= '' and {} or redis.call('ZRANGE', key .. ':queue', 0, MAX_LISTED_WAITERS - 1)
   local reply = { 0, #entries }
   append(reply, entries)
   reply[#reply + 1] = #members
   append(reply, members)
-  if fields ~= 'h' then append(reply, redis.call('HGETALL', key .. ':waiters')) end
+  if fields == '' then append(reply, redis.call('HGETALL', key .. ':waiters')) end
   return reply
 end
