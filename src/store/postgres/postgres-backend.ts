@@ -15,6 +15,7 @@ import { ServerClock } from '../engine/optimistic/server-clock.js'
 import type { GuardRow, StoreFailure, StoreFilter } from '../store.js'
 import { type PostgresSettings, StoreConnections } from './connection/store-connections.js'
 import { isTransactionConflict, isValueError, mayBeQueueFull } from './failures.js'
+import { SharedReads } from './shared-reads.js'
 import { getColumn, LIST_PAGE_SIZE } from './table/lock-table.js'
 import { splitReservation } from './table/row-reservations.js'
 import { decodeWriteResult, encodeWrites } from './table/row-writes.js'
@@ -35,6 +36,7 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
   readonly expedite = (name: string) => this.updater.expedite(toKey(this.settings.prefix + name))
   readonly reconnectIfSilent = () => this.connections.connection.reconnectIfSilent()
   private readonly connections: StoreConnections
+  private readonly reads: SharedReads
   private readonly serverClock = new ServerClock(MAX_SAMPLE_AGE_MS)
   private readonly updater = new RowUpdater(this, this.serverClock)
   private readonly pruner = new Pruner(() => this.prune())
@@ -42,6 +44,7 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
 
   constructor(private readonly settings: PostgresSettings) {
     this.connections = new StoreConnections(settings, () => this.updater.onConnectionLost())
+    this.reads = new SharedReads(this.connections, settings.table)
   }
 
   get lastError(): StoreFailure | undefined {
@@ -70,14 +73,7 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
   }
 
   isGuarded(name: string): Promise<boolean> {
-    const { table, prefix } = this.settings
-    return this.connections
-      .query(() => table.current.isGuardedSql, toKey(prefix + name))
-      .then(
-        (rows) => rows.length > 0,
-        // The row was updated concurrently, so its state is unknown.
-        (error) => isTransactionConflict(error) || Promise.reject(error),
-      )
+    return this.reads.isGuarded(toKey(this.settings.prefix + name))
   }
 
   update<Result>(name: string, apply: Apply<Result>, batch: OperationBatch): Promise<Result> {
@@ -85,11 +81,13 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
     return this.updater.update(toKey(this.settings.prefix + name), apply, batch)
   }
 
-  async list({ name, prefix = '' }: StoreFilter, marker: string, cursor?: string): Promise<DocumentPage> {
+  async list({ name, prefix = '', infoIncludes }: StoreFilter, marker: string, cursor?: string): Promise<DocumentPage> {
     const { table, prefix: storePrefix } = this.settings
     const key = toKey(storePrefix + (name ?? prefix))
-    const sql = () => (name === undefined ? table.current.listPageSql : table.current.listOneSql)
-    const [timeRow, ...rows] = await this.connections.query(sql, name === undefined ? [marker, key, cursor ?? key] : [marker, key])
+    // A monitor may list the locks on a standby, but an owner would take a missing grant for a lost one.
+    const [timeRow, ...rows] = await (name === undefined
+      ? this.connections.query(() => table.current.listPageSql, [marker, key, cursor ?? key])
+      : this.reads.lookUp({ key, marker, needsPrimary: infoIncludes !== undefined }))
     const nextCursor = rows.length > LIST_PAGE_SIZE ? getColumn(rows.pop(), 'name') : undefined
     const entries = await mapYielding(rows, (row) => ({
       name: fromKey(getColumn(row, 'name')).slice(storePrefix.length),

@@ -28,7 +28,7 @@ const TABLE = {
     reserveAndCheckSql: 'reserve',
     writeSql: { batch: 'batch', grant: 'grant', regrant: 'regrant', update: 'update' },
     isGuardedSql: 'isGuarded',
-    listOneSql: 'listOne',
+    lookUpSql: 'lookUp',
     listPageSql: 'listPage',
     pageCountSql: 'SELECT',
     buildPruneSql: () => 'prune',
@@ -122,9 +122,9 @@ export class PostgresDatabase extends Database {
       case 'update':
         return this.writeOne(link, statement, parameters)
       case 'isGuarded':
-        return this.isLocked(parameters) ? [{}] : []
-      case 'listOne':
-        return [time, ...this.read(parameters[1], true)]
+        return JSON.parse(parameters).flatMap((name: string) => (this.isLocked(name) ? { name } : []))
+      case 'lookUp':
+        return [time, ...JSON.parse(parameters[0]).flatMap(([name]: [string]) => this.read(name, true))]
       case 'listPage':
         return [time, ...[...this.rows.keys()].sort().flatMap((name) => this.read(name, true))]
       case 'WITH': {

@@ -16,6 +16,9 @@ export const LOCK_TIMEOUT = '4s'
 /** Always true. The setting ends with the statement, and covers only row locks: the server locks the table before it evaluates this. */
 const SET_LOCK_TIMEOUT_SQL = `(SELECT current_setting('lock_timeout') <> '0' OR set_config('lock_timeout', '${LOCK_TIMEOUT}', true) <> '')`
 
+/** True on a primary. A standby may lack the latest grants, and fails as it does for a write, because it cannot assign a transaction ID. */
+const REQUIRE_PRIMARY_SQL = 'CASE WHEN pg_is_in_recovery() THEN txid_current() > 0 ELSE true END'
+
 /** How many names are listed per query. A driver parses all received rows at once, and blocks the event loop meanwhile. */
 export const LIST_PAGE_SIZE = 1_000
 
@@ -36,10 +39,10 @@ export class LockTable {
   readonly reserveSql: string
   readonly reserveAndCheckSql: string
   readonly writeSql: WriteStatements
-  /** Returns a row if a transaction guards the lock. Does not wait for that transaction. */
+  /** Returns those of the names that a transaction guards. Does not wait for that transaction. */
   readonly isGuardedSql: string
-  /** Returns the server's time, and the state of one name if it is in use. */
-  readonly listOneSql: string
+  /** Returns the server's time, and the state of each name that is in use. The second parameter says whether a standby may reply. */
+  readonly lookUpSql: string
   /** Returns the server's time and the next {@link LIST_PAGE_SIZE} names with a prefix, plus one more row if there is another page. */
   readonly listPageSql: string
   readonly pageCountSql: string
@@ -60,11 +63,14 @@ export class LockTable {
     this.reserveSql = buildReserveSql(qualifiedName, mayWrite, 'NULL')
     this.reserveAndCheckSql = buildReserveSql(qualifiedName, mayWrite, CHECK_KEYS_SQL)
     this.writeSql = buildWriteStatements(qualifiedName, mayWrite)
-    const guardRow = `SELECT name FROM ${qualifiedName} WHERE part = 1 AND name = $1::text`
-    this.isGuardedSql = `${guardRow} AND ${isUnchanged} AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED)`
-    this.listOneSql = buildListSql(qualifiedName, isUnchanged, 'name = $2::text')
-    const pageCondition = `name >= $3::text AND starts_with(name, $2::text) ORDER BY name LIMIT ${LIST_PAGE_SIZE + 1}`
-    this.listPageSql = buildListSql(qualifiedName, isUnchanged, pageCondition)
+    const guardRow = `SELECT name FROM ${qualifiedName} WHERE part = 1 AND name = g`
+    this.isGuardedSql = `SELECT g AS name FROM json_array_elements_text($1::text::json) AS g
+      WHERE ${isUnchanged} AND EXISTS (${guardRow} OFFSET 0) AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED)`
+    const timeRow = `SELECT NULL AS name, ${NOW}::text AS state, NULL AS queue WHERE ${isUnchanged}`
+    this.lookUpSql = `${timeRow} AND CASE WHEN $2::text = 'any' THEN true ELSE ${REQUIRE_PRIMARY_SQL} END UNION ALL
+      SELECT s.* FROM json_array_elements($1::text::json) AS g, LATERAL (${buildListSql(qualifiedName, 'g->>1')} AND name = g->>0 OFFSET 0) AS s`
+    this.listPageSql = `${timeRow} UNION ALL (${buildListSql(qualifiedName, '$1::text')}
+      AND name >= $3::text AND starts_with(name, $2::text) ORDER BY name LIMIT ${LIST_PAGE_SIZE + 1})`
     this.pageCountSql = `SELECT pg_relation_size(${quoteLiteral(qualifiedName)}) / 8192 || '' AS pages`
   }
 
@@ -88,15 +94,15 @@ export class LockTable {
 }
 
 function buildReadSql(table: string, isUnchanged: string, checkKeys: string): string {
-  return `SELECT NULL AS name, ${NOW}::text AS number, NULL AS state, NULL AS queue, NULL AS checked WHERE ${isUnchanged} UNION ALL
+  return `SELECT NULL AS name, ${NOW}::text AS number, NULL AS state, NULL AS queue, NULL AS checked
+    WHERE ${isUnchanged} AND ${REQUIRE_PRIMARY_SQL} UNION ALL
     SELECT name, number::text, state, CASE WHEN g->>1 = 'all' THEN queue END, CASE WHEN g->>1 = 'all' AND queue IS NOT NULL THEN ${checkKeys} END
     FROM json_array_elements($1::text::json) AS g, LATERAL (SELECT * FROM ${table} WHERE name = g->>0 AND part = 0 OFFSET 0) AS s`
 }
 
-function buildListSql(table: string, isUnchanged: string, condition: string): string {
-  return `SELECT NULL AS name, ${NOW}::text AS state, NULL AS queue WHERE ${isUnchanged} UNION ALL (
-    SELECT name, state, queue FROM ${table} WHERE part = 0 AND ends_ms > ${NOW}
-    AND (queue IS NOT NULL OR strpos(left(state, ${MARKER_SEARCH_LENGTH}), $1::text) > 0) AND ${condition})`
+function buildListSql(table: string, marker: string): string {
+  return `SELECT name, state, queue FROM ${table} WHERE part = 0 AND ends_ms > ${NOW}
+    AND (queue IS NOT NULL OR strpos(left(state, ${MARKER_SEARCH_LENGTH}), ${marker}) > 0)`
 }
 
 /** Returns a column's value, or an empty string if the value is NULL or the row is missing. */

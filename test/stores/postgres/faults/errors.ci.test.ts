@@ -47,6 +47,8 @@ describe('an error', () => {
     const error = { code: 'LOCK_UNAVAILABLE', message: expect.stringMatching(/encoding.*UTF8/) }
     const held = { value: { state: 'held' } }
     expect(results).toMatchObject([{ value: null }, { reason: error }, held, { reason: error }, held])
+    const queries = await Promise.allSettled(['busy', 'Łukasz', 'Zoë'].map((name) => locksmith.query({ name })))
+    expect(queries).toMatchObject([{ value: { held: [{ name: 'busy' }] } }, { reason: error }, { value: { held: [{ name: 'Zoë' }] } }])
     expect((await locksmith.query()).held.map(({ name }) => name).sort()).toEqual(['Anna', 'Zoë', 'busy'])
   })
 })

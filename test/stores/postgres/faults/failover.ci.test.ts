@@ -5,7 +5,9 @@ import { usePostgres } from '../../../support/servers/postgres.js'
 import { Contenders, expectPermanentError } from '../../../support/servers/postgres-locks.js'
 import type { PostgresServer } from '../../../support/servers/postgres-server.js'
 import { TcpProxy } from '../../../support/servers/tcp-proxy.js'
+import { expectNoMissesOnReplica } from '../../../support/store/lagging-member.js'
 import { settles } from '../../../support/util/settles.js'
+import { until } from '../../../support/util/until.js'
 
 /** A replica is promoted and replaces the primary at the same address. */
 
@@ -56,6 +58,18 @@ describe.each([true, false])('synchronous replication: %j', (synchronous) => {
     await postgres.server.stop()
     await replica.promote()
     await settles(waiting)
+  })
+
+  test.runIf(!synchronous)('reports no lock as missing on a replica that lags, and still lists locks', async () => {
+    const database = await postgres.createDatabase()
+    const ahead = createLocksmith({ url: database.url() })
+    await ahead.using('start', () => {})
+    const replica = await startReplica()
+    await replica.query('SELECT pg_wal_replay_pause()')
+    await until(async () => (await replica.query("SELECT WHERE pg_get_wal_replay_pause_state() = 'paused'")).length > 0)
+    const behind = createLocksmith({ url: replica.url({ database: database.name }) })
+    expect(await behind.query({ name: 'k' })).toEqual({ held: [], pending: [] })
+    await expectNoMissesOnReplica(ahead, behind)
   })
 
   test.runIf(synchronous)('grants no more locks on a former primary that is still running', async () => {

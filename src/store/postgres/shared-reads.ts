@@ -1,0 +1,60 @@
+/** Combines concurrent reads of single names. The connection runs one statement at a time, so a statement for each would delay renewals. */
+
+import { coalesce } from '../../util/async/coalesce.js'
+import type { PostgresSettings, StoreConnections } from './connection/store-connections.js'
+import type { PostgresRow } from './drivers/driver-connection.js'
+import { isTransactionConflict, isValueError } from './failures.js'
+import { LIST_PAGE_SIZE } from './table/lock-table.js'
+
+interface Lookup {
+  readonly key: string
+  /** See `DocumentBackend.list()`. */
+  readonly marker: string
+  readonly needsPrimary: boolean
+}
+
+type LookupOutcome = { readonly rows: readonly PostgresRow[] } | { readonly error: unknown }
+
+export class SharedReads {
+  readonly isGuarded = coalesce((keys: readonly string[]) => this.probeGuards(keys), LIST_PAGE_SIZE)
+  private readonly queueLookup = coalesce((lookups: readonly Lookup[]) => this.lookUpAll(lookups), LIST_PAGE_SIZE)
+
+  constructor(
+    private readonly connections: StoreConnections,
+    private readonly table: PostgresSettings['table'],
+  ) {}
+
+  /** Resolves to a row with the server's time, followed by the name's row if it is in use. */
+  async lookUp(lookup: Lookup): Promise<readonly PostgresRow[]> {
+    const outcome = await this.queueLookup(lookup)
+    if ('error' in outcome) throw outcome.error
+    return outcome.rows
+  }
+
+  private async lookUpAll(lookups: readonly Lookup[]): Promise<LookupOutcome[]> {
+    const pairs = new Set(lookups.map(({ key, marker }) => JSON.stringify([key, marker])))
+    const server = lookups.some(({ needsPrimary }) => needsPrimary) ? 'primary' : 'any'
+    try {
+      const rows = await this.connections.query(() => this.table.current.lookUpSql, [`[${[...pairs]}]`, server])
+      const rowsByKey = new Map(rows.map((row) => [row.name, row]))
+      return lookups.map(({ key }) => ({ rows: [rows[0], rowsByKey.get(key)].filter((row) => row !== undefined) }))
+    } catch (error) {
+      if (!isValueError(error)) throw error
+      // Halving the batch finds the name that the server rejects, for example because its encoding lacks a character.
+      const half = lookups.length >> 1
+      return half === 0 ? [{ error }] : [...(await this.lookUpAll(lookups.slice(0, half))), ...(await this.lookUpAll(lookups.slice(half)))]
+    }
+  }
+
+  private async probeGuards(keys: readonly string[]): Promise<boolean[]> {
+    try {
+      const rows = await this.connections.query(() => this.table.current.isGuardedSql, JSON.stringify(keys))
+      const guarded = new Set(rows.map(({ name }) => name))
+      return keys.map((key) => guarded.has(key))
+    } catch (error) {
+      if (!isTransactionConflict(error)) throw error
+      // A row was updated concurrently, so the states are unknown.
+      return keys.map(() => true)
+    }
+  }
+}

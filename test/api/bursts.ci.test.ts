@@ -1,0 +1,108 @@
+import { expect, test } from 'vitest'
+import type { Locksmith } from '../../src/index.js'
+import { createRateLimiter } from '../../src/rate-limit/index.js'
+import { TcpProxy } from '../support/servers/tcp-proxy.js'
+import { describeEachStore } from '../support/stores.js'
+
+/** Counts the round trips of each public operation at two sizes. Requests that are sent one by one delay every renewal of their process. */
+
+type Operation = (locksmith: Locksmith, name: string) => Promise<unknown>
+type Workload = (locksmith: Locksmith, names: string[]) => Promise<unknown>
+
+const OWNED = { owner: 'run', ttlMs: 600_000 }
+const IDEMPOTENT = { ...OWNED, idempotent: true }
+const work = () => 1
+const hold: Operation = (locksmith, name) => locksmith.acquire(name, OWNED)
+const runJob: Operation = (locksmith, name) => locksmith.once(name, { keepMs: 600_000 }, work)
+const limit = (locksmith: Locksmith, name: string, quota = {}) =>
+  createRateLimiter(locksmith, name, { windowMs: 600_000, maxCalls: 1, ...quota })
+const useQuota: Operation = (locksmith, name) => limit(locksmith, name).using(work)
+const fails = (promise: Promise<unknown>, code: RegExp) => expect(promise).rejects.toMatchObject({ code: expect.stringMatching(code) })
+const atOnce =
+  (operation?: Operation): Workload =>
+  (locksmith, names) =>
+    Promise.all(names.map((name) => operation?.(locksmith, name)))
+
+/** Concurrent calls on separate names, and what another process has done with each name before. */
+const CALLS: Record<string, [Operation, Operation?]> = {
+  'using()': [(locksmith, name) => locksmith.using(name, work)],
+  'tryAcquire() of a busy lock': [(locksmith, name) => locksmith.tryAcquire(name), hold],
+  // On a slow machine, the timeout can precede the store's reply.
+  'acquire() that times out': [(locksmith, name) => fails(locksmith.acquire(name, { waitMs: 100 }), /LOCK_(TIMEOUT|UNAVAILABLE)/), hold],
+  'idempotent acquire()': [(locksmith, name) => locksmith.acquire(name, IDEMPOTENT)],
+  'restore()': [(locksmith, name) => locksmith.restore({ name, owner: 'run' }), hold],
+  'restore() of a lost lock': [(locksmith, name) => fails(locksmith.restore({ name, owner: 'run' }), /LOCK_LOST/)],
+  'once()': [runJob],
+  'once() with a cached result': [runJob, runJob],
+  'forget()': [(locksmith, name) => locksmith.forget(name), runJob],
+  'query()': [(locksmith, name) => locksmith.query({ name }), hold],
+  'forceRelease()': [(locksmith, name) => locksmith.forceRelease(name), hold],
+  'a limiter with one quota': [useQuota],
+  'a limiter with two quotas': [
+    (locksmith, name) => limit(locksmith, name, { maxWeight: 9 }).using({ weight: 5, actualWeight: work }, work),
+  ],
+  'a limiter that refuses': [(locksmith, name) => limit(locksmith, name).tryUsing(work), useQuota],
+  "a limiter's status()": [(locksmith, name) => limit(locksmith, name).status(), useQuota],
+  "a limiter's pause()": [(locksmith, name) => limit(locksmith, name).pause(60_000)],
+}
+
+interface Row {
+  readonly title: string
+  readonly size: number
+  /** The most round trips that each further call, name or step may add. */
+  readonly maxCost: number
+  readonly run: Workload
+  readonly prepare?: Workload
+}
+
+const ROWS: Row[] = [
+  ...Object.entries(CALLS).map(([title, [run, prepare]]) => ({
+    title: `calls of ${title}`,
+    size: 10,
+    maxCost: 0.5,
+    run: atOnce(run),
+    prepare: atOnce(prepare),
+  })),
+  // Names are acquired in order, which prevents deadlocks.
+  { title: 'names of using()', size: 4, maxCost: 1.9, run: (locksmith, names) => locksmith.using(names, work) },
+  { title: 'names of an idempotent acquire()', size: 4, maxCost: 3.9, run: (locksmith, names) => locksmith.acquire(names, IDEMPOTENT) },
+  {
+    title: 'steps of a run',
+    size: 4,
+    maxCost: 4.9,
+    prepare: (locksmith, [name = '']) => hold(locksmith, name),
+    async run(locksmith, names) {
+      for (const _ of names) await locksmith.restore({ name: names[0] as string, owner: 'run' })
+    },
+  },
+]
+
+describeEachStore(
+  (store) => {
+    async function countRoundTrips({ run, prepare }: Row, size: number): Promise<number> {
+      const names = Array.from({ length: size }, store.uniqueName)
+      const other = store.create()
+      await prepare?.(other, names)
+      await other.close()
+      const url = new URL(store.url)
+      const proxy = await TcpProxy.start(Number(url.port))
+      url.port = `${proxy.port}`
+      if (url.protocol === 'mongodb:') url.search = 'directConnection=true'
+      await using locksmith = store.create({ url: url.href })
+      const unrelated = await locksmith.acquire(store.uniqueName())
+      const before = proxy.roundTripCount
+      await Promise.all([run(locksmith, names), unrelated.extend(60_000)])
+      // The release also waits for the requests that the workload has left behind.
+      expect(await unrelated.release()).toMatchObject({ released: true })
+      return proxy.roundTripCount - before
+    }
+
+    for (const row of ROWS) {
+      test(`${row.title} cost at most ${row.maxCost} round trips each, and an unrelated lock keeps its lease`, async () => {
+        const [few, many] = [await countRoundTrips(row, row.size), await countRoundTrips(row, 10 * row.size)]
+        expect((many - few) / (9 * row.size)).toBeLessThanOrEqual(row.maxCost)
+      })
+    }
+  },
+  ['network'],
+)
