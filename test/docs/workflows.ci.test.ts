@@ -23,7 +23,7 @@ test("the page's tests pass", async () => {
 })
 
 test.for([
-  ['does not release the lock', { 'await lock.release()': '{ released: true }' }, [false, true]],
+  ['does not release the lock', { 'while (true)': 'while (false)' }, [false, true]],
   [
     'writes with a new lock',
     { 'save(lock, cartId, { paid_by': "save(await locksmith.acquire('other', { owner: runId, idempotent: true }), cartId, { paid_by" },
