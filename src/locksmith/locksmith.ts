@@ -384,7 +384,10 @@ class StoreLocksmith implements Locksmith {
     checkName(name)
     const { store } = this.#setup
     const warn = (message: string) => this.#manager.warnings.warn('NODES', message, name)
-    const release = (id?: string) => this.callStore(() => store.forceRelease(name, id, warn), name)
+    // A custom store may forward all its arguments, for example to another thread, so it gets only those that it needs.
+    const send = (id?: string) =>
+      store.forceRelease.length > 2 ? store.forceRelease(name, id, warn) : store.forceRelease(name, ...(id === undefined ? [] : [id]))
+    const release = (id?: string) => this.callStore(() => send(id), name)
     if (holder === undefined) return release()
     const fencingToken = readOption('holder', holder, () => getHolderToken(name, holder))
     if (!supportsReleaseByHolder(store))

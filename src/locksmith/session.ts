@@ -87,8 +87,9 @@ export class Session {
     return queryLocks(filter, this.services, this.leaseManager, this.coordinator)
   }
 
-  close(drainMs: number): Promise<void> {
+  /** @param requests are awaited like releases */
+  close(drainMs: number, requests: Iterable<Promise<unknown>>): Promise<void> {
     this.isClosed = true
-    return withProcessAlive(() => shutDown(drainMs, this.services, this.coordinator, this.subscription))
+    return withProcessAlive(() => shutDown(drainMs, this.services, this.coordinator, this.subscription, requests))
   }
 }

@@ -14,7 +14,13 @@ const GRACE_PERIOD_MS = 2_000
 const RELEASE_TIMEOUT_MS = 1_200
 const DISCONNECT_TIMEOUT_MS = 200
 
-export async function shutDown(drainMs: number, services: LockServices, coordinator: AcquireCoordinator, subscription: Subscription) {
+export async function shutDown(
+  drainMs: number,
+  services: LockServices,
+  coordinator: AcquireCoordinator,
+  subscription: Subscription,
+  requests: Iterable<Promise<unknown>>,
+) {
   const { clock, leaseManager, releaser } = services
   const isSection = ({ terms }: Lease) => terms.isSection === true
   const release = (leases: Lease[]) => {
@@ -32,7 +38,7 @@ export async function shutDown(drainMs: number, services: LockServices, coordina
   // Other locks are already being released, by their holders or because they were granted during shutdown.
   const othersReleased = claimsCanceled.then(() => Promise.allSettled(releaser.releases.values()))
   let isReleased = false
-  const allReleased = Promise.all([handlesReleased, sectionsReleased, othersReleased]).finally(() => {
+  const allReleased = Promise.all([handlesReleased, sectionsReleased, othersReleased, ...requests]).finally(() => {
     isReleased = true
   })
   // Each reply restarts the timeout, because a very large number of locks takes longer.

@@ -1,8 +1,8 @@
 /** The permits of one call, from the first request until the correction of its weight. */
 
+import type { Refund } from '../limiter-contract.js'
 import { waitAtMost } from '../util/async/timeout.js'
 import type { Call } from './call.js'
-import type { Refund } from './ledger.js'
 import type { Permit, Quota } from './quota.js'
 
 /** How long a call that will not start waits for the release of its permits. */
@@ -80,18 +80,33 @@ export class CallPermits {
     if (releases.length > 0) await waitAtMost(RELEASE_WAIT_MS, this.call.clock, Promise.allSettled(releases))
   }
 
-  /** Passes the permits of a call that has started to their ledgers. */
+  /** Records the permits of a call that has started as used. */
   spend(): void {
     for (const [quota, { storeId, remainingMs }] of this.held.splice(0)) {
-      const refund = storeId === undefined ? undefined : quota.ledger?.record(storeId, quota.getPermits(this.call.weight), remainingMs)
-      if (quota.request.kind === 'weight') this.refundWeight = refund
+      if (storeId === undefined) continue
+      const isRefundable = quota.request.kind === 'weight' && this.call.actualWeight !== undefined
+      const refund = quota.record(storeId, quota.getPermits(this.call.weight), remainingMs, isRefundable)
+      if (isRefundable) this.refundWeight = refund
     }
   }
 
   /** Changes the weight of a call that has ended. Resolves when the store has the change. */
   async correct(quota: Quota, actualWeight: number): Promise<void> {
     const excess = actualWeight - this.call.weight
-    if (excess < 0) await this.refundWeight?.(-excess)
-    if (excess > 0) await quota.ledger?.charge(excess)
+    if (excess < 0) return this.refund(-excess)
+    // In the same tick as a charge, so that they share a round trip.
+    this.keepWeight()
+    if (excess > 0) await quota.charge(excess)
+  }
+
+  /** Tells the store in the background that no refund will follow, unless there has been one. That only saves space. */
+  keepWeight(): void {
+    this.refund(0)?.catch(() => undefined)
+  }
+
+  private refund(permits: number): Promise<void> | undefined {
+    const { refundWeight } = this
+    this.refundWeight = undefined
+    return refundWeight?.(permits)
   }
 }

@@ -1,15 +1,22 @@
 /**
- * The quota that a locksmith has used in the last window. Permits that end within the same hundredth of the window form a group, and are
- * merged in the store. Neither the store nor the heap therefore grows with the limit.
+ * The quota that a locksmith has used in the last window, where no pool can have it: in a short window, whose permits are released on time,
+ * and on a store without pools. Permits that end within the same step of the window form a group, and are merged in the store.
  */
 
-import { isShortWindow, type LimiterRequest, type LimiterServices, PERMIT_OWNER, type PermitChange } from '../limiter-contract.js'
+import {
+  isShortWindow,
+  type LimiterRequest,
+  type LimiterServices,
+  PERMIT_OWNER,
+  type PermitChange,
+  type Refund,
+  STEPS_PER_WINDOW,
+} from '../limiter-contract.js'
 import { coalesce } from '../util/async/coalesce.js'
 import { runOutsideContext } from '../util/async/context.js'
 import { missedMs, storeClock } from '../util/time/clock.js'
-import { DRIFT, safetyMarginMs } from '../util/time/lease-timing.js'
+import { DRIFT } from '../util/time/lease-timing.js'
 
-const GROUPS_PER_WINDOW = 100
 /** Permits are merged when that removes this many holders from the store. */
 const MIN_MERGED_COUNT = 16
 
@@ -27,9 +34,6 @@ interface Replacement {
   readonly change: PermitChange
   readonly entries: readonly Entry[]
 }
-
-/** Returns permits of one call to the quota. Resolves when the store has the change. */
-export type Refund = (permits: number) => Promise<void>
 
 /** The limiters of a locksmith share their ledgers, because an application may create one for each call. */
 const ledgers = new WeakMap<LimiterServices, Map<string, Ledger>>()
@@ -60,7 +64,7 @@ export class Ledger {
   record(id: string, permits: number, remainingMs: number): Refund {
     const { windowMs } = this
     const endMs = this.services.clock.now() + (isShortWindow(windowMs) ? windowMs * (1 + DRIFT) : remainingMs)
-    const group = this.getGroup(endMs)
+    const group = this.services.canMerge === false ? this.createSingleGroup(endMs) : this.getGroup(endMs)
     const entry: Entry = { id, permits, unused: 0 }
     group.add(entry, endMs)
     let mergeableCount = 0
@@ -70,30 +74,28 @@ export class Ledger {
     return (unused) => group.refund(entry, unused)
   }
 
-  /** Uses permits for one window from now, even above the limit. */
-  async charge(permits: number): Promise<void> {
-    const { services, windowMs } = this
-    const untilMs = services.clock.now() + windowMs + safetyMarginMs(windowMs)
-    const result = await services.replace({ ...this.target, id: services.createId(), permits, replaces: [], untilMs })
-    if ('id' in result) this.record(result.id, permits, untilMs - services.clock.now())
-  }
-
   private getGroup(endMs: number): PermitGroup {
-    const index = Math.floor((endMs * GROUPS_PER_WINDOW) / this.windowMs)
+    const index = Math.floor((endMs * STEPS_PER_WINDOW) / this.windowMs)
     const existing = this.groups.get(index)
     if (existing !== undefined) return existing
     const group = new PermitGroup(this.services, this.target, endMs)
     if (this.groups.set(index, group).size === 1) this.onUse(this)
-    this.scheduleEnd(index, group)
+    this.scheduleEnd(group, () => this.groups.delete(index) && this.groups.size === 0 && this.onUse(undefined))
     return group
   }
 
-  private scheduleEnd(index: number, group: PermitGroup, sinceMs = storeClock.now()): void {
+  /** A replacement in two steps counts its permits twice for a round trip, so it must not include those of other calls. */
+  private createSingleGroup(endMs: number): PermitGroup {
+    const group = new PermitGroup(this.services, this.target, endMs)
+    if (isShortWindow(this.windowMs)) this.scheduleEnd(group, () => {})
+    return group
+  }
+
+  private scheduleEnd(group: PermitGroup, onEnd: () => void, sinceMs = storeClock.now()): void {
     this.services.after(group.endMs - this.services.clock.now(), () => {
       // The group has received later permits, or the timer was early.
-      if (this.services.clock.now() < group.endMs) return this.scheduleEnd(index, group, sinceMs)
-      this.groups.delete(index)
-      if (this.groups.size === 0) this.onUse(undefined)
+      if (this.services.clock.now() < group.endMs) return this.scheduleEnd(group, onEnd, sinceMs)
+      onEnd()
       // The clock rounds a system suspend up, so the window may not have ended. The permits then expire.
       group.end(isShortWindow(this.windowMs) && missedMs(storeClock, sinceMs) === 0)
     })
@@ -107,6 +109,8 @@ class PermitGroup {
   /** The request in flight, or one that has failed. That is repeated first, because the store may have executed it. */
   private pending: Replacement | undefined
   private isMergeRequested = false
+  /** No permit has been refunded or released yet. */
+  private isOnlyMerge = true
   /** After `endMs`, the permits are either left to expire or released. */
   private state: 'open' | 'expired' | 'releasing' = 'open'
   private readonly update = coalesce<void, void>(async () => {
@@ -140,7 +144,8 @@ class PermitGroup {
   }
 
   async refund(entry: Entry, permits: number): Promise<void> {
-    if (this.state !== 'open') return
+    if (permits === 0 || this.state !== 'open' || this.services.clock.now() >= this.endMs) return
+    this.isOnlyMerge = false
     let current = entry
     while (current.successor !== undefined) current = current.successor
     current.unused += permits
@@ -149,6 +154,7 @@ class PermitGroup {
 
   /** If the release fails, the permits expire. */
   end(shouldRelease: boolean): void {
+    this.isOnlyMerge = false
     this.state = shouldRelease ? 'releasing' : 'expired'
     if (shouldRelease) this.update().catch(() => undefined)
   }
@@ -166,7 +172,7 @@ class PermitGroup {
 
   /** Resolves to false if nothing has changed, because some of the holders no longer exist. */
   private async send({ change, entries }: Replacement): Promise<boolean> {
-    const result = await this.services.replace(change)
+    const result = await this.services.replace({ ...change, isOptional: this.isOnlyMerge })
     this.pending = undefined
     if ('lostIds' in result) {
       const lostIds = new Set(result.lostIds)

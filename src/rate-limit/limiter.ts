@@ -130,16 +130,20 @@ export class Limiter {
         await permits.extendOrRelease(this.isFresh(slot) ? undefined : slot?.extend())
       }
       call.hasStarted = true
-      running = fn()
+      running = invoke(fn)
     } finally {
       // After the start of the callback, because a release can block.
       endTurn?.()
       if (call.hasStarted) permits.spend()
       else await permits.release()
     }
-    const value = await running
-    await this.correct(call, permits, value)
-    return { value }
+    try {
+      const value = await running
+      await this.correct(call, permits, value)
+      return { value }
+    } finally {
+      permits.keepWeight()
+    }
   }
 
   /** Whether a slot can outlast a renewal that fails. Its call may have waited for quota through an outage. */
@@ -198,6 +202,15 @@ export class Limiter {
     // Only the error about a slot says more, such as a deadlock.
     const cause = key === this.slots?.lockName ? original : original?.cause
     return createTimeoutError(this.name, this.options, { waitMs, weight, key, holders, summary, cause })
+  }
+}
+
+/** Turns an exception into a rejection, without delaying a result. */
+function invoke<T>(fn: () => T | Promise<T>): T | Promise<T> {
+  try {
+    return fn()
+  } catch (error) {
+    return Promise.reject(error)
   }
 }
 

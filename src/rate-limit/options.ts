@@ -18,7 +18,7 @@ import type { LimiterServices } from '../limiter-contract.js'
 export interface RateLimiterOptions {
   /** The length of the sliding window, in milliseconds. At least 100, or with `maxCalls: 1`, at least 20 and not exactly 60. */
   windowMs: number
-  /** How many callbacks may start within any window, across all processes. At most 9,000, except on Redis and in memory. */
+  /** How many callbacks may start within any window, across all processes. */
   maxCalls?: number | undefined
   /** The total `weight` of the callbacks that may start within any window, across all processes. */
   maxWeight?: number | undefined
@@ -88,10 +88,10 @@ function checkWindowMs(value: unknown, isGap: boolean): number {
   return checkDuration('windowMs', value, MIN_WINDOW_MS, Math.ceil, `, or from ${MIN_GAP_MS} with maxCalls: 1`)
 }
 
-/** A process that makes only one call cannot merge permits, so the store must have room for one holder per call. */
-export function checkCapacity({ maxCalls = 0 }: RateLimiterOptions, { maxClaims, storeName, warnings }: LimiterServices): void {
+/** Without pools, a process that makes only one call cannot merge permits, so the store must have room for one holder per call. */
+export function checkCapacity({ maxCalls = 0 }: RateLimiterOptions, { maxClaims, storeName, warnings, pool }: LimiterServices): void {
   const capacity = Math.floor(PERMIT_SHARE * maxClaims)
-  if (maxCalls <= capacity) return
+  if (pool !== undefined || maxCalls <= capacity) return
   const reason = `at most ${capacity} on ${storeName ?? 'this store'}, which may have to keep each call. Use Redis, or divide both maxCalls and windowMs`
   if (storeName !== undefined) throw new LockOptionError('maxCalls', maxCalls, `must be ${reason}`)
   // Only a warning, because 3.3.0 accepted any limit on a custom backend.

@@ -4,9 +4,9 @@
  */
 
 import type { AcquireOptions, HeldLock, Locksmith } from '../api.js'
-import { isShortWindow, type LimiterLock, PERMIT_OWNER } from '../limiter-contract.js'
+import { isShortWindow, type LimiterLock, PERMIT_OWNER, type Refund } from '../limiter-contract.js'
 import { DRIFT, safetyMarginMs } from '../util/time/lease-timing.js'
-import { getLedger, type Ledger } from './ledger.js'
+import { getLedger } from './ledger.js'
 import { LimiterSemaphore } from './limiter-semaphore.js'
 
 const MIN_MARGIN_MS = 8
@@ -37,9 +37,32 @@ export class Quota extends LimiterSemaphore {
     this.marginMs = this.minMarginMs
   }
 
-  get ledger(): Ledger | undefined {
-    const { services } = this
-    return services && getLedger(services, this.semaphore.name, this.request, this.windowMs)
+  /** Passes the permits of a call that has just started to a pool, or else to the ledger. @param remainingMs that of their lease */
+  record(id: string, permits: number, remainingMs: number, isRefundable: boolean): Refund | undefined {
+    const { services, request: limiter, windowMs } = this
+    const lockName = this.semaphore.name
+    if (services === undefined) return undefined
+    const pool = isShortWindow(windowMs) ? undefined : services.pool
+    if (pool === undefined) return getLedger(services, lockName, limiter, windowMs).record(id, permits, remainingMs)
+    return pool({ lockName, id, limiter, windowMs, untilMs: services.clock.now() + remainingMs, isRefundable })
+  }
+
+  /** Uses permits for one window from now, even above the limit. */
+  async charge(permits: number): Promise<void> {
+    const { services, request: limiter, windowMs } = this
+    const lockName = this.semaphore.name
+    if (services === undefined) return
+    const untilMs = services.clock.now() + windowMs + safetyMarginMs(windowMs)
+    const result = await services.replace({
+      lockName,
+      limiter,
+      owner: PERMIT_OWNER,
+      id: services.createId(),
+      permits,
+      replaces: [],
+      untilMs,
+    })
+    if ('id' in result) this.record(result.id, permits, untilMs - services.clock.now(), false)
   }
 
   /** Returns how many permits a call with this weight needs. */

@@ -63,7 +63,7 @@ export interface ControllableRateLimiter extends RateLimiter {
  * Creates a rate limiter. It contacts the store only when it is used.
  *
  * @param name its locks are named `<name>:calls`, `<name>:weight`, `<name>:concurrency` and `<name>:queue`
- * @throws LockOptionError if an argument is invalid, or the store cannot hold `maxCalls`
+ * @throws LockOptionError if an argument is invalid
  * @example const limiter = createRateLimiter(locksmith, 'model', { windowMs: 60_000, maxCalls: 500, maxWeight: 200_000 })
  */
 export function createRateLimiter(locksmith: Locksmith, name: string, options: RateLimiterOptions): ControllableRateLimiter {

@@ -7,6 +7,7 @@
  */
 
 import type { Clock } from '../util/time/clock.js'
+import type { PoolRequest } from './pools.js'
 
 /** A lock request. It is idempotent: resending an `id` returns its existing grant or queue position, and never creates a second one. */
 export interface ClaimRequest {
@@ -360,6 +361,8 @@ export interface LockStore {
   readonly listensLater?: boolean | undefined
   /** Whether each request has taken effect when its method returns, as in the memory of this process. Absent: false. */
   readonly isSynchronous?: boolean | undefined
+  /** Whether {@link poolPermits} can be used. @internal */
+  readonly hasPools?: boolean | undefined
   /** Whether independent servers each have a record of a holder. @internal */
   readonly isQuorum?: boolean | undefined
   /** The store calls these whenever a verification may get another reply, other than by expiry. Undefined if it cannot tell. @internal */
@@ -391,7 +394,7 @@ export interface LockStore {
    * Takes a lock from its holders, which receive `changed`. Resolves to the number of holders removed.
    *
    * @param id removes only this holder. See {@link capabilities}. Never passed to a method that declares only one parameter
-   * @param warn reports that only some servers have executed the request
+   * @param warn reports that only some servers have executed the request. Passed only to a method that declares it
    */
   forceRelease(name: string, id?: string, warn?: (message: string) => void): Promise<number>
   /**
@@ -404,9 +407,12 @@ export interface LockStore {
   /**
    * Atomically removes holders of a semaphore and adds one, regardless of the limit and the queue, then grants free permits to the waiters.
    * The new holder is not bound to a session. The call is idempotent: it replies `held` if the id already holds permits. A store that does
-   * not support this omits the method or rejects with {@link OptionFailure}. A rate limiter then acquires first, and releases afterward.
+   * not support this omits the method or rejects with {@link OptionFailure}. A rate limiter then does not merge its permits, and corrects
+   * a weight by acquiring first and releasing afterward.
    */
   replacePermits?(request: ReplaceRequest): Promise<ReplaceReply>
+  /** Moves the permits of a holder to a pool that all processes share, and refunds some of them. The call is idempotent. @internal */
+  poolPermits?(request: PoolRequest): Promise<void>
   /**
    * Invalidates the cached result of a lock for new requests; current waiters still receive it. Resolves to whether there was one. A store with
    * this method supports cached results. If its servers do not, it rejects requests with `acceptCachedResult` with {@link OptionFailure}.

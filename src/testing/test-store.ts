@@ -38,7 +38,7 @@ export class TestStore extends MemoryStore {
   private readonly pendingReleases = new Set<() => void>()
   private isConnected = true
   /** @internal */
-  protected override readonly builtinRenew: unknown = BUILTIN_RENEW
+  protected override readonly builtinMethods: Record<'renew' | 'replacePermits', unknown> = BUILTIN_METHODS
 
   /**
    * Takes a lock from its holders and grants it to the next waiter, as after data loss or `forceRelease()`. Resolves once the holders'
@@ -130,6 +130,12 @@ export class TestStore extends MemoryStore {
     return super.replacePermits(request)
   }
 
+  /** @internal */
+  override async poolPermits(...args: Parameters<MemoryStore['poolPermits']>): Promise<void> {
+    this.assertConnected()
+    return super.poolPermits(...args)
+  }
+
   override async forget(name: string, text?: string): Promise<boolean> {
     this.assertConnected()
     return super.forget(name, text)
@@ -171,7 +177,7 @@ export class TestStore extends MemoryStore {
   }
 }
 
-const BUILTIN_RENEW = TestStore.prototype.renew
+const BUILTIN_METHODS = { renew: TestStore.prototype.renew, replacePermits: TestStore.prototype.replacePermits }
 
 function disconnectedFailure(): StoreFailure {
   return new StoreFailure('unreachable', 'the test disconnected the store')

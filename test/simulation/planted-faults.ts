@@ -65,7 +65,11 @@ const FAULTS: Record<string, Fault> = {
   'a shared lock ignores minHoldMs': [DATABASES, 'if (holder && keepMs > 0)', 'if (holder?.claim.mode === "exclusive" && keepMs > 0)'],
   'a rate limiter does not check its permits': [SMALL_LIMIT, 'permit.remainingMs >= this.windowMs', 'permit.remainingMs > 0'],
   'a short window ends a tenth early': [SMALL_LIMIT, 'isShortWindow(windowMs) ? windowMs *', 'isShortWindow(windowMs) ? 0.9 * windowMs *'],
-  'a slot is released when its callback starts': [SMALL_LIMIT, 'running = fn();', 'running = fn(); slot?.release().catch(() => {});'],
+  'a slot is released when its callback starts': [
+    SMALL_LIMIT,
+    'running = invoke(fn);',
+    'running = invoke(fn); slot?.release().catch(() => {});',
+  ],
   'a call starts with a lost slot': [SMALL_LIMIT, '(slot) => this.runInQuota(call, slot)', '() => this.runInQuota(call)'],
   'a pause leaves one permit': [SMALL_LIMIT, 'permits: limiter.limit,', 'permits: Math.max(1, limiter.limit - 1),'],
   'a short pause ends a longer one': [SMALL_LIMIT, 'other.untilMs <= untilMs &&', ''],

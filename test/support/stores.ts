@@ -193,7 +193,7 @@ function useStore({ use, ...entry }: StoreEntry): StoreFixture {
 }
 
 async function countCalls<T>(store: LockStore, work: () => Promise<T>): Promise<{ result: T; total: number }> {
-  const spies = (['acquire', 'renew', 'release', 'query', 'forceRelease', 'replacePermits'] as const).map((method) =>
+  const spies = (['acquire', 'renew', 'release', 'query', 'forceRelease', 'replacePermits', 'poolPermits'] as const).map((method) =>
     vi.spyOn(store as Required<LockStore>, method),
   )
   try {

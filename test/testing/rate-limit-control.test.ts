@@ -4,9 +4,8 @@ import { beforeEach, describe, expect, test, vi } from 'vitest'
 import type { Locksmith, LocksmithOptions, LockWarning } from '../../src/index.js'
 import { queryLimiter } from '../../src/locks/limiter-summary.js'
 import { createRateLimiter, type RateLimiterOptions } from '../../src/rate-limit/index.js'
-import { createRecordStore, StoreFailure } from '../../src/store/index.js'
+import { OptionFailure, StoreFailure } from '../../src/store/index.js'
 import { FakeClock, TestStore } from '../../src/testing/index.js'
-import { MemoryDatabase, openMemoryBackend } from '../stores/records/memory-records.js'
 import { collectEvents, getRejection, useLocksmiths } from '../support/locksmiths.js'
 
 const MINUTE_MS = 60_000
@@ -42,8 +41,14 @@ function shortenLeases(ttlMs: number): void {
   store.renew = (name, id, _ttlMs, ...rest) => renew.call(store, name, id, ttlMs, ...rest)
 }
 
-describe.each(['with', 'without'])('on a store %s replacePermits()', (kind) => {
-  beforeEach(() => void (kind === 'without' && Object.assign(store, { replacePermits: undefined })))
+/** Leaves the store with the members of a custom one. */
+const removePools = () => Object.defineProperty(store, 'hasPools', { value: undefined })
+
+describe.each(['pools', 'only replacePermits()', 'neither'])('on a store with %s', (kind) => {
+  beforeEach(() => {
+    if (kind !== 'pools') removePools()
+    if (kind === 'neither') Object.assign(store, { replacePermits: undefined })
+  })
 
   test('a pause delays all calls until it ends, and a longer one replaces it', async () => {
     const [locksmith, other] = [open(), create({ maxCalls: 3 })]
@@ -88,7 +93,7 @@ describe.each(['with', 'without'])('on a store %s replacePermits()', (kind) => {
     }
     expect(Math.min(...startsMs.slice(600).map((atMs, index) => atMs - Number(startsMs[index])))).toBeGreaterThanOrEqual(MINUTE_MS)
     expect(startsMs.length).toBeGreaterThan(0.97 * 3 * 600)
-    expect(maxHolders).toBeLessThan(2 * 120)
+    expect(maxHolders).toBeLessThanOrEqual({ pools: 103, neither: 600 }[kind] ?? 2 * 120 - 1)
   })
 
   test('a short window ends on time, not with the lease of its permit', async () => {
@@ -103,7 +108,59 @@ test('in a short window, retryAfterMs is the time until the release', async () =
   expect(await tryUsing(now)).toEqual({ ran: false, retryAfterMs: 152 })
 })
 
-test('merges permits as soon as that removes 16 holders', async () => {
+test.each(['lacks', 'rejects'])('a store that %s replacePermits() never counts the permits of other calls twice', async (kind) => {
+  const reject = () => Promise.reject(new OptionFailure('replacePermits', 'api', 'is not supported'))
+  Object.assign(store, { replacePermits: kind === 'lacks' ? undefined : reject })
+  delayReplies('acquire', 2)
+  const { tryUsing } = create({ maxCalls: 60 })
+  const results: boolean[] = []
+  const call = async () => {
+    while (results.length < 61) results.push((await tryUsing(now)).ran)
+  }
+  await advanceWith(1_000, call())
+  expect(results.indexOf(false)).toBe(60)
+})
+
+test('a store gets no argument of forceRelease() that it does not declare', async () => {
+  const calls: unknown[] = []
+  store.forceRelease = async (...args) => calls.push(args)
+  await open().forceRelease('api:calls')
+  expect(calls).toStrictEqual([['api:calls']])
+})
+
+test('a refund whose reply is lost is repeated, and counts once', async () => {
+  const limiter = create({ maxWeight: 100 })
+  await limiter.using({ weight: 50 }, now)
+  const { poolPermits } = store
+  let refundCount = 0
+  store.poolPermits = async (request) => {
+    await poolPermits.call(store, request)
+    if (request.refund !== undefined && ++refundCount < 3) throw new StoreFailure('unreachable', 'the reply was lost')
+  }
+  await advanceWith(10_000, limiter.using({ weight: 50, actualWeight: () => 30 }, now))
+  expect([refundCount, (await limiter.status()).weight]).toEqual([3, 80])
+})
+
+test.each([
+  ['throws', () => JSON.parse('')],
+  ['has used its weight', () => 50],
+  ['has used more', () => 60],
+])('a call that %s ends its receipt with a refund of nothing', async (_, run) => {
+  const poolPermits = vi.spyOn(store, 'poolPermits')
+  await advanceWith(0, Promise.allSettled([create({ maxWeight: 100 }).using({ weight: 50, actualWeight: (weight) => weight }, run)]))
+  expect(poolPermits.mock.calls.flatMap(([{ receipt, refund }]) => (receipt ? [refund] : []))).toEqual([undefined, 0])
+})
+
+test.each([10, 100])('%i tenants leave no timer after their calls', async (count) => {
+  const locksmith = open()
+  for (let id = 0; id < count; id++) await createRateLimiter(locksmith, `tenant:${id}`, { windowMs: MINUTE_MS, maxCalls: 5 }).using(now)
+  await clock.advance(1_000)
+  // That of the lease manager stays armed.
+  expect(clock.pending).toBeLessThanOrEqual(1)
+})
+
+test('without pools, merges permits as soon as that removes 16 holders', async () => {
+  removePools()
   const { using } = create({ maxCalls: 100 })
   const countHolders = () => advanceWith(0, store.query({ name: 'api:calls' })).then(({ held }) => held.length)
   for (let i = 0; i < 16; i++) await advanceWith(0, using(now))
@@ -199,7 +256,7 @@ describe('actualWeight', () => {
     expect((await limiter.status()).weight).toBe(7)
   })
 
-  test('does not delay the result in an outage, and the next correction repeats a reduction', async () => {
+  test('does not delay the result in an outage, and repeats a reduction afterward', async () => {
     const limiter = create({ maxWeight: 100 })
     const result = await limiter.using({ weight: 50, actualWeight: () => 10 }, () => store.disconnect().then(() => 'result'))
     expect([result, warnings]).toMatchObject(['result', [{ code: 'CORRECTION' }]])
@@ -410,11 +467,10 @@ test.each([
   expect(() => create(options as object)).toThrow(advice)
 })
 
-test('warns of more calls than a custom backend can hold', async () => {
-  const backendStore = createRecordStore(openMemoryBackend(new MemoryDatabase()))
-  create({ maxCalls: 10_000 }, open({ store: backendStore }))
+test('warns of more calls than a custom store can hold', () => {
+  Object.assign(removePools(), { maxClaims: 10_000 })
+  create({ maxCalls: 10_000 })
   expect(warnings).toEqual([{ code: 'CAPACITY', message: expect.stringContaining('at most 9000') }])
-  await backendStore.close()
 })
 
 test('a wrapper that hides the members of a semaphore can make calls, but cannot pause', async () => {

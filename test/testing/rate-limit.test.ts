@@ -150,11 +150,11 @@ test.each([
   expect(() => create(options as object)).toThrow(expect.objectContaining({ code: 'LOCK_OPTION', option }))
 })
 
-test('rejects more calls than a database can hold, and names Redis', async () => {
+test('accepts more calls than a database can have holders', async () => {
   const options = { windowMs: MINUTE_MS, maxCalls: 10_000 }
   await using sqlite = createLocksmith({ url: `file:${createTempDir()}` })
   await using redis = createLocksmith({ url: 'redis://localhost:1' })
-  expect(() => createRateLimiter(sqlite, 'api', options)).toThrow(/at most 9000 on SQLite.*Use Redis/)
+  expect(createRateLimiter(sqlite, 'api', options)).toHaveProperty('using')
   expect(createRateLimiter(redis, 'api', options)).toHaveProperty('using')
 })
 

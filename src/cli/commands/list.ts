@@ -1,6 +1,7 @@
 /** `halocksmith ls` and `halocksmith show`: list the holders and waiters of locks, and the state of rate limiters. */
 
 import { formatCount, getLimiterUsageLabel, getTurn, getUsageLabel, isTurnName } from '../../labels.js'
+import { OTHER_PROCESSES } from '../../limiter-contract.js'
 import {
   countRequests,
   getLimiterName,
@@ -222,6 +223,7 @@ export function formatRequester(info: LockInfo): string {
 }
 
 export function formatProcess({ label, host, pid }: Pick<LockInfo, 'label' | 'host' | 'pid'>): string {
+  if (host === OTHER_PROCESSES.host) return OTHER_PROCESSES.label
   const processId = host === undefined ? 'unknown' : `${host}:${pid ?? '?'}`
   return escapeControls(label === undefined ? processId : `${label} (${processId})`)
 }

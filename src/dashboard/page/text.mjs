@@ -73,6 +73,8 @@ export const field = (name, value) =>
 
 /** @param {Pick<import('../../index.js').LockInfo, 'host' | 'pid'>} claim */
 export function formatProcess({ host, pid }) {
+  // The sum of the processes that have no share of their own in a rate limiter.
+  if (host === '*') return 'any host'
   return host === undefined ? 'unknown process' : `${sanitize(host)}, PID ${pid ?? 'unknown'}`
 }
 

@@ -10,6 +10,7 @@ import { addDeprecatedReplyFields, builtinStores, defineDeprecatedNames, normali
 import { getUnexpectedLeaseEnd } from '../engine/rules/lease-end.js'
 import { createSharedState } from '../engine/rules/lock-state.js'
 import { LockStateMachine, type RulesContext } from '../engine/rules/lock-state-machine.js'
+import type { PoolRequest } from '../pools.js'
 import {
   ALL_CAPABILITIES,
   type ClaimReply,
@@ -78,8 +79,8 @@ export class MemoryStore implements LockStore {
   private readonly locks = new Map<string, LockStateMachine>()
   private readonly listeners = new Map<string, SessionListener>()
   private readonly changeListeners = new Set<() => void>()
-  /** Any other `renew()`, of a subclass or a mock, may have replies that this class cannot foresee. @internal */
-  protected readonly builtinRenew: unknown = BUILTIN_RENEW
+  /** Any other method, of a subclass or a mock, may have replies that this class cannot foresee. @internal */
+  protected readonly builtinMethods: Record<'renew' | 'replacePermits', unknown> = BUILTIN_METHODS
   private readonly tickBudget = new TickBudget()
   private nextEvictionMs: number
   private isClosed = false
@@ -124,7 +125,7 @@ export class MemoryStore implements LockStore {
 
   /** @internal */
   get leaseWatchers(): Set<() => void> | undefined {
-    return this.renew === this.builtinRenew ? this.changeListeners : undefined
+    return this.renew === this.builtinMethods.renew ? this.changeListeners : undefined
   }
 
   /** @internal */
@@ -171,6 +172,17 @@ export class MemoryStore implements LockStore {
     rejectMinReplicas(request.minReplicas)
     const lock = this.getOrCreateLock(request.name)
     return this.watchLeaseEnd(lock, nowMs, () => lock.replacePermits(request, nowMs))
+  }
+
+  /** A subclass or a mock that overrides these methods would not see the requests for pools. @internal */
+  get hasPools(): boolean {
+    return this.renew === this.builtinMethods.renew && this.replacePermits === this.builtinMethods.replacePermits
+  }
+
+  /** @internal */
+  async poolPermits(request: PoolRequest): Promise<void> {
+    const nowMs = this.beginChange()
+    this.locks.get(request.name)?.poolPermits(request, nowMs)
   }
 
   async forget(name: string, text?: string): Promise<boolean> {
@@ -255,7 +267,7 @@ export class MemoryStore implements LockStore {
   }
 }
 
-const BUILTIN_RENEW = MemoryStore.prototype.renew
+const BUILTIN_METHODS = { renew: MemoryStore.prototype.renew, replacePermits: MemoryStore.prototype.replacePermits }
 
 defineDeprecatedNames(MemoryStore.prototype, 'store')
 

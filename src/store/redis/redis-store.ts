@@ -6,6 +6,7 @@
 
 import { getSessionId } from '../../util/claim-id.js'
 import { type Clock, systemClock } from '../../util/time/clock.js'
+import type { PoolRequest } from '../pools.js'
 import {
   ALL_CAPABILITIES,
   type ClaimReply,
@@ -62,6 +63,7 @@ export class RedisStore implements LockStore {
   readonly claimWindowMs: number
   readonly checkEveryMs: number
   readonly verifyEveryMs: number
+  readonly hasPools = true
   private readonly client: RedisClient
   private readonly keys: Keyspace
   /** Whether a library adds its key prefix to the keys of a script depends on its version. None adds it to the pattern of SCAN. */
@@ -185,6 +187,10 @@ export class RedisStore implements LockStore {
 
   replacePermits(request: ReplaceRequest): Promise<ReplaceReply> {
     return this.send(request.name, operations.encodeReplace(request))
+  }
+
+  poolPermits(request: PoolRequest): Promise<void> {
+    return this.send(request.name, operations.encodePool(request))
   }
 
   async forget(name: string, text?: string): Promise<boolean> {

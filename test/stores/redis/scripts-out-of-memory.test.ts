@@ -106,6 +106,12 @@ const CASES: Record<string, [before: string[], then: string[], replies: RegExp[]
     ['P m.1 1 5 0 h.1, info', 'R m.1 90000'],
     [/^1$/, /^1 \d+$/],
   ],
+  'a move to a pool': [[acquireOperation('h.1', { mode: 'c', limit: 5 })], ['M h.1 600 60000   [0]\ninfo', 'Q'], [/^1$/, /;a1"/]],
+  'a refund from a pool': [
+    [acquireOperation('h.1', { mode: 'c', limit: 5, permits: 3 }), 'M h.1 600 60000 r1  [0]\ninfo'],
+    ['M h.1 600 60000 r1 1 [0]\ninfo', 'Q'],
+    [/^1$/, /;a2"/],
+  ],
   'a forced release': [held, ['F', 'R h.1 90000'], [/^1$/, /^0$/]],
   'a forced release that grants the next waiter': [contended, ['F', acquireOperation('w.1')], [/^1$/, /^1 /]],
   'a query for holders': [held, ['Q', 'Q h'], [/h\.1/, /h\.1/]],

@@ -6,6 +6,7 @@
 import { forEachYielding, TickBudget, yieldToEventLoop } from '../../../util/async/yielding.js'
 import { getSessionId } from '../../../util/claim-id.js'
 import type { Clock } from '../../../util/time/clock.js'
+import type { PoolRequest } from '../../pools.js'
 import {
   ALL_CAPABILITIES,
   type ClaimReply,
@@ -70,6 +71,7 @@ type DocumentEntry = DocumentPage['entries'][number]
 export class DocumentStore implements LockStore {
   readonly capabilities = ALL_CAPABILITIES
   readonly maxClaims = MAX_CLAIMS
+  readonly hasPools = true
   readonly claimWindowMs: number
   readonly detectsProcessExit: boolean
   readonly guardRow: LockStore['guardRow']
@@ -221,6 +223,10 @@ export class DocumentStore implements LockStore {
   async replacePermits(request: ReplaceRequest): Promise<ReplaceReply> {
     rejectMinReplicas(request.minReplicas)
     return await this.update(request.name, (lock, nowMs) => lock.replacePermits(request, nowMs))
+  }
+
+  poolPermits(request: PoolRequest): Promise<void> {
+    return this.update(request.name, (lock, nowMs) => lock.poolPermits(request, nowMs))
   }
 
   forget(name: string, text?: string): Promise<boolean> {
@@ -457,7 +463,9 @@ function getMaxToken({ holders, lastToken }: SharedState): number {
 
 /** See {@link DocumentUpdate.newToken}. Holders are in grant order, so a previous holder that remains is the first. */
 function getNewToken(previousHolders: readonly HolderEntry[], [first]: readonly HolderEntry[]): number | undefined {
-  return first === undefined || previousHolders.some(({ claim }) => claim.id === first.claim.id) ? undefined : first.fencingToken
+  // A share of a pool continues earlier grants.
+  if (first === undefined || first.share !== undefined) return undefined
+  return previousHolders.some(({ claim }) => claim.id === first.claim.id) ? undefined : first.fencingToken
 }
 
 function toMessage(notification: SessionNotification): SessionMessage {

@@ -16,6 +16,7 @@ import {
 } from '../rules/lock-state.js'
 import type { LockDocument } from './backend.js'
 import { EntryListCodec } from './entry-list-codec.js'
+import { packPools, unpackPools } from './pool-codec.js'
 
 /** Some timestamps are estimates, which can be ahead of the server's clock by less than this. */
 const ROLLBACK_TOLERANCE_MS = 1_000
@@ -87,7 +88,7 @@ export function encodeState(state: SharedState, nowMs: number, previous?: LockDo
     last: [state.lastToken, state.lastTicket, state.lastHeldMs],
   }
   const fields = JSON.stringify(stored)
-  const line = holders.length > 0 ? `${HELD_PREFIX}${codecs.holders.encode(holders)},${fields.slice(1)}` : fields
+  const line = holders.length > 0 ? `${HELD_PREFIX}${codecs.holders.encode(packPools(holders))},${fields.slice(1)}` : fields
   const queue = state.queue.length > 0 ? codecs.queue.encode(state.queue) : null
   const isUnchanged = previous?.state.slice(previous.state.indexOf(' ') + 1) === line && (previous.queue ?? null) === queue
   return isUnchanged ? previous : { state: `${nowMs} ${line}`, queue }
@@ -98,7 +99,7 @@ export function decodeState(document: LockDocument | undefined, latestMs: number
   if (document === undefined) return createSharedState()
   const line = document.state.slice(document.state.indexOf(' ') + 1)
   const isHeld = line.startsWith(HELD_PREFIX)
-  const holders = isHeld ? codecs.holders.decode(line.slice(HELD_PREFIX.length)) : []
+  const holders = isHeld ? unpackPools(codecs.holders.decode(line.slice(HELD_PREFIX.length))) : []
   const fields = isHeld ? `{${line.slice(HELD_PREFIX.length + codecs.holders.textLength + 1)}` : line
   const { withdrawn = [], outcome, guard, last } = JSON.parse(fields) as StoredState
   const state: SharedState = {

@@ -11,6 +11,7 @@
  * The operations mutate plain data (`lock-state.ts`), which the store persists in its own way.
  */
 
+import type { PoolRequest } from '../../pools.js'
 import {
   type CachedResult,
   type ClaimReply,
@@ -40,6 +41,7 @@ import {
   toClaimParams,
   type WaiterEntry,
 } from './lock-state.js'
+import { moveToPool, refundFromPool } from './pool-rules.js'
 
 /** How long the last token is retained after a lock's last use, so that the next token is greater. */
 const TOKEN_RETENTION_MS = 3_600_000
@@ -250,6 +252,18 @@ export class LockStateMachine {
     return { status: 'held' }
   }
 
+  poolPermits(request: PoolRequest, nowMs: number): void {
+    this.expire(nowMs)
+    const { state } = this
+    const { id, receipt, refund } = request
+    const holder = this.findHolder(id)
+    if (holder?.claim.mode === 'counted') moveToPool(state.holders, holder, request)
+    if (receipt === undefined || refund === undefined || state.holders.length === 0) return
+    refundFromPool(state.holders, receipt, refund)
+    if (state.holders.length === 0) state.lastHeldMs = Math.max(state.lastHeldMs, nowMs)
+    this.grantWaiters(nowMs)
+  }
+
   release(id: string, { keepMs = 0, withdraw = false, fencingToken = 0, outcome }: ReleaseOptions, nowMs: number): ReleaseReply {
     this.expire(nowMs)
     const holder = this.findHolder(id)
@@ -292,7 +306,7 @@ export class LockStateMachine {
     const revoked = this.state.holders.filter(({ claim }) => id === undefined || claim.id === id)
     for (const holder of revoked) {
       this.evictHolder(holder, nowMs)
-      this.context.notifyChanged(holder.claim.id)
+      if (holder.share === undefined) this.context.notifyChanged(holder.claim.id)
     }
     return revoked.length
   }

@@ -11,7 +11,7 @@ import { type ClaimRequest, HANDOFF_TOKENS } from '../../store.js'
 export const NEVER_MS = 2 ** 52
 
 export interface SharedState {
-  /** In grant order. */
+  /** In grant order, except for the shares of pools. */
   holders: HolderEntry[]
   /** The next waiter is first. */
   queue: WaiterEntry[]
@@ -41,6 +41,16 @@ export interface HolderEntry {
   readonly session?: string | undefined
   /** Released with `keepMs`: the entry blocks the lock until `expiresAtMs`, and cannot be renewed or released. */
   readonly isRetained?: boolean
+  /** Set if the entry is a share of a pool: see `store/pools.ts`. */
+  readonly share?: ShareParams
+}
+
+export interface ShareParams {
+  /** When the step of the pool begins. */
+  readonly startMs: number
+  readonly slot: string
+  readonly receipts: string
+  readonly othersInfo: string
 }
 
 export interface WaiterEntry {

@@ -56,6 +56,7 @@ for i = 1, #ARGV do
 --- @include "ops/acquire"
 --- @include "ops/renew"
 --- @include "ops/release"
+--- @include "ops/pool"
 --- @include "ops/force-release"
 --- @include "ops/inspect"
 --- @include "ops/acquire-or-result"
@@ -67,7 +68,7 @@ for i = 1, #ARGV do
 --- @include "ops/replace"
       operations = {
         A = acquire, R = renew, L = release, F = force_release, Q = inspect, O = acquire_or_result, D = release_with_result, G = forget,
-        W = downgrade, S = steal, E = result_ttl, P = replace,
+        W = downgrade, S = steal, E = result_ttl, P = replace, M = pool,
       }
     end
     ok, reply = pcall(operations[opcode], key, string.sub(operation, 3))

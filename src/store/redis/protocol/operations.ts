@@ -1,5 +1,6 @@
 /** Encodes the operations of the Lua script (`lua/ops/`), and pairs each with the parser of its reply. */
 
+import type { PoolRequest } from '../../pools.js'
 import type {
   ClaimReply,
   ClaimRequest,
@@ -18,7 +19,7 @@ import * as replies from './replies.js'
 
 const CLAIM_OPCODES = { acquire: 'A', acquireOrResult: 'O', steal: 'S' } as const
 
-type HolderOperationKind = 'renew' | 'replace' | 'downgrade' | 'release' | 'releaseWithResult'
+type HolderOperationKind = 'renew' | 'replace' | 'pool' | 'downgrade' | 'release' | 'releaseWithResult'
 
 export interface Operation<T> {
   readonly kind: keyof typeof CLAIM_OPCODES | HolderOperationKind | 'forceRelease' | 'forget' | 'resultTtl' | 'inspect' | 'heartbeat'
@@ -95,6 +96,12 @@ export function encodeReplace({ id, permits, limit, ttlMs, replaces, info, minRe
     return reply
   }
   return { kind: 'replace', retryable: true, text, parse, replicaAck }
+}
+
+/** A replica that misses this still has the permits. */
+export function encodePool({ id, stepMs, remainingMs, receipt = '', refund, othersInfo, info }: PoolRequest): Operation<void> {
+  const text = `M ${id} ${stepMs} ${remainingMs} ${receipt} ${refund ?? ''} ${othersInfo}\n${info}`
+  return { kind: 'pool', retryable: true, text, parse: (reply) => void replies.parseCountReply(reply) }
 }
 
 export function encodeForget(expected?: string): Operation<number> {

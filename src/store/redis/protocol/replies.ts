@@ -17,6 +17,7 @@ import { ClientError } from '../clients/client.js'
 import { hasUnusableSettings } from '../clients/shared/library-errors.js'
 import { batch } from '../scripts.generated.js'
 import { removeOnceMarker } from './once-marker.js'
+import { listShares } from './pool-records.js'
 
 /** The reply to one operation, with the timestamps needed to convert server times to the local clock. */
 export interface OperationReply {
@@ -259,7 +260,7 @@ export function parseInspectReply(name: string, reply: OperationReply): StoreSna
     const claim = toClaimRecord(name, id, mode as string, permits, waiterLimit, nowMs - sinceMs, info)
     pending.push({ ...claim, priority, position: pending.length + 1 })
   }
-  return { held, pending }
+  return { held: listShares(held, state.get('slots')), pending }
 }
 
 /** Parses a holder record (`lua/includes/records.lua`). Returns undefined for a tombstone or a foreign entry. */

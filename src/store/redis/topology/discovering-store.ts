@@ -6,6 +6,7 @@
 import { runOutsideContext } from '../../../util/async/context.js'
 import { majoritySize } from '../../../util/majority.js'
 import { type Clock, systemClock } from '../../../util/time/clock.js'
+import type { PoolRequest } from '../../pools.js'
 import {
   ALL_CAPABILITIES,
   type ClaimReply,
@@ -162,6 +163,14 @@ export class DiscoveringStore implements LockStore {
       if (store.replacePermits !== undefined) return store.replacePermits(request)
       throw new OptionFailure('replacePermits', request.name, 'is not supported on a Redis quorum')
     })
+  }
+
+  get hasPools(): boolean | undefined {
+    return this.current?.store.hasPools
+  }
+
+  poolPermits(request: PoolRequest): Promise<void> {
+    return this.delegate(async (store) => store.poolPermits?.(request))
   }
 
   forget(name: string, text?: string): Promise<boolean> {

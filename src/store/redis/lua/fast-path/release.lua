@@ -18,7 +18,7 @@
       end
     elseif span <= TOKEN_TTL_MS and (exclusive or string.match(record, '^c(%d+)') == redis.pcall('HGET', key, 'used')) then
       local last_token = used_token ~= '0' and math.max(tonumber(redis.pcall('HGET', key, 'token') or 0), tonumber(used_token))
-      if type(redis.pcall('HDEL', key, 'mode', 'used', 'ends', 'span', id, 'limit', 'most')) == 'number' then
+      if type(redis.pcall('HDEL', key, 'mode', 'used', 'ends', 'span', id, 'limit', 'most', 'slots')) == 'number' then
         -- After a deletion, the script may write even if the server is out of memory.
         if last_token then
           redis.pcall('HSET', key, 'token', string.format('%.0f', last_token))

@@ -11,7 +11,7 @@
       local digits = '^%d+$'
       local patterns = {
         token = digits, mode = '^[xc]$', used = digits, limit = digits, ends = digits, span = digits,
-        ticket = digits, gone = digits, most = digits,
+        ticket = digits, gone = digits, most = digits, slots = '^a%d+ ',
       }
       local fields, record_count = redis.call('HGETALL', state.key), 0
       for i = 1, #fields, 2 do

@@ -8,6 +8,7 @@
 --   ticket  the last ticket issued, while there is a queue
 --   gone    the earliest expiry of a tombstone
 --   most    the largest limit of any waiter since the lock was last idle, if it exceeds `limit`
+--   slots   the processes that have a share in a pool: see ops/pool
 
 -- How long a tombstone rejects an id that was canceled before its request arrived.
 local TOMBSTONE_TTL_MS = 30000
@@ -58,7 +59,7 @@ end
 local function save_state(state)
   if state.used == 0 and not state.ticket then
     state.limit = nil
-    redis.call('HDEL', state.key, 'mode', 'used', 'limit', 'ends', 'span', 'most')
+    redis.call('HDEL', state.key, 'mode', 'used', 'limit', 'ends', 'span', 'most', 'slots')
     if state.span > TOKEN_TTL_MS then
       state.span = 0
       refresh_ttl(state, 0)

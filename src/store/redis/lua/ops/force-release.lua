@@ -1,18 +1,25 @@
--- Defines force_release. Fields: none | id: remove only this holder
+-- Defines force_release. Fields: none | id: remove only this holder, or this share of a pool
 -- Reply: the number of holders removed. Each is notified that its state has changed
 
 -- Removes all holders, or only `only_id`. Returns how many of them had an unexpired lease.
 local function remove_holders(state, only_id)
   local removed, permits = 0, 0
+  local pool_id, slot = string.match(only_id or '', '^(pool%.%d+)%.(%a)$')
   local fields = redis.call('HGETALL', state.key)
   for i = 1, #fields, 2 do
     local id = fields[i]
     if string.find(id, '.', 1, true) then
       local holder = parse_holder(state, fields[i + 1])
-      if holder.mode ~= 'w' and (not only_id or id == only_id) then
+      if id == pool_id then
+        bypass_oom(state.key)
+        permits = -change_share(state.key, id, holder, slot, nil, '')
+        removed = permits > 0 and holder.expires > now and 1 or 0
+      elseif holder.mode ~= 'w' and (not only_id or id == only_id) then
         revoke(state, id, holder)
         permits = permits + holder.permits
-        if holder.expires > now then
+        if holder.expires > now and string.find(id, '^pool%.') then
+          removed = removed + select(2, string.gsub(holder.info, ';', ''))
+        elseif holder.expires > now then
           removed = removed + 1
           notify(state.key, id, 'c', 'c')
         end
