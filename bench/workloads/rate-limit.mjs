@@ -14,10 +14,15 @@ const PARAMS = {
   tiny: { processes: 2, callers: 2, maxCalls: 4, windowMs: 1_000, windows: 2 },
 }
 
-/** Each is also run with ten times the `calls`, which stays within the `maxCalls` of a database. Redis has twice as many runs. */
+/** Each is also run with ten times the `calls`. Redis has twice as many runs. */
 const STEADY_PARAMS = {
   full: { redis: { calls: 1_000, windowMs: 15_000 }, other: { calls: 700, windowMs: 30_000 } },
   tiny: { redis: { calls: 4, windowMs: 1_000 }, other: { calls: 4, windowMs: 1_000 } },
+}
+/** Each process makes few calls in a window. */
+const FLEET_PARAMS = {
+  full: { processes: 10, calls: 200, windowMs: 10_000 },
+  tiny: { processes: 3, calls: 4, windowMs: 1_000 },
 }
 /** The limit exceeds the steady calls by this factor, so that none of them waits for quota. */
 const HEADROOM = 1.2
@@ -26,7 +31,7 @@ const [WARM_UP_WINDOWS, MEASURED_WINDOWS] = [1.1, 0.3]
 /** A contender that starts a smaller share of the steady calls has fallen behind, and gets no result. */
 const MIN_STARTED_SHARE = 0.9
 
-/** @typedef {typeof PARAMS.full & { title: string, url: string, id: string }} Setup */
+/** @typedef {typeof PARAMS.full & { title: string, url: string, id: string, isShortLived?: boolean }} Setup */
 
 /**
  * @typedef {object} Limiter
@@ -55,7 +60,7 @@ const getReservoir = ({ maxCalls, windowMs }) => ({
 /** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
   const hasBottleneck = bench.store.name === 'redis' && getInstalledVersion('bottleneck', BENCH_DIR) !== undefined
-  return [await measureSaturation(bench, hasBottleneck), await compareSteadyStates(bench, hasBottleneck)]
+  return [await measureSaturation(bench, hasBottleneck), await compareSteadyStates(bench, hasBottleneck), await measureFleet(bench)]
 }
 
 /** @param {import('../main.mjs').Bench} bench @param {boolean} hasBottleneck */
@@ -98,7 +103,7 @@ async function compareSteadyStates(bench, hasBottleneck) {
     firstCost ??= cost
     results.push({
       'calls in a window': count,
-      'entries in the store': own.entries,
+      'entries in query()': own.entries,
       ...(isDatabaseServer && { 'requests/call': own.requests }),
       'client CPU µs/call': own.clientCpuUs,
       ...(load !== undefined && { [`${load.unit}/call`]: own.load }),
@@ -110,18 +115,37 @@ async function compareSteadyStates(bench, hasBottleneck) {
   return { title, columns: Object.keys(results[0] ?? {}), rows: results.map(Object.values) }
 }
 
+/** @param {import('../main.mjs').Bench} bench */
+async function measureFleet(bench) {
+  const { processes, calls, windowMs } = FLEET_PARAMS[bench.scale]
+  const { load } = bench.store
+  const rows = []
+  for (const isShortLived of [false, true]) {
+    const cost = await measureSteadyState(bench, 'halocksmith', calls, windowMs, { processes, isShortLived })
+    rows.push([isShortLived ? 'one for each call' : 'one in each process', cost.clientCpuUs, ...(load === undefined ? [] : [cost.load])])
+  }
+  const title = `A fleet of ${processes} processes, with ${calls} evenly spaced calls in ${windowMs} ms.`
+  return { title, columns: ['locksmiths', 'client CPU µs/call', ...(load === undefined ? [] : [`${load.unit}/call`])], rows }
+}
+
 /**
- * Returns the costs per call, and the number of holders that the limiter has in the store at the end.
+ * Returns the costs per call, and the number of entries that `query()` lists at the end.
  *
  * @param {import('../main.mjs').Bench} bench
  * @param {'halocksmith' | 'Bottleneck'} title
  * @param {number} calls in each window, of all processes together
  * @param {number} windowMs
  */
-async function measureSteadyState(bench, title, calls, windowMs) {
-  const { processes } = PARAMS[bench.scale]
+async function measureSteadyState(bench, title, calls, windowMs, { processes = PARAMS[bench.scale].processes, isShortLived = false } = {}) {
   const { url } = getHalocksmith(bench)
-  const setup = { title, url, id: `steady-${title}-${calls}`, windowMs, maxCalls: Math.ceil(HEADROOM * calls) }
+  const setup = {
+    title,
+    url,
+    id: `steady-${title}-${calls}-${processes}-${isShortLived}`,
+    isShortLived,
+    windowMs,
+    maxCalls: Math.ceil(HEADROOM * calls),
+  }
   const workers = await bench.startWorkers(new Array(processes).fill(setup))
   // Without a calibration, the meter is wrong on Redis, where the table omits the requests.
   const meter = await bench.store.meter(() => callAll(workers, 'open'))
@@ -146,7 +170,7 @@ async function measureSteadyState(bench, title, calls, windowMs) {
 
 /** @param {Setup} setup */
 export async function createWorker(setup) {
-  const open = setup.title === 'halocksmith' ? openHalocksmith : openBottleneck
+  const open = setup.title === 'halocksmith' ? (setup.isShortLived ? openForEachCall : openHalocksmith) : openBottleneck
   /** @type {Limiter | undefined} */
   let steady
   let started = 0
@@ -203,6 +227,17 @@ async function openHalocksmith({ url, maxCalls, windowMs }, name) {
     schedule: createRateLimiter(locksmith, name, { maxCalls, windowMs }).using,
     countEntries: async () => (await locksmith.query({ name: `${name}:calls` })).held.length,
     close: () => locksmith.close(),
+  }
+}
+
+/** As in a script or a serverless function. @param {Setup} setup @param {string} name @returns {Promise<Limiter>} */
+async function openForEachCall(setup, name) {
+  return {
+    async schedule(fn) {
+      const { schedule, close } = await openHalocksmith(setup, name)
+      await schedule(fn).finally(close)
+    },
+    close: async () => {},
   }
 }
 

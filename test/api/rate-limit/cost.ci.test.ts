@@ -7,14 +7,14 @@ import { eventually, until } from '../../support/util/until.js'
 
 const DAY_MS = 86_400_000
 const SIZES = [100, 1_000]
-/** A merged permit in each of two hundredths of the window, and the recent ones. */
-const MAX_HOLDERS = 18
+/** The calls of a test may fall into two hundredths of the window. */
+const MAX_HOLDERS = 2
 
 const repeat = <T>(count: number, run: (index: number) => Promise<T>) =>
   Promise.all(Array.from({ length: count }, (_, index) => run(index)))
 
 describeEachStore((store) => {
-  /** Returns a limiter that has made `count` calls, once the store has their merged permits. */
+  /** Returns a limiter that has made `count` calls, once the store has pooled their permits. */
   async function fill(count: number, limits: Partial<RateLimiterOptions>) {
     const locksmith = store.create()
     // A limiter for each call, as with a name per key.
@@ -24,14 +24,35 @@ describeEachStore((store) => {
     return { locksmith, limiter: create() }
   }
 
-  test.each(SIZES)('after %i calls, the store has a few holders, and a call takes little more than one request', async (count) => {
+  test.each(SIZES)('after %i calls, the store has a few holders, and a call takes one request and one in the background', async (count) => {
     const { limiter } = await fill(count, { maxCalls: 2 * count })
     const { total } = await store.countRequests(async () => {
       for (let i = 0; i < 48; i++) await limiter.using(() => {})
     })
     // A call on SQLite, or one that is delayed, also renews its permit.
-    expect(total).toBeLessThan(store.name === 'sqlite' ? 3 * 48 : 2 * 48)
+    expect(total).toBeLessThan(store.name === 'sqlite' ? 4 * 48 : 3 * 48)
     expect((await limiter.status()).calls).toBe(count + 48)
+  })
+
+  test.each([3, 30])('a fleet of ten whose locksmiths make %i corrected calls each has one share for each', async (count) => {
+    const fleet = Array.from({ length: 10 }, (_, id) => store.create({ name: `web-${id}` }))
+    for (const locksmith of fleet) {
+      const { using } = createRateLimiter(locksmith, 'api', { windowMs: DAY_MS, maxWeight: 1_000_000 })
+      await repeat(count, () => using({ weight: 100, actualWeight: () => 7 }, () => {}))
+    }
+    const { held } = await store.create().query({ name: 'api:weight' })
+    expect(held.length).toBeLessThanOrEqual(11)
+    expect(held.reduce((sum, { permits }) => sum + permits, 0)).toBe(70 * count)
+  })
+
+  test.each([4, 40])('%i short-lived locksmiths leave a few holders', async (count) => {
+    for (let id = 0; id < count; id++) {
+      await using locksmith = store.create()
+      await createRateLimiter(locksmith, 'api', { windowMs: DAY_MS, maxCalls: 100 }).using(() => {})
+    }
+    const { held } = await store.create().query({ name: 'api:calls' })
+    expect(held.length).toBeLessThanOrEqual(MAX_HOLDERS)
+    expect(held.reduce((sum, { permits }) => sum + permits, 0)).toBe(count)
   })
 
   test.each(SIZES)('with a limit of %i calls, a burst of refusals shares one query of a few kilobytes', async (count) => {
@@ -54,7 +75,7 @@ describeEachStore((store) => {
     await limiter.using({ weight: 0.5 }, () => {})
     const { total } = await store.countRequests(() => repeat(count, (index) => limiter.using({ weight: 1 + (index % 50) }, () => {})))
     // Only Redis has a count of round trips. The other stores count operations.
-    expect(total).toBeLessThan(store.redis === undefined ? 4 * count : 10 + count / 4)
+    expect(total).toBeLessThan(store.redis === undefined ? 5 * count : 10 + count / 4)
     expect((await limiter.status()).weight).toBe(1 + (count / 50) * 1_275)
   })
 

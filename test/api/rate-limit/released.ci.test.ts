@@ -76,7 +76,7 @@ function testTwoProcesses(store: StoreFixture, release: ReleasedVersion): void {
     return { locksmith, limiter, older: createRemoteCaller(worker, 'api', limits), newer: createLocalCaller(limiter) }
   }
 
-  test('the released version counts merged permits, and status() counts the calls of both', async () => {
+  test('the released version counts pooled permits, and status() counts the calls of both', async () => {
     const { locksmith, limiter, older, newer } = createFleet({ windowMs: HOUR_MS, maxCalls: 60, maxWeight: 1_000 })
     await older.call(5, { weight: 7 })
     expect(await limiter.status()).toEqual({ calls: 5, weight: 35, waiting: 0, retryAfterMs: 0 })
@@ -87,6 +87,22 @@ function testTwoProcesses(store: StoreFixture, release: ReleasedVersion): void {
     const { retryAfterMs, ...usage } = await limiter.status()
     expect(usage).toEqual({ calls: 60, weight: 115, waiting: 0 })
     expect(retryAfterMs).toBeGreaterThan(0.9 * HOUR_MS)
+  })
+
+  test('a refund finds its pool after the released version has written the lock', async () => {
+    const { limiter, older } = createFleet({ windowMs: HOUR_MS, maxWeight: 100 })
+    await limiter.using({ weight: 60, actualWeight: () => 10 }, () => older.call(1, { weight: 40 }))
+    expect([...(await older.tryCall(1, { weight: 51 })), ...(await older.tryCall(1, { weight: 50 }))]).toMatchObject([
+      { ran: false },
+      { ran: true },
+    ])
+  })
+
+  test('after a rollback, the released version keeps the limit, and gets the pooled quota back', async () => {
+    const { locksmith, older, newer } = createFleet({ windowMs: 1_000, maxCalls: 10 })
+    const startsMs = [...(await newer.call(5)), ...(await newer.call(5))]
+    await locksmith.close()
+    expectWithinLimit([...startsMs, ...(await older.call(10))], 10, 1_000)
   })
 
   test('the released version counts corrected weights, also above the limit', async () => {
@@ -187,6 +203,16 @@ function testOneProcess(store: StoreFixture, release: ReleasedVersion): void {
       const startsMs = await Promise.all([mixed.call(5), createLocalCaller(current).call(2)])
       expectWithinLimit(startsMs.flat(), 3, 200)
     })
+  })
+
+  test('a reset by the released version frees the pools, and voids their refunds', async () => {
+    const { using, status } = createRateLimiter(store.create(), 'api', { windowMs: HOUR_MS, maxWeight: 100 })
+    await using({ weight: 60, actualWeight: () => 0 }, async () => {
+      await using({ weight: 40 }, () => {})
+      await createReleasedLocksmith().forceRelease('api:weight')
+      await using({ weight: 100 }, () => {})
+    })
+    expect((await status()).weight).toBe(100)
   })
 
   if (SINCE_3_4.includes(release)) {

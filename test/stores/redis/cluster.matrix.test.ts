@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, test } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../../src/index.js'
+import { createRateLimiter } from '../../../src/rate-limit/index.js'
 import { representsAdapter } from '../../support/clients/adapters.js'
 import { REPRESENTATIVE_CLUSTER_LIBRARIES } from '../../support/clients/libraries.js'
 import { useCluster } from '../../support/servers/cluster.js'
@@ -30,6 +31,16 @@ describe.each(LIBRARIES)('$name', (library) => {
     cleanups.push(() => locksmith.close())
     return locksmith
   }
+
+  test('a rate limiter pools and refunds the permits of several locksmiths', async () => {
+    const [name, limits] = [`api ${library.name}`, { windowMs: 86_400_000, maxCalls: 20, maxWeight: 1_000 }]
+    const fleet = [await createClusterLocksmith(), await createClusterLocksmith()] as const
+    const call = (locksmith: Locksmith) =>
+      createRateLimiter(locksmith, name, limits).tryUsing({ weight: 100, actualWeight: () => 7 }, () => {})
+    for (let round = 0; round < 11; round++) await Promise.all(fleet.map(call))
+    expect(await createRateLimiter(fleet[0], name, limits).status()).toMatchObject({ calls: 20, weight: 140 })
+    for (const kind of ['calls', 'weight']) expect(await fleet[0].forceRelease(`${name}:${kind}`)).toBeLessThanOrEqual(2)
+  })
 
   test('Web Locks are granted in order, and a holder is notified when its lock is stolen', async () => {
     // The nodes of a new Cluster may reconnect and lose a notification. The first renewal then detects the loss, after a third of the
