@@ -30,6 +30,8 @@ export interface DocumentUpdate<Result> {
   readonly expiresAtMs: number
   /** The update must be written before this time or not at all, because it depends on a lease that expires then. */
   readonly writeDeadlineMs: number
+  /** When the first lease of the previous holders expires, whether or not the update depends on it. Absent: the write deadline. */
+  readonly firstLeaseEndMs?: number | undefined
   /** The first token of the new holders if the lock has changed hands. Undefined if a previous holder remains or the lock is free. */
   readonly newToken: number | undefined
   /** The lock changes hands after `guard()` was called. It may be written only if no transaction locks the guard record. */

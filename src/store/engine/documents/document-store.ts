@@ -48,6 +48,7 @@ import {
   isClockCritical,
   mentionsSession,
 } from './state-codec.js'
+import { getWriteDeadlines } from './write-deadline.js'
 
 /** See `MemoryStoreOptions`, which has the same members. */
 export interface DocumentStoreTimings {
@@ -352,8 +353,7 @@ export class DocumentStore implements LockStore {
     const state = decodeState(document, interval?.latestMs ?? nowMs, codecs)
     const endTimesMs = interval === undefined ? [] : getEndTimesMs(state)
     if (minTokenMs > nowMs) state.lastToken = Math.max(state.lastToken, toTokenTimeUs(minTokenMs))
-    let writeDeadlineMs = Number.POSITIVE_INFINITY
-    for (const { expiresAtMs } of state.holders) if (expiresAtMs > nowMs) writeDeadlineMs = Math.min(writeDeadlineMs, expiresAtMs)
+    const running = state.holders.filter(({ expiresAtMs }) => expiresAtMs > nowMs)
     const lock = new LockStateMachine(name, state, this.createContext(messages, snapshot))
     const exited = getHolderSessions(state.holders).filter((session) => !isListening(session))
     let newToken: number | undefined
@@ -376,11 +376,13 @@ export class DocumentStore implements LockStore {
     const expiresAtMs = Math.max(lock.getStateExpiryMs(nowMs), (getMaxToken(state) + 2) / 1_000)
     const encoded = this.backend.hasMonotonicClock && expiresAtMs <= nowMs ? null : encodeState(state, nowMs, document, codecs)
     const newDocument = encoded === (document ?? null) ? undefined : encoded
+    const { writeDeadlineMs, firstLeaseEndMs } = getWriteDeadlines(running, state.holders)
     return {
       result,
       messages,
       expiresAtMs,
       writeDeadlineMs,
+      firstLeaseEndMs,
       newToken,
       guardMark,
       document: newDocument,

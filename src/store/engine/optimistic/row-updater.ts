@@ -191,11 +191,12 @@ export class RowUpdater {
   }
 
   /** Taking a free lock is not a handoff: all processes may have planned that, and they see no newer state while they are refused. */
-  private recordPurpose({ entry, newToken, messages, writeDeadlineMs }: PlannedWrite): void {
+  private recordPurpose({ entry, newToken, messages, writeDeadlineMs, firstLeaseEndMs = writeDeadlineMs }: PlannedWrite): void {
     const isHandoff = newToken !== undefined && messages.length > 0
     const purpose = entry.job.operations.renewalCount > 0 ? 'renewal' : isHandoff ? 'handoff' : 'other'
-    entry.leaseEndMs = writeDeadlineMs
-    entry.contender.setPurpose(purpose, systemClock.now(), writeDeadlineMs - this.serverClock.now().latestMs)
+    // The renewal of any lease may join the next round.
+    entry.leaseEndMs = Math.min(firstLeaseEndMs, writeDeadlineMs)
+    entry.contender.setPurpose(purpose, systemClock.now(), entry.leaseEndMs - this.serverClock.now().latestMs)
   }
 
   /**
@@ -237,7 +238,7 @@ export class RowUpdater {
     // A guard would be revoked before the version is checked.
     if (!this.storage.checksGuard && plan.guardMark !== undefined) return undefined
     if (this.storage.checksDeadlines) return plan
-    const isNearDeadline = plan.writeDeadlineMs - this.serverClock.now().latestMs < CLOCK_LAG_TOLERANCE_MS
+    const isNearDeadline = (plan.firstLeaseEndMs ?? plan.writeDeadlineMs) - this.serverClock.now().latestMs < CLOCK_LAG_TOLERANCE_MS
     // If the write succeeds, the row is stable enough for another one without a read. Polls report later changes.
     return isNearDeadline ? undefined : { ...plan, base: { ...cached, isContended: false } }
   }

@@ -1,0 +1,27 @@
+/** Decides how late an update may be written. "Write deadlines" in `docs/internals/databases.md` explains why that is safe. */
+
+import type { HolderEntry } from '../rules/lock-state.js'
+import type { DocumentUpdate } from './backend.js'
+
+/**
+ * A write must precede the end of each lease that it grants or changes, and that of the last lease. The other leases do not count, because
+ * those of a semaphore can expire more often than once per round trip.
+ *
+ * @param before the holders that had not expired at the time of the update
+ */
+export function getWriteDeadlines(
+  before: readonly HolderEntry[],
+  after: readonly HolderEntry[],
+): Pick<DocumentUpdate<unknown>, 'writeDeadlineMs' | 'firstLeaseEndMs'> {
+  const firstLeaseEndMs = before.reduce((firstMs, { expiresAtMs }) => Math.min(firstMs, expiresAtMs), Number.POSITIVE_INFINITY)
+  let deadlineMs = before.reduce((lastMs, { expiresAtMs }) => Math.max(lastMs, expiresAtMs), firstLeaseEndMs)
+  if (deadlineMs > firstLeaseEndMs) {
+    const previousById = new Map(before.map((holder) => [holder.claim.id, holder]))
+    for (const holder of after) {
+      const previous = previousById.get(holder.claim.id)
+      // Entries are immutable. No process relies on a share of a pool as its lease.
+      if (holder !== previous && holder.share === undefined) deadlineMs = Math.min(deadlineMs, (previous ?? holder).expiresAtMs)
+    }
+  }
+  return { firstLeaseEndMs, writeDeadlineMs: Math.max(firstLeaseEndMs, deadlineMs) }
+}
