@@ -9,10 +9,11 @@ export class LimiterSemaphore {
   /** The name that the locksmith was given. A wrapper of the locksmith may give the semaphore another one. */
   readonly lockName: string
 
-  constructor(locksmith: Locksmith, name: string, kind: LimiterLockKind, limit: number) {
+  /** @param shownLimit the limit that `query()` shows */
+  constructor(locksmith: Locksmith, name: string, kind: LimiterLockKind, limit: number, shownLimit = limit) {
     this.lockName = `${name}:${kind}`
     this.semaphore = locksmith.semaphore(this.lockName, limit)
-    this.request = { name, kind, limit }
+    this.request = { name, kind, limit: shownLimit }
   }
 
   /** Undefined for a stub, whose limiter can only make calls. Not cached, because the locksmith of NestJS can be replaced. */

@@ -4,14 +4,14 @@
  */
 
 import type { HeldLock, Locksmith } from '../api.js'
+import { type Clock, storeClock } from '../util/time/clock.js'
 import { CallPermits } from './call-permits.js'
 import { LimiterSemaphore } from './limiter-semaphore.js'
+import { getTurnCount, RoundTrip } from './turn-count.js'
+import { TurnRequests } from './turn-requests.js'
 
-/** A process that dies with a turn delays the others for this long. */
-const TURN_TTL_MS = 5_000
-/** As many calls have a turn as the limit allows in this time, so that the round trips of a turn do not lower the rate. */
-const TURN_DURATION_MS = 250
-const MAX_TURNS = 64
+/** While calls wait, the number of turns is checked at most this often. */
+const CHECK_EVERY_MS = 2_000
 /** How many calls try both quotas together. If a quota is used up, each has to release the other. */
 const MAX_BATCH_SIZE = 256
 /** How long a call waits for its attempt, even after its deadline. */
@@ -23,21 +23,42 @@ interface Attempt {
   settle: ((hasPermits: boolean) => void) | undefined
 }
 
+/** What the limiters of one locksmith share, because an application may create one for each call. */
+interface SharedTurns {
+  readonly roundTrip: RoundTrip
+  /** By lock name, while calls have a turn or wait for one. */
+  readonly requests: Map<string, TurnRequests>
+}
+
+const sharedTurns = new WeakMap<object, SharedTurns>()
+
 export class TurnQueue extends LimiterSemaphore {
   /** The calls of this limiter that have a turn or wait for one. */
   private queuedCount = 0
   /** The calls that will try both quotas in the next batch. */
   private readonly attempts: Attempt[] = []
   private isTrying = false
+  /** The most turns that a process in the queue needed at the last read. */
+  private fleetTurnCount = 0
 
   constructor(
     private readonly locksmith: Locksmith,
     name: string,
     private readonly maxCalls: number,
-    windowMs: number,
+    private readonly windowMs: number,
   ) {
-    const turnCount = Math.min(MAX_TURNS, maxCalls / 4, (maxCalls * TURN_DURATION_MS) / windowMs)
-    super(locksmith, name, 'queue', Math.max(1, Math.floor(turnCount)))
+    super(locksmith, name, 'queue', getTurnCount(maxCalls, windowMs))
+  }
+
+  private get shared(): SharedTurns {
+    const key = this.services ?? this.locksmith
+    const shared = sharedTurns.get(key) ?? { roundTrip: new RoundTrip(), requests: new Map() }
+    sharedTurns.set(key, shared)
+    return shared
+  }
+
+  private get clock(): Clock {
+    return this.services?.clock ?? storeClock
   }
 
   /** Resolves to the call's permits if both quotas have room and no call is waiting. Otherwise, resolves to undefined. */
@@ -67,19 +88,42 @@ export class TurnQueue extends LimiterSemaphore {
 
   /** Waits for a turn, and resolves to the function that ends it. */
   async takeTurn({ call }: CallPermits): Promise<() => void> {
+    const { shared, semaphore } = this
+    const requests = shared.requests.get(semaphore.name) ?? new TurnRequests(this.createTurns(), this.clock.now())
+    shared.requests.set(semaphore.name, requests)
+    requests.callCount += 1
     this.queuedCount += 1
     const end = (turn?: HeldLock) => {
       this.queuedCount -= 1
+      requests.callCount -= 1
+      if (requests.callCount === 0) shared.requests.delete(semaphore.name)
+      else this.checkTurnCount(requests).catch(() => undefined)
       // The turn decides only the order, so its loss does not matter.
       turn?.release().catch(() => undefined)
     }
     try {
-      const turn = await this.semaphore.acquire(this.mark({ ...call.getRequestOptions(), ttlMs: TURN_TTL_MS }))
+      const turn = await requests.acquire(call)
       return () => end(turn)
     } catch (error) {
       end()
       throw error
     }
+  }
+
+  /** With fewer turns than another process, a request would block the queue. It shows only its own need, so that the number can fall again. */
+  private createTurns(): LimiterSemaphore {
+    const count = getTurnCount(this.maxCalls, this.windowMs, this.shared.roundTrip)
+    const limit = Math.max(count, this.fleetTurnCount)
+    return limit === this.request.limit ? this : new LimiterSemaphore(this.locksmith, this.request.name, 'queue', limit, count)
+  }
+
+  /** The store may have become slower since the calls began to wait, or a distant process may have joined them. */
+  private async checkTurnCount(requests: TurnRequests): Promise<void> {
+    if (this.clock.now() - requests.checkedAtMs < CHECK_EVERY_MS) return
+    requests.checkedAtMs = Number.POSITIVE_INFINITY
+    await this.readQueue()
+    requests.checkedAtMs = this.clock.now()
+    if (!this.shared.roundTrip.isDoubtful) requests.raiseLimit(this.createTurns())
   }
 
   /** Once a call has failed, those behind it fail too, so that none passes it. */
@@ -91,21 +135,29 @@ export class TurnQueue extends LimiterSemaphore {
       const byPriority = this.attempts.splice(fixedCount).sort((a, b) => b.permits.call.priority - a.permits.call.priority)
       for (const attempt of byPriority) this.attempts.push(attempt)
       const batch = this.attempts.splice(0, Math.min(MAX_BATCH_SIZE, this.maxCalls)).filter(({ settle }) => settle !== undefined)
-      const [isQueueEmpty, ...results] = await Promise.all([this.isEmpty(), ...batch.map(({ permits }) => permits.tryAll())])
+      const [isQueueEmpty, ...results] = await Promise.all([this.readQueue(), ...batch.map(({ permits }) => permits.tryAll())])
       let isOpen = isQueueEmpty
+      const refused: Attempt[] = []
       for (const [index, { permits, settle }] of batch.entries()) {
         if (settle !== undefined) isOpen &&= results[index] === true
         if (!isOpen || settle === undefined) void permits.release()
-        settle?.(isOpen)
+        if (isOpen) settle?.(true)
+        else refused.push(batch[index] as Attempt)
       }
-      if (!isOpen) for (const { settle } of this.attempts.splice(0)) settle?.(false)
+      if (isOpen) continue
+      if (this.shared.roundTrip.isDoubtful) await this.readQueue()
+      for (const { settle } of [...refused, ...this.attempts.splice(0)]) settle?.(false)
     }
     this.isTrying = false
   }
 
-  private async isEmpty(): Promise<boolean> {
+  /** Resolves to whether the queue is empty, and records what decides the number of turns. */
+  private async readQueue(): Promise<boolean> {
     try {
+      const sentAtMs = this.clock.now()
       const { held, pending } = await this.locksmith.query({ name: this.lockName })
+      this.shared.roundTrip.record(this.clock.now() - sentAtMs)
+      this.fleetTurnCount = [...held, ...pending].reduce((count, { limit }) => Math.max(count, limit ?? 0), 0)
       return held.length + pending.length === 0
     } catch {
       // The request for a turn waits for the store, or reports its error.

@@ -1,0 +1,52 @@
+/** The requests of one locksmith for the turns of one name. They use the same limit, or each would need its own place in the store's queue. */
+
+import type { HeldLock } from '../api.js'
+import { addAbortListener, getAbortReason } from '../util/async/abort.js'
+import { AbortController } from '../util/time/native-timers.js'
+import type { Call } from './call.js'
+import type { LimiterSemaphore } from './limiter-semaphore.js'
+
+/** A process that dies with a turn delays the others for this long. */
+const TURN_TTL_MS = 5_000
+/** A smaller increase of the limit is not worth the place in the store's queue. */
+const MIN_GROWTH = 1.5
+const LIMIT_RAISED = Symbol('limit raised')
+
+export class TurnRequests {
+  /** The calls that have a turn or wait for one. */
+  callCount = 0
+  /** In order of arrival. */
+  private readonly waiting = new Set<AbortController>()
+
+  /** @param checkedAtMs when the number of turns was last checked. Infinity during a check */
+  constructor(
+    private turns: LimiterSemaphore,
+    public checkedAtMs: number,
+  ) {}
+
+  async acquire(call: Call): Promise<HeldLock> {
+    const { signal } = call
+    for (;;) {
+      if (signal?.aborted) throw getAbortReason(signal)
+      const controller = new AbortController()
+      const removeListener = signal && addAbortListener(signal, () => controller.abort(getAbortReason(signal)))
+      this.waiting.add(controller)
+      try {
+        const options = { ...call.getRequestOptions(), signal: controller.signal, ttlMs: TURN_TTL_MS }
+        return await this.turns.semaphore.acquire(this.turns.mark(options))
+      } catch (error) {
+        if (controller.signal.reason !== LIMIT_RAISED) throw error
+      } finally {
+        this.waiting.delete(controller)
+        removeListener?.()
+      }
+    }
+  }
+
+  /** If this semaphore has many more turns, the waiting calls repeat their requests with it. */
+  raiseLimit(turns: LimiterSemaphore): void {
+    if (!(turns.semaphore.limit >= MIN_GROWTH * this.turns.semaphore.limit)) return
+    this.turns = turns
+    for (const controller of this.waiting) controller.abort(LIMIT_RAISED)
+  }
+}

@@ -1,0 +1,75 @@
+// The turns of a limiter with two quotas, on a TestStore whose replies are delayed.
+
+import { beforeEach, expect, test } from 'vitest'
+import type { Locksmith } from '../../src/index.js'
+import { createRateLimiter } from '../../src/rate-limit/index.js'
+import { FakeClock, TestStore } from '../../src/testing/index.js'
+import { useLocksmiths } from '../support/locksmiths.js'
+
+const DELAYED_METHODS = new Set<unknown>(['acquire', 'renew', 'release', 'query'])
+const openLocksmith = useLocksmiths()
+let clock: FakeClock
+let store: TestStore
+
+beforeEach(() => {
+  clock = new FakeClock(0)
+  store = new TestStore({ clock })
+})
+
+function open(getRoundTripMs: () => number): Locksmith {
+  const late = (reply: unknown) => new Promise((resolve) => clock.after(getRoundTripMs(), () => resolve(reply)))
+  const get = (target: TestStore, key: string | symbol): unknown => {
+    const member = Reflect.get(target, key)
+    if (typeof member !== 'function') return member
+    return DELAYED_METHODS.has(key) ? (...args: unknown[]) => member.apply(target, args).then(late) : member.bind(target)
+  }
+  return openLocksmith({ store: new Proxy(store, { get }) })
+}
+
+const create = (locksmith: Locksmith) => createRateLimiter(locksmith, 'api', { windowMs: 60_000, maxCalls: 450, maxWeight: 1_000_000 })
+
+test.each<[string, (index: number) => number, boolean]>([
+  ['a distant store', () => 150, false],
+  ['a limiter for each call', () => 150, true],
+  ['one near locksmith', (index) => (index === 0 ? 1 : 200), false],
+  ['a store that becomes slow during the pause', () => (clock.now() < 1_500 ? 1 : 150), false],
+])('calls catch up after a pause, with %s', async (_, getRoundTripMs, isCreatedPerCall) => {
+  const locksmiths = [0, 1, 2].map((index) => open(() => getRoundTripMs(index)))
+  const limiters = locksmiths.map(create)
+  await limiters[0]?.pause(2_000)
+  const started: number[] = []
+  for (let i = 0; i < 120; i++) {
+    const limiter = isCreatedPerCall ? create(locksmiths[i % 3] as Locksmith) : limiters[i % 3]
+    void limiter?.using(() => started.push(i))
+    await clock.advance(166)
+  }
+  const waitingCount = 120 - started.length
+  await clock.advance(60_000)
+  expect(waitingCount).toBeLessThanOrEqual(6)
+  expect(started).toHaveLength(120)
+})
+
+test('on a near store, only one call precedes an urgent one, even after a slow first reply', async () => {
+  const limiter = create(open(() => (clock.now() === 0 ? 200 : 2)))
+  await limiter.pause(2_000)
+  const started: unknown[] = []
+  for (let i = 0; i < 10; i++) void limiter.using(() => started.push(i))
+  await clock.advance(1_000)
+  void limiter.using({ priority: 1 }, () => started.push('urgent'))
+  await clock.advance(5_000)
+  expect(started).toEqual([0, 'urgent', 1, 2, 3, 4, 5, 6, 7, 8, 9])
+})
+
+test('waiting calls keep their order and their signals when the number of turns grows', async () => {
+  const limiter = create(open(() => (clock.now() < 500 ? 1 : 100)))
+  await limiter.pause(1_000)
+  const { signal } = new AbortController()
+  const controller = new AbortController()
+  const indexes = Array.from({ length: 100 }, (_, i) => i)
+  const started: number[] = []
+  for (const i of indexes) void limiter.using({ signal }, () => started.push(i) === 50 && controller.abort('canceled'))
+  const last = limiter.using({ signal: controller.signal }, () => 'started').catch((reason) => reason)
+  await clock.advance(18_000)
+  expect(started).toEqual(indexes)
+  expect(await last).toBe('canceled')
+})
