@@ -70,7 +70,7 @@ export function summarizeLimiter(entries: LimiterEntries, known?: KnownLimits): 
   const windowMs = known?.windowMs ?? getMax(permits, (info) => (isPause(info) ? 0 : (info.heldMs ?? 0) + getExpiryMs(info)))
   const pausedMs = getMax(permits, (info) => (isPause(info) ? getExpiryMs(info) : 0))
   // These calls have requested no quota yet, so their weights are unknown.
-  const queued = countRequests(queue.pending)
+  const queued = countRequests(queue.pending) + countRequests(slots.pending)
   const waitingWeight = sumPermits(weight.pending)
   const meanWeight = waitingWeight / countRequests(weight.pending) || 1
   const callsDemand = 1 + queued + countRequests(calls.pending) + (calls.held.length > 0 ? countRequests(weight.pending) : 0)

@@ -47,7 +47,7 @@ export class Limiter {
     if (concurrency !== undefined) this.slots = new LimiterSemaphore(locksmith, name, 'concurrency', concurrency)
     if (maxCalls !== undefined && maxWeight !== undefined) this.turns = new TurnQueue(locksmith, name, maxCalls, windowMs)
     this.pauses = this.quotas.map((quota) => new Pauses(quota))
-    this.usage = new SharedUsage(locksmith, this.quotaLocks, windowMs)
+    this.usage = new SharedUsage(locksmith, this.locks, windowMs)
   }
 
   get services(): LimiterServices | undefined {
@@ -90,13 +90,11 @@ export class Limiter {
   }
 
   async summarize(): Promise<LimiterSummary> {
-    const locks = this.slots === undefined ? this.quotaLocks : [...this.quotaLocks, this.slots]
-    return summarizeLimiter(await readEntries(this.locksmith, locks), this.options)
+    return summarizeLimiter(await readEntries(this.locksmith, this.locks), this.options)
   }
 
-  /** The locks that decide when there is quota. */
-  private get quotaLocks(): readonly LimiterSemaphore[] {
-    return this.turns === undefined ? this.quotas : [...this.quotas, this.turns]
+  private get locks(): readonly LimiterSemaphore[] {
+    return [...this.quotas, this.turns, this.slots].filter((lock) => lock !== undefined)
   }
 
   private async runInSlot<T>(call: Call<T>): Promise<{ value: T } | Obstacle> {
@@ -171,12 +169,11 @@ export class Limiter {
     }
   }
 
-  private async getRetryAfterMs({ weight, clock }: Call, obstacle: Obstacle): Promise<number> {
+  private async getRetryAfterMs({ weight }: Call, obstacle: Obstacle): Promise<number> {
     const { windowMs } = this.options
-    const pausedMs = (this.pauses[0]?.untilMs ?? 0) - clock.now()
-    if (obstacle === 'concurrency') return Math.ceil(Math.max(Math.min(BUSY_RETRY_MS, windowMs), pausedMs))
-    const estimate = (entries: LimiterEntries) => Math.max(1, summarizeLimiter(entries, { ...this.options, weight }).retryAfterMs)
-    return this.usage.read().then(estimate, () => windowMs)
+    const busyMs = obstacle === 'concurrency' ? Math.min(BUSY_RETRY_MS, windowMs) : undefined
+    const estimate = (entries: LimiterEntries) => Math.max(busyMs ?? 1, summarizeLimiter(entries, { ...this.options, weight }).retryAfterMs)
+    return this.usage.read().then(estimate, () => busyMs ?? windowMs)
   }
 
   /** Returns the error for a call that has stopped waiting. The reason of its signal belongs to the caller, and is not changed. */
@@ -201,7 +198,10 @@ export class Limiter {
     const holders = original?.holders.length ? original.holders : (entries?.held.filter(({ name }) => name === key) ?? [])
     // Only the error about a slot says more, such as a deadlock.
     const cause = key === this.slots?.lockName ? original : original?.cause
-    return createTimeoutError(this.name, this.options, { waitMs, weight, key, holders, summary, cause })
+    // The calls without a slot lengthen the estimate, but are no sign that the quota is used up.
+    const pending = entries?.pending.filter(({ name }) => name !== this.slots?.semaphore.name) ?? []
+    const hasQuota = summarizeLimiter({ held: entries?.held ?? [], pending }, { ...this.options, weight }).retryAfterMs === 0
+    return createTimeoutError(this.name, this.options, { waitMs, weight, key, holders, summary, hasQuota, cause })
   }
 }
 

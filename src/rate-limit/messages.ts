@@ -15,6 +15,8 @@ interface Timeout {
   readonly holders: readonly LockInfo[]
   /** Undefined if the store did not reply in time. */
   readonly summary: LimiterSummary | undefined
+  /** With a concurrency slot, the call could have started, as far as is known. */
+  readonly hasQuota: boolean
   readonly cause?: unknown
 }
 
@@ -26,9 +28,10 @@ export function createTimeoutError(name: string, limits: RateLimiterOptions, tim
   return new LockTimeoutError(message, { key, holders, ...(cause !== undefined && { cause }) })
 }
 
-function describeLimit({ windowMs, maxCalls, maxWeight, concurrency }: RateLimiterOptions, { key = '', weight, summary }: Timeout): string {
+function describeLimit({ windowMs, maxCalls, maxWeight, concurrency }: RateLimiterOptions, timeout: Timeout): string {
+  const { key = '', weight, summary, hasQuota } = timeout
   if (summary?.pausedMs) return 'it is paused'
-  if (!summary?.retryAfterMs && parseLimiterLockName(key)?.kind === 'concurrency')
+  if (hasQuota && parseLimiterLockName(key)?.kind === 'concurrency')
     return `its concurrency is ${concurrency}, and no call has ended in time`
   const describeUse = (used: number | undefined, limit: number) => (used === undefined ? `up to ${limit}` : `${used} of ${limit}`)
   const used = [

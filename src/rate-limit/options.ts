@@ -123,5 +123,10 @@ export function checkCallOptions<T>(
 
 /** Returns whole milliseconds, or 0 for a time that has passed. */
 export function checkPauseMs(value: unknown): number {
+  // A string usually comes from a header, so the usual advice to call Number() would give the wrong unit.
+  if (typeof value === 'string') {
+    const advice = 'Multiply the seconds of a Retry-After header by 1000. Convert a date or a reset time to the milliseconds from now'
+    throw new LockOptionError('ms', value, `must be a number of milliseconds, not a string. ${advice}`)
+  }
   return value === Number.NEGATIVE_INFINITY ? 0 : checkDuration('ms', value, 0, Math.ceil)
 }

@@ -9,11 +9,6 @@ export class Pauses {
 
   constructor(private readonly quota: Quota) {}
 
-  /** When the last of these pauses ends, unless an operator has ended it. */
-  get untilMs(): number {
-    return this.held[0]?.untilMs ?? Number.NEGATIVE_INFINITY
-  }
-
   /** Many calls get a 429 at about the same time, so a pause releases the earlier ones that it covers. If that fails, they expire. */
   async add(services: LimiterServices, durationMs: number): Promise<void> {
     const { clock, createId, waitMs } = services

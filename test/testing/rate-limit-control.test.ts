@@ -366,12 +366,41 @@ test('waiting calls of different weights each start when their quota returns', a
   expect(startsMs.map((atMs) => Math.floor(atMs / 100))).toEqual([101, 104, 107])
 })
 
-test('a refusal by the concurrency limit does not read the quota', async () => {
+test('a burst of refusals by the concurrency limit reads the quota once', async () => {
   const limiter = create({ maxCalls: 5, concurrency: 1 })
-  const [{ query }, names] = [store, new Set<unknown>()]
-  store.query = (filter) => query.call(store, filter).finally(() => names.add(filter.name))
-  expect(await limiter.using(() => limiter.tryUsing(now))).toEqual({ ran: false, retryAfterMs: 1_000 })
-  expect(names).not.toContain('api:calls')
+  const query = vi.spyOn(store, 'query')
+  const results = await limiter.using(() => Promise.all(Array.from({ length: 50 }, () => limiter.tryUsing(now))))
+  expect(results).toEqual(new Array(50).fill({ ran: false, retryAfterMs: 1_000 }))
+  expect(query.mock.calls.filter(([{ name }]) => name === 'api:calls')).toHaveLength(1)
+})
+
+test.each([{ maxCalls: 4 }, { maxWeight: 40 }, { maxCalls: 4, maxWeight: 1_000 }, { maxCalls: 100, maxWeight: 40 }])(
+  'with %o, all estimates count the calls that wait for a slot',
+  async (limits) => {
+    const limiter = create({ ...limits, concurrency: 2 }, open({ waitMs: 10 * MINUTE_MS }))
+    for (let i = 0; i < 21; i++) limiter.using({ weight: 10 }, now).catch(() => {})
+    await clock.advance(3_000)
+    const estimate = { retryAfterMs: expect.closeTo(5 * MINUTE_MS, -4) }
+    expect(await limiter.status()).toMatchObject(estimate)
+    expect(await limiter.tryUsing(now)).toMatchObject(estimate)
+    expect((await queryLimiter(open(), 'api'))?.limiter).toMatchObject(estimate)
+    expect((await getRejection(limiter.using({ waitMs: 0 }, now))).message).toMatch(/Waiting calls: 17. Retry in 29\d s/)
+  },
+)
+
+test('a timeout names the concurrency limit if the quota has room, however many calls wait for a slot', async () => {
+  const { using } = create({ maxCalls: 2, concurrency: 1 })
+  const error = await using(() => {
+    for (let i = 0; i < 5; i++) using(now).catch(() => {})
+    return advanceWith(1_000, getRejection(using({ waitMs: 500 }, now)))
+  })
+  expect(error.message).toContain('its concurrency is 1')
+})
+
+test.each(['3', '1798761600', 'Fri, 01 Jan 2027 00:00:00 GMT'])('pause(%j) explains the units of headers', async (header) => {
+  const error = await getRejection(create({ maxCalls: 1 }).pause(header as never))
+  expect(error).toMatchObject({ code: 'LOCK_OPTION', option: 'ms', message: expect.stringMatching(/seconds of a Retry-After.*reset time/) })
+  expect(error.message).not.toContain('Number(')
 })
 
 test('used quota is not verified after a reconnect, and close() leaves no timer', async () => {
