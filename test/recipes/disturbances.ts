@@ -68,7 +68,7 @@ export const DISTURBANCES: Readonly<Record<string, Disturbance>> = {
     scene.log(`  by ${description}`)
     return scene.outage(async () => {
       const undo = await block()
-      const replace = (fleet: Fleet, instance: Instance) => fleet.stop(instance, true).then(() => fleet.startService())
+      const replace = (fleet: Fleet, instance: Instance) => fleet.stop(instance, true).then(() => fleet.startSuccessor(instance))
       await Promise.all([delay(scene.blockMs), withBusyInstances(getServices(scene), replace)]).finally(undo)
     })
   },

@@ -37,6 +37,8 @@ export interface FleetSettings {
   readonly random: Random
   readonly store: Pick<LocksmithOptions, 'url' | 'nodes'>
   readonly env: NodeJS.ProcessEnv
+  /** Each service is replaced by one of the same version, so the upgrade never ends. */
+  readonly isMixed: boolean
 }
 
 export class Fleet {
@@ -86,8 +88,12 @@ export class Fleet {
     rmSync(join(this.settings.dir, 'upgrading'), { force: true })
   }
 
+  startSuccessor({ project }: Instance): Promise<void> {
+    return this.startService(this.settings.isMixed ? project : undefined)
+  }
+
   /** Resolves when the process handles signals. It is started again if it exits by itself. */
-  async startService(project?: string): Promise<void> {
+  private async startService(project?: string): Promise<void> {
     await startSlots.using(() => this.spawnService(project))
   }
 
@@ -96,7 +102,7 @@ export class Fleet {
     const instance = await this.spawn(this.recipe.command, project)
     void instance.exited.then(async () => {
       await delay(500)
-      if (!instance.isStopping) await this.startService()
+      if (!instance.isStopping) await this.startSuccessor(instance)
     })
     await this.waitUntilReady(instance)
   }
@@ -188,7 +194,7 @@ export class Fleet {
     const busy = await this.pickBusy()
     for (const instance of [...this.instances].sort((a, b) => Number(b === busy) - Number(a === busy))) {
       if (!this.instances.has(instance)) continue
-      if (instance === busy) await Promise.all([this.stop(instance), this.startService()])
+      if (instance === busy) await Promise.all([this.stop(instance), this.startSuccessor(instance)])
       else await this.replace(instance)
     }
   }
@@ -207,7 +213,7 @@ export class Fleet {
 
   private async replace(instance: Instance): Promise<void> {
     instance.isStopping = true
-    await this.startService()
+    await this.startSuccessor(instance)
     await this.stop(instance)
   }
 

@@ -17,7 +17,16 @@ const MAX_SHOWN = 20
 
 const text = { type: 'string' } as const
 const { values } = parseArgs({
-  options: { seed: text, seconds: text, 'block-seconds': text, stores: text, recipes: text, disturbances: text, release: text },
+  options: {
+    seed: text,
+    seconds: text,
+    'block-seconds': text,
+    stores: text,
+    recipes: text,
+    disturbances: text,
+    release: text,
+    mixed: { type: 'boolean', default: false },
+  },
 })
 
 function parseSeconds(option: 'seconds' | 'block-seconds', defaultSeconds: number): number {
@@ -57,7 +66,7 @@ const reports: string[] = []
 
 async function runRemainingStores(): Promise<void> {
   for (let store = stores.shift(); store !== undefined; store = stores.shift()) {
-    const { summary, violations } = await runFleets(store, projects, { ...times, dir, seed, isSelected })
+    const { summary, violations } = await runFleets(store, projects, { ...times, dir, seed, isSelected, isMixed: values.mixed })
     const verdict = violations.length === 0 ? 'no violations' : `FAILED with ${violations.length} violations:`
     reports.push([`${summary}: ${verdict}`, ...violations.slice(0, MAX_SHOWN)].join('\n  '))
     if (violations.length > 0) process.exitCode = 1

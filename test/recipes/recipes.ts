@@ -197,7 +197,6 @@ export const RECIPES: readonly Recipe[] = [
   },
   {
     name: 'rate-limit',
-    isNew: true,
     getFiles: (getExample) => ({
       'main.mjs': getExample('rate-limits', 'Calling a model', {
         "createRateLimiter(locksmith, 'model', { windowMs: 61_000, maxCalls: 30, maxWeight: 20_000 })": `fleet.observeLimiter(

@@ -21,6 +21,8 @@ export interface RunOptions {
   /** The disturbances are repeated until this time has passed. Each runs at least once. */
   readonly minDurationMs: number
   readonly blockMs: number
+  /** One service of each fleet stays on the previous release. */
+  readonly isMixed: boolean
   /** Selects disturbances and procedures by name. */
   readonly isSelected: (name: string) => boolean
 }
@@ -42,7 +44,7 @@ export async function runFleets(store: string, projects: Projects, options: RunO
     .map((recipe) => {
       const env = { REDIS_URL: `redis://${queueServer.host}:${queueServer.port}` }
       const settings = { dir: join(dir, recipe.name), random: new Random(random.intInRange([0, 2 ** 31])), store: deployment.store, env }
-      return new Fleet(recipe, projects.current, settings)
+      return new Fleet(recipe, projects.current, { ...settings, isMixed: options.isMixed })
     })
   if (fleets.length === 0) {
     await Promise.all([deployment.close(), queueServer.stop()])
@@ -68,8 +70,8 @@ export async function runFleets(store: string, projects: Projects, options: RunO
   }
   const violations: string[] = []
   try {
-    const upgrades = isIncluded('upgrade') && options.isSelected('upgrade')
-    await Promise.all(fleets.map((fleet) => fleet.start(upgrades ? projects.previous : undefined)))
+    const upgrades = !options.isMixed && isIncluded('upgrade') && options.isSelected('upgrade')
+    await Promise.all(fleets.map((fleet) => fleet.start(upgrades || options.isMixed ? projects.previous : undefined)))
     await waitForProgress(fleets, 'the start')
     cost.start()
     if (upgrades) await disturb(scene, 'upgrade', () => Promise.all(fleets.map((fleet) => fleet.finishUpgrade())))
