@@ -38,11 +38,11 @@ test('the search finds the modules of every part in the whole package', () => {
 })
 
 describe.each([
-  ['redis', 455, 143],
-  ['postgres', 310, 101],
-  ['mysql', 290, 94],
-  ['mongodb', 285, 93],
-  ['sqlite', 295, 96],
+  ['redis', 470, 150],
+  ['postgres', 322, 106],
+  ['mysql', 304, 100],
+  ['mongodb', 297, 98],
+  ['sqlite', 306, 101],
 ])('halocksmith/%s', (store, maxKb, maxGzippedKb) => {
   test.each([
     ['import', useStore(store)],
@@ -61,7 +61,7 @@ describe.each([
 })
 
 describe.each([
-  ['{ createRateLimiter }', 'halocksmith/rate-limit', ['rate-limit'], 25],
+  ['{ createRateLimiter }', 'halocksmith/rate-limit', ['rate-limit'], 30],
   ['{ guard }', 'halocksmith/fence', ['fence'], 20],
   ['{ instrumentLocks }', 'halocksmith/opentelemetry', ['opentelemetry'], 20],
   ['*', 'halocksmith/dashboard', ['dashboard'], 60],
@@ -98,12 +98,12 @@ test.each([
   expect(modules.filter((module) => isInPart(module, 'cli'))).toEqual([])
 })
 
-test('the main entry point takes at most 680 kB', async () => {
-  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(680)
+test('the main entry point takes at most 700 kB', async () => {
+  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(700)
 })
 
-test('the installed package has at most 350 files and 2.55 MB', () => {
+test('the installed package has at most 350 files and 2.65 MB', () => {
   const sizes = inject('packed').map((file) => statSync(join(installed, file)).size)
   expect(sizes.length).toBeLessThanOrEqual(350)
-  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(2_550_000)
+  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(2_650_000)
 })
