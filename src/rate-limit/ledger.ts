@@ -1,6 +1,7 @@
 /**
  * The quota that a locksmith has used in the last window, where no pool can have it: in a short window, whose permits are released on time,
- * and on a store without pools. Permits that end within the same step of the window form a group, and are merged in the store.
+ * on a store without pools, and for very many running calls. Permits that end within the same step of the window form a group, and are
+ * merged in the store.
  */
 
 import {

@@ -43,8 +43,8 @@ export class Quota extends LimiterSemaphore {
     const lockName = this.semaphore.name
     if (services === undefined) return undefined
     const pool = isShortWindow(windowMs) ? undefined : services.pool
-    if (pool === undefined) return getLedger(services, lockName, limiter, windowMs).record(id, permits, remainingMs)
-    return pool({ lockName, id, limiter, windowMs, untilMs: services.clock.now() + remainingMs, isRefundable })
+    const refund = pool?.({ lockName, id, limiter, windowMs, untilMs: services.clock.now() + remainingMs, isRefundable })
+    return refund ?? getLedger(services, lockName, limiter, windowMs).record(id, permits, remainingMs)
   }
 
   /** Uses permits for one window from now, even above the limit. */

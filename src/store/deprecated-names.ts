@@ -4,6 +4,7 @@
  * Objects that the application implements are read through a view that accepts both names. Objects that the application receives have both.
  */
 
+import { poolingStores } from './pools.js'
 import type {
   CachedResult,
   ClaimReply,
@@ -105,6 +106,7 @@ export function adaptStore(store: LockStore): LockStore {
   return createView(store, 'store', {
     // A clock may be a class with static methods, which must not be bound.
     clock: store.clock,
+    ...(!poolingStores.has(store) && { hasPools: false }),
     acquire: (request) => Promise.resolve(store.acquire(withDeprecatedRequestFields(request))).then(normalizeReply),
     listen(session, listener) {
       const granted: SessionListener['granted'] = (id, grant) => listener.granted(id, normalizeReply(grant))

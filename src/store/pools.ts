@@ -38,6 +38,9 @@ export const PROCESS_SLOTS = 'abcdefghijklmnopqrst'
 export const OTHERS_SLOT = 'u'
 export const POOL_PREFIX = 'pool.'
 
+/** The stores that implement pools themselves. A wrapper around one may change the requests that it knows, such as their names. */
+export const poolingStores = new WeakSet<object>()
+
 /** The token only identifies the share, for `forceRelease()`. It is far below the tokens of grants, which count microseconds. */
 export function identifyShare(startMs: number, slot: string): { id: string; fencingToken: number } {
   return { id: `${POOL_PREFIX}${startMs}.${slot}`, fencingToken: startMs * 32 + (slot.charCodeAt(0) % 32) }
@@ -47,10 +50,12 @@ export function formatShare({ slot, permits, receipts }: Share): string {
   return `;${slot}${permits}${receipts}`
 }
 
+const SHARE_PATTERN = /;([a-u])(\d+)([\w,-]*)/g
+
 export function parseShares(text: string): Share[] {
-  return Array.from(text.matchAll(/;([a-u])(\d+)([\w,-]*)/g), ([, slot = '', permits, receipts = '']) => ({
-    slot,
-    permits: Number(permits),
-    receipts,
-  }))
+  const shares: Share[] = []
+  // Much faster than matchAll(), and a database parses all shares for each request.
+  for (let match = SHARE_PATTERN.exec(text); match !== null; match = SHARE_PATTERN.exec(text))
+    shares.push({ slot: match[1] as string, permits: Number(match[2]), receipts: match[3] as string })
+  return shares
 }

@@ -10,7 +10,7 @@ import { addDeprecatedReplyFields, builtinStores, defineDeprecatedNames, normali
 import { getUnexpectedLeaseEnd } from '../engine/rules/lease-end.js'
 import { createSharedState } from '../engine/rules/lock-state.js'
 import { LockStateMachine, type RulesContext } from '../engine/rules/lock-state-machine.js'
-import type { PoolRequest } from '../pools.js'
+import { type PoolRequest, poolingStores } from '../pools.js'
 import {
   ALL_CAPABILITIES,
   type ClaimReply,
@@ -106,6 +106,7 @@ export class MemoryStore implements LockStore {
       notifyChanged: (id) => this.notify(id, (listener) => listener.changed(id)),
       notifyOthersWait: (id) => this.notify(id, (listener) => listener.othersWait(id)),
     }
+    poolingStores.add(this)
     if (new.target === MemoryStore) builtinStores.add(this)
   }
 

@@ -6,7 +6,7 @@
 import { forEachYielding, TickBudget, yieldToEventLoop } from '../../../util/async/yielding.js'
 import { getSessionId } from '../../../util/claim-id.js'
 import type { Clock } from '../../../util/time/clock.js'
-import type { PoolRequest } from '../../pools.js'
+import { type PoolRequest, poolingStores } from '../../pools.js'
 import {
   ALL_CAPABILITIES,
   type ClaimReply,
@@ -104,6 +104,7 @@ export class DocumentStore implements LockStore {
       guardRow && ((name) => guardRow(name, (id) => this.updateEntry(name, (lock, nowMs) => lock.markGuarded(id, nowMs), isFalse)))
     this.load = load
     this.claimWindowMs = timings.claimWindowMs
+    poolingStores.add(this)
   }
 
   get checkEveryMs(): number {

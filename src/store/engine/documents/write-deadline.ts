@@ -16,12 +16,15 @@ export function getWriteDeadlines(
   const firstLeaseEndMs = before.reduce((firstMs, { expiresAtMs }) => Math.min(firstMs, expiresAtMs), Number.POSITIVE_INFINITY)
   let deadlineMs = before.reduce((lastMs, { expiresAtMs }) => Math.max(lastMs, expiresAtMs), firstLeaseEndMs)
   if (deadlineMs > firstLeaseEndMs) {
-    const previousById = new Map(before.map((holder) => [holder.claim.id, holder]))
-    for (const holder of after) {
+    const previousById = new Map(before.filter(isLease).map((holder) => [holder.claim.id, holder]))
+    for (const holder of after.filter(isLease)) {
       const previous = previousById.get(holder.claim.id)
-      // Entries are immutable. No process relies on a share of a pool as its lease.
-      if (holder !== previous && holder.share === undefined) deadlineMs = Math.min(deadlineMs, (previous ?? holder).expiresAtMs)
+      // Entries are immutable.
+      if (holder !== previous) deadlineMs = Math.min(deadlineMs, (previous ?? holder).expiresAtMs)
     }
   }
   return { firstLeaseEndMs, writeDeadlineMs: Math.max(firstLeaseEndMs, deadlineMs) }
 }
+
+/** No process relies on a share of a pool as its lease. */
+const isLease = ({ share }: HolderEntry): boolean => share === undefined
