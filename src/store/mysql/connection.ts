@@ -47,16 +47,17 @@ export class MysqlConnection {
   private tlsName: string | undefined
   private isClosed = false
 
-  /** @param isConsistent see {@link ServerFeatures.consistencySql} */
-  constructor(
-    private readonly settings: MysqlSettings,
-    private readonly isConsistent = false,
-  ) {
+  constructor(private readonly settings: MysqlSettings) {
     this.label = `MySQL at ${settings.address}`
   }
 
   get isConnecting(): boolean {
     return this.session?.isConnecting === true
+  }
+
+  /** A statement of an earlier connection may still run on the server. */
+  get hasAbandonedStatement(): boolean {
+    return this.session?.abandonedId !== undefined
   }
 
   /** @throws StoreFailure */
@@ -72,6 +73,11 @@ export class MysqlConnection {
   /** Runs `SELECT … FOR UPDATE`, which must return a row. @throws StoreFailure also if the server is read-only */
   selectOnPrimary(columns: string, from: string): Promise<MysqlRow[]> {
     return this.withSession((session) => session.selectOnPrimary(columns, from))
+  }
+
+  /** Like {@link selectOnPrimary}, but waits until the server has applied the writes of the other primaries. */
+  selectConsistently(columns: string, from: string): Promise<MysqlRow[]> {
+    return this.withSession((session) => session.selectConsistently(columns, from))
   }
 
   /** @throws StoreFailure if the server is read-only */
@@ -99,6 +105,11 @@ export class MysqlConnection {
     if (this.session?.isReady) this.session.end(new Error('the connection did not respond'))
   }
 
+  /** The next statement opens a new connection. */
+  logOutIfIdle(): void {
+    this.session?.logOutIfIdle()
+  }
+
   close(): void {
     this.isClosed = true
     this.session?.end(closedFailure())
@@ -109,11 +120,11 @@ export class MysqlConnection {
     let session: Session | undefined
     try {
       if (this.session === undefined || this.session.isEnded)
-        this.session = new Session(this.settings, this.session?.abandonedId, this.tlsName, this.isConsistent)
+        this.session = new Session(this.settings, this.session?.abandonedId, this.tlsName)
       session = this.session
       if (!session.isReady) await session.ready
       this.hasLoggedIn = true
-      this.mayLag = session.features.consistencySql !== undefined
+      this.mayLag = session.features.consistency !== undefined
       return await work(session)
     } catch (error) {
       const tlsName = findLoopbackIdentity(error, session?.host)
@@ -136,6 +147,7 @@ class Session {
   isReady = false
   isEnded = false
   features = parseFeatures([])
+  private pool: Pool | undefined
   private connection: PoolConnection | undefined
   /** The driver does not fail the statements of a connection that it has been told to destroy. */
   private readonly pending = new Set<(error: unknown) => void>()
@@ -150,7 +162,6 @@ class Session {
     private readonly settings: MysqlSettings,
     public abandonedId: number | undefined,
     readonly tlsName: string | undefined,
-    private readonly isConsistent: boolean,
   ) {
     this.source = settings.getPool()
     this.ready = this.open(this.source)
@@ -172,10 +183,31 @@ class Session {
   }
 
   /** Proxies send a locking read to the primary. */
-  async selectOnPrimary(columns = '1', from = 'DUAL'): Promise<MysqlRow[]> {
-    const rows = await this.query(`SELECT ${columns}, ${IS_WRITABLE_SQL} FROM ${from} FOR UPDATE`)
+  async selectOnPrimary(columns = '1', from = 'DUAL', prefix = ''): Promise<MysqlRow[]> {
+    const rows = await this.query(`${prefix}SELECT ${columns}, ${IS_WRITABLE_SQL} FROM ${from} FOR UPDATE`)
     if (Number(rows[0]?.at(-1)) === 1) return rows
     throw Object.assign(new Error('read_only is set'), { code: 'ER_OPTION_PREVENTS_STATEMENT', errno: Number(READ_ONLY) })
+  }
+
+  /** The setting ends with the read. It would make later statements wait too, and a pooler may pass the session on. */
+  async selectConsistently(columns: string, from: string): Promise<MysqlRow[]> {
+    const { consistency, hasSetStatement } = this.features
+    if (consistency === undefined) return this.selectOnPrimary(columns, from)
+    if (hasSetStatement) return this.selectOnPrimary(columns, from, `SET STATEMENT ${consistency.enable} FOR `)
+    // Queued together, so that no other statement runs in between.
+    const [, rows] = await Promise.all([
+      this.query(`SET ${consistency.enable}`),
+      this.selectOnPrimary(columns, from),
+      this.query(`SET ${consistency.restore}`).catch((error) => this.end(error)),
+    ])
+    return rows
+  }
+
+  /** Unlike {@link end}, this does not make the server log an aborted connection. */
+  logOutIfIdle(): void {
+    if (!this.isReady || this.isEnded || this.pending.size > 0) return
+    this.isEnded = true
+    this.pool?.end(() => {})
   }
 
   end(error: unknown): void {
@@ -192,6 +224,7 @@ class Session {
     // The driver resumes the TLS sessions of the same `ssl` object, whose certificates are not checked again.
     if (config.ssl && typeof config.ssl === 'object') connectionConfig.ssl = { ...config.ssl }
     const pool = new (source.constructor as new (options: object) => Pool)({ config: { connectionConfig, connectionLimit: 1 } })
+    this.pool = pool
     const connecting = this.run<PoolConnection>((callback) => pool.getConnection(callback))
     this.adopt(pool._allConnections?.get?.(0))
     if (!config.socketPath) setTlsIdentity(this.connection?.stream, config.host, this.tlsName)
@@ -208,8 +241,6 @@ class Session {
     this.features = parseFeatures(await this.limit(this.query(FEATURES_SQL), SETUP_STATEMENT_TIMEOUT_MS))
     if (this.abandonedId !== undefined) await waitForAbandonedStatement(() => this.findAbandoned())
     this.abandonedId = undefined
-    const { consistencySql } = this.features
-    if (this.isConsistent && consistencySql !== undefined) await this.limit(this.query(consistencySql), SETUP_STATEMENT_TIMEOUT_MS)
     this.isReady = true
   }
 

@@ -58,6 +58,10 @@ const ERROR_CLASSES: readonly MysqlErrorClass[] = [
   { codes: [1021, 1037, 1041, 1114, 1135, 1180], text: 'the server failed. Check its disk, its memory and its log' },
 ]
 
+export function isConnectionLimit(error: unknown): boolean {
+  return error instanceof StoreFailure && ['1040', '1203', '1226'].includes(error.replyCode)
+}
+
 export function isConflict(error: unknown): boolean {
   return error instanceof StoreFailure && CONFLICTS.includes(error.replyCode)
 }

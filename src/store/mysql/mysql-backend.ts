@@ -12,6 +12,7 @@ import type {
 import { openRecordStore } from '../engine/records/record-engine.js'
 import type { LockStore, StoreFailure } from '../store.js'
 import { MysqlConnection, type MysqlRow } from './connection.js'
+import { ConsistentReads } from './consistent-reads.js'
 import { ER_LOCK_WAIT_TIMEOUT, isConflict } from './failures.js'
 import { GuardRows } from './guard-rows.js'
 import { LockTable, selectByName, toLiteral, toNameCondition } from './lock-table.js'
@@ -28,16 +29,19 @@ export function openMysqlStore(settings: MysqlSettings, timings?: DocumentStoreT
 export class MysqlBackend implements BuiltInBackend {
   readonly guard: GuardBackend
   readonly label: string
-  readonly consistentBackend: BuiltInBackend | undefined
+  readonly consistentReader: ConsistentReads
+  readonly maxConcurrentScans = 1
   conflictCount = 0
   private readonly connection: MysqlConnection
   private readonly table: LockTable
   /** The kinds of statements whose result has been read back unchanged. */
   private readonly verified = new Set<'insert' | 'update'>()
 
-  constructor(settings: MysqlSettings, isConsistent = false) {
-    this.connection = new MysqlConnection(settings, isConsistent)
-    this.consistentBackend = isConsistent ? undefined : new MysqlBackend(settings, true)
+  constructor(settings: MysqlSettings) {
+    this.connection = new MysqlConnection(settings)
+    this.consistentReader = new ConsistentReads(this.connection, new MysqlConnection(settings), async (connection, keys) =>
+      toRecords(await connection.selectConsistently(`${COLUMNS}`, this.buildJoin(keys))),
+    )
     this.label = this.connection.label
     this.table = new LockTable(this.connection, settings.table)
     this.guard = new GuardRows(this.connection, this.table)
@@ -53,10 +57,8 @@ export class MysqlBackend implements BuiltInBackend {
 
   /** Every grant follows a recent read of the time, so that read also checks the table. */
   async read(keys: readonly string[]): Promise<{ records: StoredRecord[]; nowMs: number }> {
-    // The join returns the time even without a record.
-    const join = `(SELECT 1) AS one LEFT JOIN ${this.table.byName} ON ${toNameCondition(keys)}`
-    const rows = await this.table.selectAndDescribe([...COLUMNS, TIME_US_SQL], join)
-    return { records: rows.filter(([name]) => name !== null).map(toRecord), nowMs: Number(rows[0]?.[4]) / 1_000 }
+    const rows = await this.table.selectAndDescribe([...COLUMNS, TIME_US_SQL], this.buildJoin(keys))
+    return { records: toRecords(rows), nowMs: Number(rows[0]?.[4]) / 1_000 }
   }
 
   checkRecord(record: RecordWrite): StoreFailure | undefined {
@@ -118,7 +120,12 @@ export class MysqlBackend implements BuiltInBackend {
 
   async close(): Promise<void> {
     this.connection.close()
-    await this.consistentBackend?.close()
+    this.consistentReader.close()
+  }
+
+  /** The join returns a row even without a record, for the server's time and state. */
+  private buildJoin(keys: readonly string[]): string {
+    return `(SELECT 1) AS one LEFT JOIN ${this.table.byName} ON ${toNameCondition(keys)}`
   }
 
   private async insert(records: readonly RecordWrite[]): Promise<number> {
@@ -149,8 +156,7 @@ export class MysqlBackend implements BuiltInBackend {
   private async verify(kind: 'insert' | 'update', records: readonly RecordWrite[], count: number): Promise<number> {
     const [record] = records
     if (this.verified.has(kind) || record === undefined || count < records.length) return count
-    const join = `(SELECT 1) AS one LEFT JOIN ${this.table.byName} ON ${toNameCondition([record.key])}`
-    const [row = []] = await this.table.selectOnPrimary('value, version, expires_at, reserved_until', join)
+    const [row = []] = await this.table.selectOnPrimary('value, version, expires_at, reserved_until', this.buildJoin([record.key]))
     const hasValue = `${row[0]}` === record.value
     // A missing row has version 0.
     const [version = 0, expiresAtMs = 0, reservedUntilMs] = row.slice(1).map(Number)
@@ -165,6 +171,10 @@ export class MysqlBackend implements BuiltInBackend {
 /** A read does not show a lock on the gap where a row belongs, so the timeout of the insert has to report that outage. */
 function isLostRace(error: unknown): boolean {
   return isConflict(error) && (error as StoreFailure).replyCode !== ER_LOCK_WAIT_TIMEOUT
+}
+
+function toRecords(joinedRows: readonly MysqlRow[]): StoredRecord[] {
+  return joinedRows.filter(([name]) => name !== null).map(toRecord)
 }
 
 function toRecord([name, version, value, reservedUntil]: MysqlRow): StoredRecord {

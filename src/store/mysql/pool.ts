@@ -24,6 +24,7 @@ export interface Pool {
   readonly config: { readonly connectionConfig: ConnectionConfig }
   /** Private. It is the only way to reach a connection before its login has finished. */
   readonly _allConnections?: { get?(index: number): PoolConnection | undefined }
+  end(callback: () => void): void
   getConnection(callback: (error: unknown, connection: PoolConnection) => void): void
   emit(event: 'connection', connection: PoolConnection): unknown
 }

@@ -8,33 +8,39 @@ export interface ServerFeatures {
   readonly hasSkipLocked: boolean
   /** Galera, or Group Replication in multi-primary mode. Row locks are local to a server, and the others only check writes. */
   readonly isMultiPrimary: boolean
-  /** With several primaries, makes the session's reads wait until its server has applied the writes of the others. Needs no privilege. */
-  readonly consistencySql: string | undefined
+  /** With several primaries, the assignment that makes reads wait for the writes of the others, and its inverse. They need no privilege. */
+  readonly consistency: { readonly enable: string; readonly restore: string } | undefined
+  /** MariaDB can set a variable for one statement. */
+  readonly hasSetStatement: boolean
   /** With the other formats, including MIXED, a statement that reads a system variable is logged as rows. */
   readonly logsStatements: boolean
 }
 
 /** The version in the greeting may be that of a proxy. */
 export const FEATURES_SQL =
-  "SHOW VARIABLES WHERE Variable_name IN ('version', 'binlog_format', 'wsrep_on', 'group_replication_single_primary_mode', 'group_replication_consistency')"
+  "SHOW VARIABLES WHERE Variable_name IN ('version', 'binlog_format', 'wsrep_on', 'wsrep_sync_wait', 'group_replication_single_primary_mode', 'group_replication_consistency')"
 
 export function parseFeatures(rows: readonly (readonly unknown[])[]): ServerFeatures {
   const variables = new Map(rows.map(([name, value]) => [`${name}`, `${value}`]))
   const version = variables.get('version') ?? 'unknown'
   const [major = 0, minor = 0] = version.split('.').map(Number)
+  const isMariadb = /mariadb/i.test(version)
   // MySQL has all of these features since 8.0. An unknown version counts as recent.
-  const isAtLeast = (mariadbMinor: number) => !(major < 8 || (/mariadb/i.test(version) && major === 10 && minor < mariadbMinor))
+  const isAtLeast = (mariadbMinor: number) => !(major < 8 || (isMariadb && major === 10 && minor < mariadbMinor))
   const isGalera = variables.get('wsrep_on') === 'ON'
   const isGroup = variables.get('group_replication_single_primary_mode') === 'OFF'
+  const galera = { enable: 'wsrep_sync_wait = 1', restore: `wsrep_sync_wait = ${variables.get('wsrep_sync_wait') ?? 0}` }
   // MySQL has this variable since 8.0.14.
-  const groupSql = isGroup && variables.has('group_replication_consistency') ? "SET group_replication_consistency = 'BEFORE'" : undefined
+  const level = variables.get('group_replication_consistency')
+  const group = { enable: "group_replication_consistency = 'BEFORE'", restore: `group_replication_consistency = '${level}'` }
   return {
     version,
     isSupported: isAtLeast(11),
     hasNowait: isAtLeast(3),
     hasSkipLocked: isAtLeast(6),
     isMultiPrimary: isGalera || isGroup,
-    consistencySql: isGalera ? 'SET wsrep_sync_wait = 1' : groupSql,
+    consistency: isGalera ? galera : isGroup && level !== undefined ? group : undefined,
+    hasSetStatement: isMariadb,
     logsStatements: variables.get('binlog_format') === 'STATEMENT',
   }
 }

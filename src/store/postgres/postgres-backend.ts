@@ -82,11 +82,11 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
   }
 
   async list({ name, prefix = '', infoIncludes }: StoreFilter, marker: string, cursor?: string): Promise<DocumentPage> {
-    const { table, prefix: storePrefix } = this.settings
+    const { prefix: storePrefix } = this.settings
     const key = toKey(storePrefix + (name ?? prefix))
     // A monitor may list the locks on a standby, but an owner would take a missing grant for a lost one.
     const [timeRow, ...rows] = await (name === undefined
-      ? this.connections.query(() => table.current.listPageSql, [marker, key, cursor ?? key])
+      ? this.reads.scan(marker, key, cursor ?? key)
       : this.reads.lookUp({ key, marker, needsPrimary: infoIncludes !== undefined }))
     const nextCursor = rows.length > LIST_PAGE_SIZE ? getColumn(rows.pop(), 'name') : undefined
     const entries = await mapYielding(rows, (row) => ({

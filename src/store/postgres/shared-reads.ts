@@ -1,6 +1,7 @@
-/** Combines concurrent reads of single names. The connection runs one statement at a time, so a statement for each would delay renewals. */
+/** Combines concurrent reads. The connection runs one statement at a time, so a statement for each would delay renewals. */
 
 import { coalesce } from '../../util/async/coalesce.js'
+import { ScanQueue } from '../scan-queue.js'
 import type { PostgresSettings, StoreConnections } from './connection/store-connections.js'
 import type { PostgresRow } from './drivers/driver-connection.js'
 import { isTransactionConflict, isValueError } from './failures.js'
@@ -18,6 +19,7 @@ type LookupOutcome = { readonly rows: readonly PostgresRow[] } | { readonly erro
 export class SharedReads {
   readonly isGuarded = coalesce((keys: readonly string[]) => this.probeGuards(keys), LIST_PAGE_SIZE)
   private readonly queueLookup = coalesce((lookups: readonly Lookup[]) => this.lookUpAll(lookups), LIST_PAGE_SIZE)
+  private readonly scans = new ScanQueue<readonly PostgresRow[]>(1)
 
   constructor(
     private readonly connections: StoreConnections,
@@ -29,6 +31,12 @@ export class SharedReads {
     const outcome = await this.queueLookup(lookup)
     if ('error' in outcome) throw outcome.error
     return outcome.rows
+  }
+
+  /** Resolves to a row with the server's time, followed by a page of the names in use. */
+  scan(marker: string, prefix: string, fromKey: string): Promise<readonly PostgresRow[]> {
+    const parameters = [marker, prefix, fromKey]
+    return this.scans.run(JSON.stringify(parameters), () => this.connections.query(() => this.table.current.listPageSql, parameters))
   }
 
   private async lookUpAll(lookups: readonly Lookup[]): Promise<LookupOutcome[]> {

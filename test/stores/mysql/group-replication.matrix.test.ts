@@ -1,6 +1,7 @@
 import { createPool } from 'mysql2/promise'
 import { expect, onTestFinished, test } from 'vitest'
 import { guard } from '../../../src/fence/index.js'
+import type { Locksmith } from '../../../src/index.js'
 import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { MysqlServer, SETUP_TIMEOUT_MS } from '../../support/servers/record-servers.js'
 import { reservePort } from '../../support/servers/server-setup.js'
@@ -81,16 +82,19 @@ test('a request waits while its member does not show a row that another member h
   expect(result).toBe('first')
 })
 
-test('a member that lags reports no lock as missing, and keeps serving other locks', { timeout: SETUP_TIMEOUT_MS }, async () => {
+test.for([1, 2])('a member that lags reports no lock as missing (connection limit %i)', { timeout: SETUP_TIMEOUT_MS }, async (limit) => {
   const [first, second] = await startGroup()
   const reader = await first.connect()
   onTestFinished(() => reader.destroy())
-  await expectConfirmedMisses(create, [first, second], async (behind) => {
+  const delay = async (behind: Locksmith) => {
     await reader.query('LOCK TABLES report READ')
     await second.query('ALTER TABLE report ADD COLUMN note INT')
+    // The earlier lookups have left no setting that makes other statements wait.
+    await behind.using('before', () => {})
     return async () => {
-      await behind.using('unrelated', () => {})
+      if (limit > 1) await behind.using('unrelated', () => {})
       await reader.query('UNLOCK TABLES')
     }
-  })
+  }
+  await expectConfirmedMisses(create, [first, second], delay, limit)
 })

@@ -227,14 +227,15 @@ describe('Galera', () => {
     return [await startNode(port, ''), await startNode(await reservePort(), `127.0.0.1:${port}`)] as const
   }
 
-  test('a node that lags reports no lock as missing', { timeout: 180_000 }, async () => {
+  test.for([1, 2])('a node that lags reports no lock as missing (connection limit %i)', { timeout: 180_000 }, async (limit) => {
     const nodes = await startCluster()
     const backup = await nodes[0].connect()
     onTestFinished(() => backup.destroy())
-    await expectConfirmedMisses(create, nodes, async () => {
+    const delay = async () => {
       await backup.query('FLUSH TABLES WITH READ LOCK')
       return () => backup.query('UNLOCK TABLES')
-    })
+    }
+    await expectConfirmedMisses(create, nodes, delay, limit)
   })
 
   test('excludes holders on two nodes, and fails a guarded commit after another node has granted the lock', {

@@ -7,15 +7,20 @@ import { until } from '../util/until.js'
 
 type Member = Pick<MysqlServer, 'url' | 'query'>
 
-/** @param delay makes the first member lag, and resolves to a function that ends the lag */
+/**
+ * @param delay makes the first member lag, and resolves to a function that ends the lag
+ * @param maxConnections the user's limit
+ */
 export async function expectConfirmedMisses(
   create: (options: LocksmithOptions) => Locksmith,
   [first, second]: readonly [Member, Member],
   delay: (behind: Locksmith) => Promise<() => Promise<unknown>>,
+  maxConnections: number,
 ): Promise<void> {
   const ahead = create({ url: second.url() })
   await ahead.using('start', () => {})
-  await second.query("CREATE USER worker@'127.0.0.1'; GRANT SELECT, INSERT, UPDATE, DELETE ON halocksmith TO worker@'127.0.0.1'")
+  await second.query(`CREATE USER worker@'127.0.0.1' WITH MAX_USER_CONNECTIONS ${maxConnections}`)
+  await second.query("GRANT SELECT, INSERT, UPDATE, DELETE ON halocksmith TO worker@'127.0.0.1'")
   await until(async () => (await first.query("SELECT 1 FROM mysql.tables_priv WHERE user = 'worker'")).length > 0)
   const behind = create({ url: Object.assign(new URL(first.url()), { username: 'worker', password: '' }).href })
   await expect(behind.restore({ name: 'free', owner: 'run' })).rejects.toMatchObject({ code: 'LOCK_LOST' })
@@ -38,6 +43,11 @@ export async function expectConfirmedMisses(
   await until(async () => isSettled || (await first.query(waitingSql)).length > 0)
   await endDelay()
   expect(await results).toEqual([true, true, 1, 1, true].map((value) => ({ status: 'fulfilled', value })))
+
+  // An idle second connection is closed, and the next lookup does not depend on it.
+  const countConnections = async () => (await first.query("SELECT 1 FROM information_schema.processlist WHERE user = 'worker'")).length
+  await expect.poll(countConnections, { timeout: 30_000 }).toBe(1)
+  expect((await behind.query({ name: 'listed' })).held).toHaveLength(1)
 }
 
 /** @param behind uses a read-only replica that no longer applies writes */

@@ -6,7 +6,7 @@ import { systemClock, type Timer } from '../../../util/time/clock.js'
 import { setReplyTimer } from '../../../util/time/reply-timer.js'
 import { ReplyTimes } from '../../reply-times.js'
 import { closedFailure, StoreFailure } from '../../store.js'
-import type { BuiltInBackend } from './backend.js'
+import type { BackendConnection } from './backend.js'
 
 /** Counts from the reply to the previous call, behind which this one may be queued. A reply to a later call may be from another connection. */
 const TIMEOUT_MS = 5_000
@@ -43,7 +43,7 @@ export class BackendCaller {
 
   /** @param onHealthChange gets the failure that begins an outage, and undefined at its end */
   constructor(
-    private readonly backend: BuiltInBackend,
+    private readonly backend: BackendConnection,
     private readonly onHealthChange: (failure: StoreFailure | undefined) => void,
   ) {}
 

@@ -91,14 +91,23 @@ export interface BuiltInBackend extends RecordBackend {
   readonly conflictCount?: number
   /** `read()` may miss writes that another server has committed. Known after the first reply. */
   readonly mayLag?: boolean
-  /** Its reads wait for those writes. It has its own connection, so that renewals do not wait too, and is closed with this backend. */
-  readonly consistentBackend?: BuiltInBackend | undefined
+  /** Its reads wait for those writes. It is closed with this backend. */
+  readonly consistentReader?: ConsistentReader
+  /** The default suits a backend with a pool of connections. */
+  readonly maxConcurrentScans?: number
   /** Returns why the table cannot store a record safely, if so. The record is then not written. */
   checkRecord?(record: RecordWrite): StoreFailure | undefined
   /** Reserves up to 128 distinct records with one request, and resolves to the number that it has reserved. */
   reserveAll?(reservations: readonly KeyedReservation[]): Promise<number>
   /** See `LockStore.load()`. */
   load?(): Promise<void> | undefined
+}
+
+/** What the timeouts of requests need to know of a connection. */
+export type BackendConnection = Pick<BuiltInBackend, 'label' | 'isConnecting' | 'disconnect'>
+
+export interface ConsistentReader extends BackendConnection {
+  read(keys: readonly string[]): Promise<readonly StoredRecord[]>
 }
 
 /** Accesses guard records. No method waits for a transaction for more than a second. */

@@ -2,6 +2,7 @@
 
 import { coalesce } from '../../../util/async/coalesce.js'
 import { systemClock } from '../../../util/time/clock.js'
+import { ScanQueue } from '../../scan-queue.js'
 import { ContentionFailure, type GuardRow, type LockStore, StoreFailure, type StoreFilter } from '../../store.js'
 import type { Apply, BackendListener, DocumentBackend, DocumentPage, OperationBatch } from '../documents/backend.js'
 import { DocumentStore, type DocumentStoreTimings } from '../documents/document-store.js'
@@ -11,7 +12,7 @@ import { Pruner } from '../optimistic/pruner.js'
 import type { Doubt, ReadRow, Row, RowRequest, RowStorage, RowWrite, WriteOutcomes } from '../optimistic/row-storage.js'
 import { RowUpdater } from '../optimistic/row-updater.js'
 import { ServerClock } from '../optimistic/server-clock.js'
-import type { BuiltInBackend, GuardBackend, StoredRecord } from './backend.js'
+import type { BuiltInBackend, ConsistentReader, GuardBackend, StoredRecord } from './backend.js'
 import { BackendCaller } from './backend-caller.js'
 import { createVersion, decodeRecord, encodeRecord, RETENTION_MS, type RecordRow, toExpiryMs, wasWritten } from './record-codec.js'
 import { RecordWatcher } from './record-watcher.js'
@@ -29,6 +30,8 @@ const MAX_BATCH_LENGTH = 500_000
 const READ_AFTER_REFUSAL = 0.25
 /** Where each reservation is a request, more of them would fill the backend's pool, and delay renewals. */
 const MAX_SINGLE_RESERVATIONS = 8
+/** Leaves connections for renewals in a pool of 10, which is a common default. */
+const MAX_CONCURRENT_SCANS = 8
 const PAGE_SIZE = 500
 const PRUNED_RECORDS = 1_000
 
@@ -66,10 +69,11 @@ class RecordEngine implements DocumentBackend, RowStorage {
     return orderBy(keys, records).map((record) => ({ records: record === undefined ? [] : [record], nowMs }))
   }, PAGE_SIZE)
   private readonly readConsistently = coalesce(async (keys: readonly string[]) => {
-    const { consistentBackend = this.backend } = this.backend
-    const { records } = await this.consistentCaller.call(() => consistentBackend.read([...new Set(keys)], false))
+    const reader = this.backend.consistentReader as ConsistentReader
+    const records = await this.consistentCaller.call(() => reader.read([...new Set(keys)]))
     return orderBy(keys, records).map((record) => (record === undefined ? [] : [record]))
   }, PAGE_SIZE)
+  private readonly scans: ScanQueue<readonly StoredRecord[]>
   private readonly caller: BackendCaller
   /** Its timeouts are not outages: a server that lags still accepts writes. */
   private readonly consistentCaller: BackendCaller
@@ -84,8 +88,9 @@ class RecordEngine implements DocumentBackend, RowStorage {
     const { guard } = backend
     this.maxReservations = backend.reserveAll === undefined ? MAX_SINGLE_RESERVATIONS : undefined
     this.guardRow = guard && ((name, mark) => this.createGuardRow(guard, name, mark))
+    this.scans = new ScanQueue(backend.maxConcurrentScans ?? MAX_CONCURRENT_SCANS)
     this.caller = new BackendCaller(backend, (failure) => this.onHealthChange(failure))
-    this.consistentCaller = new BackendCaller(backend.consistentBackend ?? backend, () => {})
+    this.consistentCaller = new BackendCaller(backend.consistentReader ?? backend, () => {})
     this.watcher = new RecordWatcher({
       checkEveryMs,
       read: async (keys) => orderBy(keys, (await this.readRecords(keys, true)).records).map(decodeRecord),
@@ -118,8 +123,10 @@ class RecordEngine implements DocumentBackend, RowStorage {
   async list({ name, prefix = '' }: StoreFilter, _marker: string, cursor?: string): Promise<DocumentPage> {
     const start = toKey(this.prefix + (name ?? prefix))
     const { records, nowMs } = await this.readOne(start)
-    const scan = () => this.backend.scan(cursor ?? start, Math.floor(nowMs), PAGE_SIZE + 1)
-    const found = name === undefined ? await this.caller.call(scan) : this.mayLag ? await this.readConsistently(start) : records
+    const from = cursor ?? start
+    // A shared scan uses the time of its first caller, which can only add expired records.
+    const scan = () => this.caller.call(() => this.backend.scan(from, Math.floor(nowMs), PAGE_SIZE + 1))
+    const found = name === undefined ? await this.scans.run(from, scan) : this.mayLag ? await this.readConsistently(start) : records
     const page = found.filter(({ key }) => key.startsWith(start))
     const entries = page.slice(0, PAGE_SIZE).flatMap((record) => {
       const { document } = decodeRecord(record)
