@@ -114,12 +114,9 @@ describeEachStore(
       return proxy.roundTripCount - before
     }
 
-    // Each downgrade() there still probes its guard record in a transaction of its own.
-    const isKnownMiss = ({ title }: Row) => store.name === 'mongodb-replica-set' && title === 'calls of downgrade()'
-
     for (const row of BURSTS) {
       // In MongoDB's pool, requests that are not shared can overtake a renewal without delaying it.
-      if (store.name.startsWith('mongodb') && (row.maxCost >= 1 || isKnownMiss(row))) continue
+      if (store.name.startsWith('mongodb') && row.maxCost >= 1) continue
       test(`${row.title} put at most ${MAX_REQUESTS_AHEAD} requests ahead of a renewal`, async () => {
         const { proxy, unrelated, start } = await setUp(row, 10 * row.size)
         let isRunning = true
@@ -139,7 +136,7 @@ describeEachStore(
     }
 
     for (const row of [...BURSTS, ...SEQUENCES]) {
-      test(`${row.title} cost at most ${row.maxCost} round trips each`, { fails: isKnownMiss(row) }, async () => {
+      test(`${row.title} cost at most ${row.maxCost} round trips each`, async () => {
         const [few, many] = [await countRoundTrips(row, row.size), await countRoundTrips(row, 10 * row.size)]
         expect((many - few) / (9 * row.size)).toBeLessThanOrEqual(row.maxCost)
       })

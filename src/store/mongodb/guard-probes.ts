@@ -1,5 +1,6 @@
 /** Finds out whether transactions have locked guard records, without waiting for them. */
 
+import { coalesce } from '../../util/async/coalesce.js'
 import type { StoreFailure } from '../store.js'
 import type { Reply } from './client.js'
 import { TIME_LIMIT_EXCEEDED, WRITE_CONFLICT } from './failures.js'
@@ -8,6 +9,8 @@ const PROBE_TRANSACTION = { readPreference: 'primary', readConcern: { level: 'lo
 /** How long the write of a mark waits for a transaction that has locked the guard record since the probe. */
 const MARK_WAIT_MS = 200
 const MAX_BATCH_SIZE = 128
+/** Further concurrent checks first share one probe. That settles them if no record is locked, but costs `guard()` a round trip. */
+const MAX_SINGLE_PROBES = 8
 
 interface Revocation {
   readonly key: string
@@ -25,6 +28,11 @@ const toFilter = ({ key, mark }: Revocation) => ({ _id: key, version: { $not: { 
 
 export class GuardProbes {
   private batch: Batch | undefined
+  private singleProbeCount = 0
+  private readonly mayBeLocked = coalesce(async (keys: readonly string[]) => {
+    const status = await this.probe(keys.map((key) => ({ _id: key })))
+    return keys.map(() => status !== 'free')
+  }, MAX_BATCH_SIZE)
 
   constructor(
     private readonly collection: string,
@@ -32,7 +40,9 @@ export class GuardProbes {
   ) {}
 
   async isLocked(key: string): Promise<boolean> {
-    return (await this.probe([{ _id: key }])) === 'locked'
+    if (this.singleProbeCount >= MAX_SINGLE_PROBES && !(await this.mayBeLocked(key))) return false
+    this.singleProbeCount += 1
+    return (await this.probe([{ _id: key }]).finally(() => this.singleProbeCount--)) === 'locked'
   }
 
   /** Simultaneous calls share their commands. Otherwise, many names would occupy the whole pool, and delay renewals. */
