@@ -134,6 +134,8 @@ export class History {
   readonly transactions: GuardedTransaction[] = []
   readonly limitedCalls: LimitedCall[] = []
   readonly pauses: Pause[] = []
+  /** The forced releases of a limiter's quotas. */
+  readonly resets: Call[] = []
   readonly outages: Period[] = []
   /** Faults of a server that are less than an outage, and those that affect only a minority of a quorum. */
   readonly serverFaults: Period[] = []

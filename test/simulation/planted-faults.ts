@@ -1,6 +1,7 @@
 /** Tests the simulation: plants one fault at a time in the built package, and counts the seeds until it violates an invariant. */
 
 import { LuaHost } from './redis/lua-host.js'
+import type { Feature, Scenario } from './scenario.js'
 import { type SeedFilter, selectSeeds } from './seeds.js'
 import { Simulation } from './simulation.js'
 import { loadPackage, type Package } from './world/package.js'
@@ -10,7 +11,29 @@ const DATABASES = { stores: ['mysql', 'mongodb', 'postgres'] }
 const REDIS = { stores: ['redis'] }
 const QUORUM = { stores: ['quorum'] }
 const SMALL_LIMIT = { workloads: ['smallLimit'] }
-const LARGE_LIMIT = { workloads: ['largeLimit'] }
+/** One free permit lets a call start only if no other call has quota, which needs a window shorter than most pauses. */
+const PAUSES: SeedFilter = {
+  ...SMALL_LIMIT,
+  accepts: ({ features, rateLimit }) => features.includes('pause') && rateLimit.maxCalls !== 1 && rateLimit.windowMs <= 1_000,
+}
+/** A refund merges permits too, and a fault excuses those that are not merged. */
+const MERGES: SeedFilter = {
+  workloads: ['largeLimit'],
+  accepts: ({ hasPools, rateLimit, features, eventFaults, messageFaults }) =>
+    !hasPools && rateLimit.windowMs >= 5_000 && !features.includes('actualWeight') && eventFaults.length + messageFaults.delay === 0,
+}
+const MERGED_REFUNDS: SeedFilter = {
+  workloads: ['largeLimit'],
+  accepts: ({ hasPools, features, rateLimit }) => !hasPools && features.includes('actualWeight') && rateLimit.maxWeight !== undefined,
+}
+const REFUNDS = { workloads: ['refunds'] }
+/** Without faults of messages no request is repeated, so only this feature can show the planted fault. */
+const hasOnly = (feature: Feature) => (scenario: Scenario) => scenario.features.includes(feature) && scenario.messageFaults.delay === 0
+const RESETS = { ...REFUNDS, accepts: hasOnly('reset') }
+const KILLS = { ...REFUNDS, accepts: hasOnly('killAtStart') }
+const REPEATS: SeedFilter = { ...REFUNDS, accepts: ({ messageFaults }) => messageFaults.delay > 0 }
+const DISTANT = { workloads: ['distantLimit'] }
+const FLEET = { workloads: ['fleet'] }
 const WORKFLOWS = { workloads: ['workflows'] }
 const ABANDONED = { workloads: ['abandonedRequests'] }
 const YEAR = { workloads: ['year'] }
@@ -71,17 +94,57 @@ const FAULTS: Record<string, Fault> = {
     'running = invoke(fn); slot?.release().catch(() => {});',
   ],
   'a call starts with a lost slot': [SMALL_LIMIT, '(slot) => this.runInQuota(call, slot)', '() => this.runInQuota(call)'],
-  'a pause leaves one permit': [SMALL_LIMIT, 'permits: limiter.limit,', 'permits: Math.max(1, limiter.limit - 1),'],
-  'a short pause ends a longer one': [SMALL_LIMIT, 'other.untilMs <= untilMs &&', ''],
+  'a pause leaves one permit': [PAUSES, 'permits: limiter.limit,', 'permits: Math.max(1, limiter.limit - 1),'],
+  'a short pause ends a longer one': [{ ...REDIS, ...DISTANT }, 'other.untilMs <= untilMs &&', ''],
+  'a distant store gets as few turns as a near one': [DISTANT, 'roundTrip?.isLong ?', 'false ?'],
   'an excess is not charged': [SMALL_LIMIT, 'if (excess > 0)', 'if (false)'],
-  'a refund stays in the store': [SMALL_LIMIT, 'current.unused += permits;', ''],
+  'a refund without pools stays in the store': [MERGED_REFUNDS, 'current.unused += permits;', ''],
   'a refund is repeated with the next merge': [
-    LARGE_LIMIT,
+    MERGED_REFUNDS,
     'unused: change.permits - countUsed(entries)',
     'unused: entries.reduce((sum, entry) => sum + entry.unused, 0)',
   ],
-  'a merge counts holders instead of permits': [LARGE_LIMIT, 'permits: used,', 'permits: Math.min(used, entries.length),'],
-  'permits are never merged': [LARGE_LIMIT, 'mergeableCount >= MIN_MERGED_COUNT', 'false'],
+  'a merge counts holders instead of permits': [MERGES, 'permits: used,', 'permits: Math.min(used, entries.length),'],
+  'permits are never merged': [MERGES, 'mergeableCount >= MIN_MERGED_COUNT', 'false'],
+  'a refund stays in its pool': [{ ...DATABASES, ...REFUNDS }, 'holder.claim.permits - refund', 'holder.claim.permits'],
+  'the Lua leaves a refund in its pool': [{ ...REDIS, ...REFUNDS }, "-refund, '')", "0, '')"],
+  'a repeated refund reduces its pool again': [{ ...DATABASES, ...REPEATS }, '.replace(item, ",")', ''],
+  'the Lua reduces a pool again for a repeated refund': [{ ...REDIS, ...REPEATS }, 'head .. string.sub(r, last)', 'r'],
+  'a late refund reduces the pool that follows a reset': [
+    { ...DATABASES, ...RESETS },
+    'const holder = holders[index];\n\tif (holder?.share === void 0) return;',
+    `const holder = holders[index];
+    if (holder === void 0) {
+      const other = holders.findLastIndex(({ share, claim }) => share && claim.permits > refund);
+      if (other >= 0) holders[other] = { ...holders[other], claim: { ...holders[other].claim, permits: holders[other].claim.permits - refund } };
+      return;
+    }`,
+  ],
+  'the Lua reduces the pool that follows a reset': [
+    { ...REDIS, ...RESETS },
+    "if not first or not string.find(id, '^pool%.')",
+    `if r and not string.find(table.concat(redis.call('HVALS', z.key)), receipt, 1, true) then first, last = #r - 1, #r - 1 end
+    if not first or not string.find(id, '^pool%.')`,
+  ],
+  'the permits that a killed process has not pooled are dropped': [
+    { ...DATABASES, ...KILLS },
+    'const { id, receipt, refund } = request;',
+    '$& state.holders = state.holders.filter(({ share, sinceMs }) => share || sinceMs > nowMs - 1500);',
+  ],
+  'the Lua drops the permits that a killed process has not pooled': [
+    { ...REDIS, ...KILLS },
+    "if refund == '' then return '1' end",
+    `for _, other in ipairs(redis.call('HKEYS', key)) do
+      local left = string.find(other, '%.') and not string.find(other, '^pool%.') and parse_holder(nil, redis.call('HGET', key, other))
+      if left and left.mode == 'c' and left.expires - left.lease < now - 1500 then redis.call('HDEL', key, other) end
+    end $&`,
+  ],
+  'permits move to a pool only with a refund': [FLEET, 'this.sendToPool(move, untilMs);', '0;'],
+  'only 20 processes can pool their permits': [
+    { ...DATABASES, ...FLEET },
+    'moveToPool(state.holders, holder, request)',
+    'refund === void 0 && findSlot(state.holders, request.info) === "u" || $&',
+  ],
   'the attempts of an owner do not take turns': [
     WORKFLOWS,
     'const TURN_MODE = {',
@@ -164,13 +227,18 @@ const FAULTS: Record<string, Fault> = {
   ],
 }
 
-function plant(name: string, code: string, replacement: string): Package {
-  let matchCount = 0
+/** Loads the unchanged package, and reports all outdated faults before the long search. */
+function loadOriginal(): Package {
+  let allCode = ''
   const halocksmith = loadPackage('dist', (text) => {
-    matchCount += text.split(code).length - 1
-    return text.replace(code, replacement)
+    allCode += text
+    return text
   })
-  if (matchCount !== 1) throw new Error(`the code for "${name}" occurs ${matchCount} times in dist/. Update FAULTS: ${code}`)
+  const problems = Object.entries(FAULTS).flatMap(([name, [, code]]) => {
+    const matchCount = allCode.split(code).length - 1
+    return matchCount === 1 ? [] : `the code for "${name}" occurs ${matchCount} times in dist/. Update FAULTS: ${code}`
+  })
+  if (problems.length > 0) throw new Error(problems.join('\n'))
   return halocksmith
 }
 
@@ -187,15 +255,14 @@ async function search(halocksmith: Package, filter: SeedFilter): Promise<string 
 }
 
 const [pattern = ''] = process.argv.slice(2)
-const original = loadPackage('dist')
+const original = loadOriginal()
 const selected = Object.entries(FAULTS).filter(([name]) => new RegExp(pattern).test(name))
-// Reports outdated code before the long search.
-for (const [name, [, code, replacement]] of selected) plant(name, code, replacement)
 const luaHost = await LuaHost.start()
 Error.stackTraceLimit = 0
 try {
   for (const [name, [filter, code, replacement]] of selected) {
-    const result = await search(plant(name, code, replacement), filter)
+    const broken = loadPackage('dist', (text) => text.replace(code, replacement))
+    const result = await search(broken, filter)
     console.log(`${name}: ${result ?? `NOT FOUND in ${MAX_SEEDS} seeds`}`)
     if (result === undefined) process.exitCode = 1
   }

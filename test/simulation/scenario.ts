@@ -6,7 +6,7 @@ import type { Dice } from './world/dice.js'
 
 export const STORES = ['mysql', 'mongodb', 'postgres', 'redis', 'quorum'] as const
 
-/** How many of 100 seeds run each workload of `workload/programs.ts`. The last six take about ten times as long as the others. */
+/** How many of 100 seeds run each workload of `workload/programs.ts`. The last eight take about ten times as long as the others. */
 export const WORKLOADS = {
   mixed: 53,
   workflows: 8,
@@ -15,8 +15,11 @@ export const WORKLOADS = {
   lateRequests: 10,
   abandonedRequests: 3,
   occasional: 2,
-  smallLimit: 8,
-  largeLimit: 2,
+  smallLimit: 6,
+  refunds: 2,
+  largeLimit: 1,
+  fleet: 0.5,
+  distantLimit: 0.5,
   busyLock: 3,
   slowProcess: 3,
   manyNames: 1,
@@ -77,7 +80,7 @@ export type Workload = keyof typeof WORKLOADS
 export type ProcessFault = (typeof PROCESS_FAULTS)[number] | 'forceRelease'
 export type StoreFault = (typeof SERVER_FAULTS | typeof REDIS_FAULTS | typeof DESTRUCTIVE_FAULTS)[number]
 export type Operation = (typeof OPERATIONS)[number] | 'forceRelease' | 'steal'
-export type Feature = (typeof FEATURES)[number] | 'block'
+export type Feature = (typeof FEATURES)[number] | 'block' | 'reset' | 'killAtStart'
 export type Scenario = ReturnType<typeof createMixedScenario>
 
 export function createScenario(dice: Dice): Scenario {
@@ -129,6 +132,8 @@ function createMixedScenario(dice: Dice, store: StoreName, workload: Workload) {
     maxSkewMs: store === 'quorum' ? dice.pick([1, 1, 100_000]) : 100_000,
     handOverLimit: dice.pick([0, 2, undefined, undefined]),
     rateLimit: createSmallLimit(dice, store, leasesMs),
+    /** Without pools for a limiter's permits, a database stands for a custom `LockStore` with `replacePermits()`. */
+    hasPools: true,
     /** The connections of a store that has a pool, and the time that a database takes for each record of a write. */
     poolSize: dice.pick([3, 10, 100]),
     recordMs: 0.05,
@@ -171,6 +176,22 @@ function createSmallLimit(dice: Dice, store: StoreName, leasesMs: readonly numbe
   if (store === 'quorum' || dice.chance(0.2)) return { windowMs: dice.pick([20, 50, 250, windowMs]), maxCalls: 1, concurrency }
   const limits = dice.pick([{ maxCalls: 3 }, { maxWeight: 5 }, { maxWeight: 12 }, { maxCalls: 3, maxWeight: 7 }])
   return { windowMs: dice.chance(0.15) ? dice.pick([100, 250]) : windowMs, ...limits, concurrency }
+}
+
+/** A permit that a fault leaves behind hides one that is missing, so most seeds have only one kind of fault. */
+function createRefunds(dice: Dice, mixed: Scenario): Partial<Scenario> {
+  const limits = dice.pick([{ maxWeight: 25 }, { maxWeight: 100 }, { maxCalls: 30, maxWeight: 60 }])
+  const rateLimit = { windowMs: dice.pick([2_000, 10_000, MINUTE_MS, DAY_MS]), ...limits }
+  // A request for a pool is repeated if its reply is late or lost.
+  const messageFaults = { delay: dice.pick([0.01, 0.05]), loss: 0, reset: dice.pick([0, 0.03]), lostNotification: 0 }
+  const { features = [], ...faults } = dice.pick<Partial<Scenario>>([
+    { messageFaults },
+    { features: ['reset'] },
+    { features: ['killAtStart'] },
+    { messageFaults, eventFaults: mixed.eventFaults, features: [...mixed.features, 'reset', 'killAtStart'] },
+  ])
+  const load = { durationMs: 20_000, processCount: 2, taskCount: 1, maxLatencyMs: dice.pick([0.3, 2, 10]), defaultWaitMs: 3_000 }
+  return { ...load, ...faults, rateLimit, features: [...features, 'actualWeight'] }
 }
 
 /** Returns runs of consecutive days, with gaps of up to a quarter of the run. They include the days on which a month or a year has passed. */
@@ -226,6 +247,8 @@ function getRestartStepMs(leaseMs: number): number {
 function getOverrides(dice: Dice, mixed: Scenario): Partial<Scenario> {
   const counted: Operation[] = mixed.store === 'quorum' ? ['readWrite'] : ['readWrite', 'semaphore']
   const calm = { ...NO_FAULTS, features: [], leasesMs: [30_000], maxDrift: 0.0001, maxSkewMs: 1 }
+  // A quorum has no semaphores.
+  const noQuorum = mixed.store === 'quorum' ? { store: 'redis' as const, redis: { ...mixed.redis, ...SINGLE_REDIS } } : {}
   switch (mixed.workload) {
     case 'mixed':
       return {}
@@ -299,8 +322,23 @@ function getOverrides(dice: Dice, mixed: Scenario): Partial<Scenario> {
       const rateLimit = { windowMs: dice.pick([500, 2_000, 5_000, 10_000]), ...limits, concurrency: dice.pick([undefined, undefined, 30]) }
       const load = { durationMs: 20_000, processCount: dice.intInRange([2, 3]), taskCount: 1, maxIdleMs: 3_000, leasesMs: [8_000] }
       const eventFaults = [...mixed.eventFaults, ...dice.subset(['kill', 'pause', 'preempt', 'outage'] as const, 0.3)]
-      const store = mixed.store === 'quorum' ? { store: 'redis' as const, redis: { ...mixed.redis, ...SINGLE_REDIS } } : {}
-      return { ...store, ...load, rateLimit, eventFaults, maxLatencyMs: dice.pick([0.3, 2, 10]) }
+      const hasPools = mixed.store === 'redis' || mixed.store === 'quorum' || dice.chance(0.5)
+      const features = [...mixed.features, ...dice.subset(['actualWeight', 'status'] as const, 0.5)]
+      return { ...noQuorum, ...load, rateLimit, hasPools, features, eventFaults, maxLatencyMs: dice.pick([0.3, 2, 10]) }
+    }
+    case 'refunds':
+      return { ...calm, ...noQuorum, ...createRefunds(dice, mixed) }
+    case 'fleet': {
+      const limits = dice.pick([{ maxCalls: 70 }, { maxWeight: 200 }, { maxCalls: 100, maxWeight: 150 }])
+      const rateLimit = { windowMs: dice.pick([5_000, MINUTE_MS, DAY_MS]), ...limits }
+      const load = { durationMs: 12_000, processCount: 4, taskCount: 1, maxLatencyMs: 2, defaultWaitMs: 1_000 }
+      return { ...calm, ...noQuorum, ...load, rateLimit, features: ['actualWeight', ...dice.subset(['killAtStart'] as const, 0.3)] }
+    }
+    case 'distantLimit': {
+      const latencyMs = dice.between(30, 80)
+      const rateLimit = { windowMs: MINUTE_MS, maxCalls: dice.intInRange([300, 450]), maxWeight: 100_000 }
+      const load = { durationMs: 20_000, processCount: dice.intInRange([2, 3]), taskCount: 1 }
+      return { ...calm, ...noQuorum, ...load, rateLimit, minLatencyMs: latencyMs, maxLatencyMs: latencyMs }
     }
     case 'busyLock':
       return { ...calm, durationMs: 3_000, taskCount: dice.intInRange([2, 6]), maxLatencyMs: 2, handOverLimit: dice.pick([2, undefined]) }

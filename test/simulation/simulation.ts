@@ -54,7 +54,8 @@ export class Simulation {
       const { process, link } = application
       if (world.dice.chance(DISTURBED_SHARE)) this.scheduleFault(process.nowMs + world.dice.between(0, 20 * link.latencyMs), application)
     }
-    this.deployment = { halocksmith, store: this.createStore(luaHost), history, applications, commitCounts: new Map(), disturb }
+    const replace: Deployment['replace'] = (application, how) => this.inject(how, application)
+    this.deployment = { halocksmith, store: this.createStore(luaHost), history, applications, commitCounts: new Map(), disturb, replace }
     const getCurrent = () => applications.find(({ process }) => process === World.current)
     const listeners = Object.entries({
       'halocksmith:waiting': (event: any) => getCurrent()?.onWaiting(event.name),
@@ -137,7 +138,7 @@ export class Simulation {
         return
       case 'kill':
         log(`${process.name} is killed`)
-        process.killedAtMs = nowMs
+        process.killedAtMs = Math.max(nowMs, process.nowMs)
         process.isCrashVisible = dice.chance(0.7)
         if (process.isCrashVisible) for (const connection of link.connections) connection.reset()
         return this.startProcess()

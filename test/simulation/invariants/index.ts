@@ -4,13 +4,24 @@ import type { History } from '../history.js'
 import { JOBS } from './jobs.js'
 import { LIMITER_PROGRESS } from './limiter-progress.js'
 import { LIMITER_SAFETY } from './limiter-safety.js'
+import { LIMITER_SIZE } from './limiter-size.js'
 import { ORDER } from './order.js'
 import { OWNERS } from './owners.js'
 import { PROGRESS } from './progress.js'
 import { SAFETY } from './safety.js'
 import { TIME_LIMITS } from './time-limits.js'
 
-const INVARIANTS = { ...SAFETY, ...OWNERS, ...LIMITER_SAFETY, ...JOBS, ...TIME_LIMITS, ...ORDER, ...PROGRESS, ...LIMITER_PROGRESS }
+const INVARIANTS = {
+  ...SAFETY,
+  ...OWNERS,
+  ...LIMITER_SAFETY,
+  ...JOBS,
+  ...TIME_LIMITS,
+  ...ORDER,
+  ...PROGRESS,
+  ...LIMITER_PROGRESS,
+  ...LIMITER_SIZE,
+}
 
 export interface Violation {
   readonly invariant: string

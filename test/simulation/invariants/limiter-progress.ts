@@ -1,10 +1,9 @@
-/** The promises that a rate limiter wastes neither time, quota nor space in the store. */
+/** The promises that a rate limiter wastes neither time nor quota. */
 
-import type { LockInfo } from '../../../src/index.js'
 import type { RateLimitStatus } from '../../../src/rate-limit/index.js'
-import { type Call, type History, type LimitedCall, NEVER, type Participant } from '../history.js'
+import { type History, type LimitedCall, NEVER } from '../history.js'
 import { getOverlapMs } from '../world/world.js'
-import { formatMs, getRunningMs, getStepMs, hasLostData, type Invariant, isOrderly, MIN_RATE, TOLERANCE_MS } from './conditions.js'
+import { formatMs, getRunningMs, getStepMs, type Invariant, isOrderly, MIN_RATE, TOLERANCE_MS } from './conditions.js'
 import { getMaxSlots, getMaxUsage, getResults, getWaitEndMs, isCalm, mayBePaused } from './limiter-usage.js'
 import { outlastsSilence, SILENCE_LIMIT_MS } from './time-limits.js'
 
@@ -18,9 +17,8 @@ const RELEASE_MS = 1_000
 const SLOT_RELEASE_MS = 5_000
 /** The store learns with the next poll that one of several calls of a process has stopped waiting. */
 const MAX_POLL_INTERVAL_MS = 5_000
-/** A process merges its permits after this many calls, if they end within the same share of the window. */
-const CALLS_PER_MERGE = 16
-const MERGED_SHARE = 0.01
+/** How long the calls that have waited for a pause of two seconds get to catch up. */
+const RECOVERY_MS = 10_000
 
 export const LIMITER_PROGRESS: Record<string, Invariant> = {
   *'waitMs of a limited call'(history) {
@@ -96,41 +94,18 @@ export const LIMITER_PROGRESS: Record<string, Invariant> = {
     }
   },
 
-  *'permits are merged'(history) {
-    for (const call of getResults<LockInfo[]>(history, 'listPermits')) {
-      // A snapshot can bring merged permits back, and they last longer if the server's clock is set back.
-      if (hasLostData(history, 0, call.settledAtMs) || history.clockChanges.length > 0) continue
-      for (const participant of history.participants) {
-        const { name } = participant.process
-        const holderCount = call.result.filter(({ label, owner }) => label === name && owner === 'rate-limit').length
-        const maxCount = getMaxHolders(history, participant, call)
-        if (holderCount > maxCount)
-          yield [call.settledAtMs, `${call.label} shows ${holderCount} holders of ${name}, instead of at most ${maxCount}`]
-      }
-    }
+  /** Calls keep starting even while a backlog grows, so the other invariants miss it. This workload never uses up a quota. */
+  *'the backlog of a pause is bounded'(history) {
+    const [pause] = history.pauses
+    if (history.scenario.workload !== 'distantLimit' || pause === undefined) return
+    const fromMs = pause.calledAtMs + pause.durationMs + RECOVERY_MS
+    const limitMs = getLockCount(history) * getStepMs(history)
+    const later = history.limitedCalls.filter(({ calledAtMs }) => calledAtMs > fromMs)
+    const slowCount = later.filter(({ calledAtMs, startMs }) => startMs - calledAtMs > limitMs).length
+    // A backlog delays most calls, and contention for a row only some.
+    if (slowCount > later.length / 2)
+      yield [fromMs, `${slowCount} of ${later.length} calls wait for more than ${formatMs(limitMs)}, long after ${pause.label} has ended`]
   },
-}
-
-/** The holders of a process grow with the shares of the window in which it has used quota, and with its faults, but not with its calls. */
-function getMaxHolders(history: History, participant: Participant, { calledAtMs, settledAtMs }: Call): number {
-  const { limitedCalls, outages, serverFaults, scenario } = history
-  const { windowMs } = scenario.rateLimit
-  const { process, closedAtMs } = participant
-  const stepMs = getStepMs(history)
-  const sinceMs = calledAtMs - 2 * windowMs - stepMs
-  const faults = [...outages, ...serverFaults, ...process.disturbances]
-  const made = limitedCalls.filter((call) => call.caller === participant && call.calledAtMs < settledAtMs)
-  const endedByMs = Math.min(calledAtMs, process.killedAtMs, closedAtMs) - stepMs
-  const unmerged = made.filter(
-    (call) => call.settledAtMs > endedByMs || getOverlapMs(faults, call.calledAtMs - stepMs, call.settledAtMs + stepMs) > 0,
-  )
-  const shares = made
-    .flatMap(({ startMs, endMs, weight, actualWeight = weight }) => (actualWeight > weight ? [startMs, endMs] : startMs))
-    .filter((atMs) => atMs > sinceMs && atMs < settledAtMs)
-    .map((atMs) => Math.floor(atMs / (MERGED_SHARE * windowMs)))
-  const failedMergeCount = faults.filter(({ fromMs, untilMs }) => untilMs > sinceMs && fromMs < settledAtMs).length
-  // The limiter's shares have other boundaries, and a call can have a second permit for its excess.
-  return 2 * new Set(shares).size + 2 * unmerged.length + (1 + failedMergeCount) * CALLS_PER_MERGE
 }
 
 /** How many locks a call acquires, one after the other. */

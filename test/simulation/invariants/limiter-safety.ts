@@ -12,16 +12,17 @@ import {
   getMinUsage,
   getResults,
   getStartedCalls,
+  mayBeCleared,
   needsQuota,
 } from './limiter-usage.js'
 
 export const LIMITER_SAFETY: Record<string, Invariant> = {
-  /** A loss of data excuses only the calls that were made before it. */
+  /** A reset or a loss of data excuses only the calls that were made before it. */
   *'rate limit'(history) {
     const { windowMs, maxCalls = NEVER, maxWeight = NEVER } = history.scenario.rateLimit
     for (const call of getStartedCalls(history)) {
       const { calledAtMs, startMs, label } = call
-      if (hasLostData(history, calledAtMs, startMs)) continue
+      if (mayBeCleared(history, calledAtMs, startMs)) continue
       const { calls, weight } = getMinUsage(history, getFirstGrantMs(history, call), startMs, startMs)
       if (calls > maxCalls || (call.weight > 0 && weight > maxWeight))
         yield [startMs, `${label} starts as one of ${calls} calls with the weight ${weight} within ${windowMs} ms`]

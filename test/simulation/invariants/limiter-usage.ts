@@ -1,9 +1,9 @@
 /** The least and the most that the store can count for a rate limiter, as far as the applications can tell. */
 
 import { type Call, type History, type LimitedCall, NEVER, type Pause } from '../history.js'
-import { getStepMs, hasLostData, isOrderly, MIN_RATE, TOLERANCE_MS } from './conditions.js'
+import { getStepMs, hasLostData, isOrderly, MIN_RATE, mayTakeEffect, TOLERANCE_MS } from './conditions.js'
 
-/** A permit outlasts its window by 1% for the drift of clocks, and by another 1% if it is merged. The clocks drift too. */
+/** A permit outlasts its window by 1% for the drift of clocks, and by another 1% if it is pooled or merged. The clocks drift too. */
 const MAX_PERMIT_SHARE = 1.03
 /** After this long without a request, a waiter is removed from the queue. */
 const WAITER_LIFE_MS = 30_000
@@ -38,6 +38,11 @@ export function getFirstGrantMs(history: History, call: LimitedCall): number {
   return maxCalls === undefined || maxWeight === undefined ? getLastGrantMs(history, call) : call.calledAtMs
 }
 
+/** Whether the limiter may have been reset in this period, or the store has lost data. */
+export function mayBeCleared(history: History, fromMs: number, untilMs: number): boolean {
+  return hasLostData(history, fromMs, untilMs) || history.resets.some((reset) => mayTakeEffect(reset, fromMs, untilMs))
+}
+
 /** The quota that the store must count for the callbacks that started by `startedByMs`, at any time from `fromMs` to `untilMs`. */
 export function getMinUsage(history: History, fromMs: number, untilMs: number, startedByMs: number): Usage {
   const { windowMs } = history.scenario.rateLimit
@@ -45,12 +50,12 @@ export function getMinUsage(history: History, fromMs: number, untilMs: number, s
   for (const call of history.limitedCalls) {
     const { startMs, endMs, settledAtMs, actualWeight = call.weight } = call
     const isInWindow = startMs <= startedByMs && startMs > untilMs - windowMs && !call.isPreempted
-    if (isInWindow && !hasLostData(history, call.calledAtMs, untilMs)) {
+    if (isInWindow && !mayBeCleared(history, call.calledAtMs, untilMs)) {
       calls += 1
       weight += endMs <= untilMs ? Math.min(call.weight, actualWeight) : call.weight
     }
     const hasExcess = actualWeight > call.weight && settledAtMs < fromMs && endMs > untilMs - MIN_RATE * windowMs + TOLERANCE_MS
-    if (hasExcess && isCorrected(history, call) && !hasLostData(history, call.calledAtMs, untilMs)) weight += actualWeight - call.weight
+    if (hasExcess && isCorrected(history, call) && !mayBeCleared(history, call.calledAtMs, untilMs)) weight += actualWeight - call.weight
   }
   return { calls, weight }
 }
@@ -92,7 +97,7 @@ export function findPause(history: History, fromMs: number, untilMs: number): Pa
       pause.error === undefined &&
       pause.settledAtMs < fromMs &&
       getMinPauseEndMs(pause) > untilMs &&
-      !hasLostData(history, pause.calledAtMs, untilMs),
+      !mayBeCleared(history, pause.calledAtMs, untilMs),
   )
 }
 

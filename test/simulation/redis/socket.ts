@@ -64,7 +64,7 @@ export class SimulatedSocket extends EventEmitter {
   unref(): void {}
 
   write(text: string | undefined): void {
-    if (this.isReset || !this.transmits('a request')) return
+    if (this.isReset || !this.link.process.isAlive || !this.transmits('a request')) return
     const data = text === undefined ? undefined : Buffer.from(text)
     this.link.world.at(this.requests.add({ data, arrivalMs: this.getArrivalMs(this.link.process.nowMs, 'a request') }), this.serve)
   }

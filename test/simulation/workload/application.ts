@@ -21,6 +21,8 @@ export interface Deployment {
   readonly commitCounts: Map<string, number>
   /** Sometimes injects a fault within the next few round trips of this application. */
   disturb(application: Application): void
+  /** Ends this application now, and starts another process. */
+  replace(application: Application, how: 'kill' | 'close'): void
 }
 
 /** `close()` gives callbacks two seconds, and waits for an unreachable store for 1.5 seconds. */
@@ -51,6 +53,7 @@ export class Application implements Participant {
     this.dice = link.world.dice
     const options = store.open(halocksmith, link)
     this.store = options.store
+    if (!this.scenario.hasPools) Object.defineProperty(this.store, 'hasPools', { value: undefined })
     this.locksmith = halocksmith.createLocksmith({
       ...options,
       name: this.process.name,

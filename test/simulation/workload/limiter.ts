@@ -9,6 +9,7 @@ import { APPLICATION_ERROR } from './holder.js'
 import { createOptions } from './options.js'
 
 const NAME = 'api'
+const QUOTA_NAMES = [`${NAME}:calls`, `${NAME}:weight`]
 /** Builds before 3.4.0 refuse a shorter window. */
 const OLD_MIN_WINDOW_MS = 100
 
@@ -16,6 +17,8 @@ const OLD_MIN_WINDOW_MS = 100
 export type Limiter = RateLimiter | ControllableRateLimiter
 
 const isControllable = (limiter: Limiter | undefined): limiter is ControllableRateLimiter => limiter !== undefined && 'pause' in limiter
+
+const halt = (): Promise<never> => new Promise(() => {})
 
 /** Returns undefined if the build does not support these options. */
 export function createLimiter({ createRateLimiter }: Package, locksmith: Locksmith, options: RateLimiterOptions): Limiter | undefined {
@@ -39,14 +42,29 @@ export function callInBurst(application: Application, callCount: number): Promis
   return Promise.all([status, ...Array.from({ length: callCount }, call)])
 }
 
+/** Makes calls in the same turn, so that their permits usually move to the same pool. */
+export function callTogether(application: Application, callCount: number, maxWorkMs: number): Promise<unknown> {
+  return Promise.all(Array.from({ length: callCount }, () => callOnce(application, maxWorkMs, 0.3)))
+}
+
+/** Frees the quota and ends a pause, as the command `reset` does. */
+export function reset(application: Application): Promise<unknown> {
+  const release = (name: string) => {
+    const call = application.createCall('forceRelease', [name])
+    application.deployment.history.resets.push(call)
+    return application.record(call, () => application.locksmith.forceRelease(name), '')
+  }
+  return Promise.all(QUOTA_NAMES.map(release))
+}
+
 /** Records the holders of each quota, as the result of a call. */
 export async function countHolders(application: Application): Promise<void> {
   if (!isControllable(application.limiter)) return
-  for (const name of [`${NAME}:calls`, `${NAME}:weight`])
+  for (const name of QUOTA_NAMES)
     await application.call('listPermits', [name], async () => (await application.locksmith.query({ name })).held)
 }
 
-/** @param disruptionRate scales the probability that the callback blocks the event loop or pauses the limiter */
+/** @param disruptionRate scales the probability that the callback blocks the event loop, pauses the limiter or is killed */
 export async function callOnce(application: Application, maxWorkMs: number, disruptionRate: number): Promise<void> {
   const { dice, process, deployment, limiter } = application
   if (limiter === undefined) return
@@ -61,10 +79,20 @@ export async function callOnce(application: Application, maxWorkMs: number, disr
     if (Math.min(call.startMs, call.settledAtMs) === NEVER) application.log(call, 'is aborted')
   })
   const work = async () => {
+    // The turn in which a process is killed runs to its end, but sends nothing.
+    if (!process.isAlive) await halt()
     if (call.startMs < NEVER) deployment.history.crashes.push(`${call.label} starts twice`)
     call.startMs = process.nowMs
     call.isPreempted = process.preemptions.some(({ fromMs }) => fromMs >= process.turnStartMs)
     application.log(call, 'STARTS')
+    if (
+      application.isRunning &&
+      process.nowMs < application.scenario.faultsEndMs &&
+      application.uses('killAtStart', 0.2 * disruptionRate)
+    ) {
+      deployment.replace(application, 'kill')
+      await halt()
+    }
     if (application.uses('block', 0.1 * disruptionRate)) process.stall('pause', dice.logUniform(1, 3_000))
     if (dice.chance(0.9)) await process.sleep(dice.logUniform(1, application.uses('longWork', 0.1) ? 5 * maxWorkMs : maxWorkMs))
     if (application.uses('pause', 0.05 * disruptionRate)) await pause(application)
@@ -92,10 +120,10 @@ export async function callOnce(application: Application, maxWorkMs: number, disr
   )
 }
 
-async function pause(application: Application): Promise<void> {
+export async function pause(application: Application, minMs = 30, maxMs = 10_000): Promise<void> {
   const { dice, deployment, limiter } = application
   if (!isControllable(limiter)) return
-  const call = { ...application.createCall('pause', [NAME]), durationMs: Math.ceil(dice.logUniform(30, 10_000)) }
+  const call = { ...application.createCall('pause', [NAME]), durationMs: Math.ceil(dice.logUniform(minMs, maxMs)) }
   deployment.history.pauses.push(call)
   await application.record(call, () => limiter.pause(call.durationMs), ` for ${call.durationMs} ms`)
 }

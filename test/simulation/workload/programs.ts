@@ -4,13 +4,18 @@ import { NEVER } from '../history.js'
 import type { Workload } from '../scenario.js'
 import type { Application } from './application.js'
 import type { Holder } from './holder.js'
-import { callInBurst, countHolders } from './limiter.js'
+import { callInBurst, callOnce, callTogether, countHolders, pause, readStatus, reset } from './limiter.js'
 import { hold, OPERATIONS, selectMutex, selectNames, selectReadWrite, selectSemaphore, type Target, transfer } from './operations.js'
 import { runForYears } from './year.js'
 
 /** Many small runs find more than a few large ones, and their traces are shorter. */
 const MAX_MIXED_CALLS = 150
 const MAX_BUSY_CALLS = 700
+const MAX_REFUND_CALLS = 80
+/** More processes than a pool has shares. */
+const FLEET_SIZE = 28
+/** The share of a limiter's rate that a steady load uses. */
+const STEADY_LOAD = 0.8
 
 /** Returns the concurrent tasks of a process. */
 type Program = (application: Application) => (() => Promise<unknown>)[]
@@ -59,7 +64,7 @@ export const PROGRAMS: Record<Workload, Program> = {
     })
   },
 
-  /** Bursts of calls, whose permits end close enough together to be merged. */
+  /** Bursts of calls, whose permits end close enough together to be pooled or merged. */
   largeLimit(application) {
     const { dice, process, scenario } = application
     return repeat(application, MAX_BUSY_CALLS, async () => {
@@ -67,6 +72,46 @@ export const PROGRAMS: Record<Workload, Program> = {
       await process.sleep(dice.between(0, scenario.maxIdleMs))
       await countHolders(application)
     })
+  },
+
+  /** Calls share a pool, and some outlast it or a reset. `status()` then shows whether a refund has taken the permits of another call. */
+  refunds(application) {
+    const { dice, process } = application
+    const call = () => callTogether(application, dice.intInRange([2, 5]), 4_000)
+    const resetAndCall = () => process.sleep(dice.logUniform(1, 300)).then(() => reset(application).then(call))
+    return repeat(application, MAX_REFUND_CALLS, async () => {
+      await Promise.all([call(), application.uses('reset') && resetAndCall()])
+      await process.sleep(dice.between(0, 1_500))
+      await readStatus(application)
+    })
+  },
+
+  /** Each process makes a few calls and is replaced, except for the first, which reads the store. */
+  fleet(application) {
+    const { dice, process, deployment } = application
+    const read = () => Promise.all([countHolders(application), readStatus(application)])
+    if (isFirst(application)) return repeat(application, NEVER, () => process.sleep(2_000).then(read))
+    const work = async () => {
+      await callTogether(application, dice.intInRange([1, 4]), 20)
+      if (process.pid < FLEET_SIZE && application.isRunning) deployment.replace(application, 'close')
+    }
+    return [work]
+  },
+
+  /** Calls arrive at a steady rate below the limit, however many are waiting. The first process gets two 429s in a row. */
+  distantLimit(application) {
+    const { process, scenario } = application
+    const { windowMs, maxCalls = 1 } = scenario.rateLimit
+    const load = repeat(application, NEVER, () => {
+      application.spawn(process.nowMs, () => callOnce(application, 300, 0))
+      return process.sleep((scenario.processCount * windowMs) / (STEADY_LOAD * maxCalls))
+    })
+    const interrupt = async () => {
+      await process.sleep(1_000)
+      await pause(application, 1_500, 2_000)
+      await pause(application, 30, 100)
+    }
+    return isFirst(application) ? [...load, interrupt] : load
   },
 
   /** The first process requests a lock that the others keep handing off locally. */

@@ -173,7 +173,7 @@ export class Connection {
   private sendNext(): void {
     const { link } = this
     const [request] = this.requests
-    if (request === undefined || !this.transmits(request.label)) return
+    if (request === undefined || !link.process.isAlive || !this.transmits(request.label)) return
     link.world.at(link.getArrivalMs(link.process.nowMs, request.label), () => this.execute(request))
   }
 
