@@ -122,8 +122,9 @@ test('restore() confirms the largest token for the names that have a smaller one
     { ...part, name: 'b', fencingToken: LARGER_TOKEN, id: 'AAAAAAAAAAAAAAAAAAAAAA.2' },
   ]
   const sentTokens: unknown[] = []
-  store.autoReply('renew', (_name, _id, _ttlMs, holder) => {
-    sentTokens.push(holder?.fencingToken)
+  store.autoReply('renew', (_name, _id, ttlMs, holder) => {
+    // A verification of each name comes first.
+    if (ttlMs > 1) sentTokens.push(holder?.fencingToken)
     return heldReply()
   })
   const lock = await lockManager.restore(JSON.stringify({ version: 1, locks }))
