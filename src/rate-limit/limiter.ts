@@ -45,7 +45,7 @@ export class Limiter {
     const callsQuota = maxCalls === undefined ? undefined : new Quota(locksmith, name, 'calls', maxCalls, windowMs)
     this.quotas = [this.weightQuota, callsQuota].filter((quota) => quota !== undefined)
     if (concurrency !== undefined) this.slots = new LimiterSemaphore(locksmith, name, 'concurrency', concurrency)
-    if (maxCalls !== undefined && maxWeight !== undefined) this.turns = new TurnQueue(locksmith, name, maxCalls, windowMs)
+    if (maxCalls !== undefined && maxWeight !== undefined) this.turns = new TurnQueue(locksmith, name, maxCalls, maxWeight, windowMs)
     this.pauses = this.quotas.map((quota) => new Pauses(quota))
     this.usage = new SharedUsage(locksmith, this.locks, windowMs)
   }

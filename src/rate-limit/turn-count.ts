@@ -30,10 +30,13 @@ export class RoundTrip {
   }
 }
 
-/** Stays well below `maxCalls`, or the first permit of a call would expire while it waits for the second. */
-export function getTurnCount(maxCalls: number, windowMs: number, roundTrip?: RoundTrip): number {
-  const count = roundTrip?.isLong
-    ? Math.min(MAX_TURNS, maxCalls / 2, (maxCalls * ROUND_TRIPS_PER_TURN * roundTrip.durationMs) / windowMs)
-    : Math.min(MAX_NEAR_TURNS, maxCalls / 4, (maxCalls * NEAR_TURN_MS) / windowMs)
-  return Math.max(1, Math.floor(count))
+/** The number on a near store. It stays well below `maxCalls`, or the first permit of a call would expire while it waits for the second. */
+export function getMinTurnCount(maxCalls: number, windowMs: number): number {
+  return Math.max(1, Math.floor(Math.min(MAX_NEAR_TURNS, maxCalls / 4, (maxCalls * NEAR_TURN_MS) / windowMs)))
+}
+
+/** The number that the distance requires, which may be 0. @param callCount how many calls both quotas allow in a window */
+export function getDistantTurnCount(callCount: number, windowMs: number, roundTrip: RoundTrip): number {
+  if (!roundTrip.isLong) return 0
+  return Math.floor(Math.min(MAX_TURNS, callCount / 2, (callCount * ROUND_TRIPS_PER_TURN * roundTrip.durationMs) / windowMs))
 }

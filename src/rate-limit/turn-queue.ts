@@ -7,11 +7,13 @@ import type { HeldLock, Locksmith } from '../api.js'
 import { type Clock, storeClock } from '../util/time/clock.js'
 import { CallPermits } from './call-permits.js'
 import { LimiterSemaphore } from './limiter-semaphore.js'
-import { getTurnCount, RoundTrip } from './turn-count.js'
+import { getDistantTurnCount, getMinTurnCount, RoundTrip } from './turn-count.js'
 import { TurnRequests } from './turn-requests.js'
 
 /** While calls wait, the number of turns is checked at most this often. */
 const CHECK_EVERY_MS = 2_000
+/** The share by which the mean weight follows each call. */
+const SMOOTHING = 0.1
 /** How many calls try both quotas together. If a quota is used up, each has to release the other. */
 const MAX_BATCH_SIZE = 256
 /** How long a call waits for its attempt, even after its deadline. */
@@ -40,14 +42,16 @@ export class TurnQueue extends LimiterSemaphore {
   private isTrying = false
   /** The most turns that a process in the queue needed at the last read. */
   private fleetTurnCount = 0
+  private meanWeight = 0
 
   constructor(
     private readonly locksmith: Locksmith,
     name: string,
     private readonly maxCalls: number,
+    private readonly maxWeight: number,
     private readonly windowMs: number,
   ) {
-    super(locksmith, name, 'queue', getTurnCount(maxCalls, windowMs))
+    super(locksmith, name, 'queue', getMinTurnCount(maxCalls, windowMs))
   }
 
   private get shared(): SharedTurns {
@@ -63,6 +67,7 @@ export class TurnQueue extends LimiterSemaphore {
 
   /** Resolves to the call's permits if both quotas have room and no call is waiting. Otherwise, resolves to undefined. */
   async tryWithoutTurn({ quotas, call }: CallPermits): Promise<CallPermits | undefined> {
+    this.meanWeight += (this.meanWeight === 0 ? 1 : SMOOTHING) * (call.weight - this.meanWeight)
     if (this.queuedCount > 0) return undefined
     // Separate permits, because an attempt can outlast its call.
     const attempt: Attempt = { permits: new CallPermits(quotas, call), settle: undefined }
@@ -88,15 +93,18 @@ export class TurnQueue extends LimiterSemaphore {
 
   /** Waits for a turn, and resolves to the function that ends it. */
   async takeTurn({ call }: CallPermits): Promise<() => void> {
-    const { shared, semaphore } = this
-    const requests = shared.requests.get(semaphore.name) ?? new TurnRequests(this.createTurns(), this.clock.now())
-    shared.requests.set(semaphore.name, requests)
+    const { shared } = this
+    // The semaphore of a stub may have no name.
+    const key = this.semaphore.name ?? this.lockName
+    const requests = shared.requests.get(key) ?? new TurnRequests(this.createTurns(), this.clock.now())
+    shared.requests.set(key, requests)
     requests.callCount += 1
     this.queuedCount += 1
+    this.checkTurnCount(requests).catch(() => undefined)
     const end = (turn?: HeldLock) => {
       this.queuedCount -= 1
       requests.callCount -= 1
-      if (requests.callCount === 0) shared.requests.delete(semaphore.name)
+      if (requests.callCount === 0) shared.requests.delete(key)
       else this.checkTurnCount(requests).catch(() => undefined)
       // The turn decides only the order, so its loss does not matter.
       turn?.release().catch(() => undefined)
@@ -112,7 +120,8 @@ export class TurnQueue extends LimiterSemaphore {
 
   /** With fewer turns than another process, a request would block the queue. It shows only its own need, so that the number can fall again. */
   private createTurns(): LimiterSemaphore {
-    const count = getTurnCount(this.maxCalls, this.windowMs, this.shared.roundTrip)
+    const callCount = Math.min(this.maxCalls, this.maxWeight / this.meanWeight)
+    const count = Math.max(this.request.limit, getDistantTurnCount(callCount, this.windowMs, this.shared.roundTrip))
     const limit = Math.max(count, this.fleetTurnCount)
     return limit === this.request.limit ? this : new LimiterSemaphore(this.locksmith, this.request.name, 'queue', limit, count)
   }
@@ -123,7 +132,7 @@ export class TurnQueue extends LimiterSemaphore {
     requests.checkedAtMs = Number.POSITIVE_INFINITY
     await this.readQueue()
     requests.checkedAtMs = this.clock.now()
-    if (!this.shared.roundTrip.isDoubtful) requests.raiseLimit(this.createTurns())
+    if (!this.shared.roundTrip.isDoubtful) requests.raiseLimit(this.createTurns(), this.fleetTurnCount)
   }
 
   /** Once a call has failed, those behind it fail too, so that none passes it. */

@@ -10,7 +10,8 @@ import type { LimiterSemaphore } from './limiter-semaphore.js'
 const TURN_TTL_MS = 5_000
 /** A smaller increase of the limit is not worth the place in the store's queue. */
 const MIN_GROWTH = 1.5
-const LIMIT_RAISED = Symbol('limit raised')
+/** Subscribers of `halocksmith:ungranted` see this reason. */
+const LIMIT_RAISED = new Error('The rate limiter repeats this request with more turns')
 
 export class TurnRequests {
   /** The calls that have a turn or wait for one. */
@@ -43,9 +44,10 @@ export class TurnRequests {
     }
   }
 
-  /** If this semaphore has many more turns, the waiting calls repeat their requests with it. */
-  raiseLimit(turns: LimiterSemaphore): void {
-    if (!(turns.semaphore.limit >= MIN_GROWTH * this.turns.semaphore.limit)) return
+  /** The waiting calls repeat their requests with this semaphore if it has many more turns, or if another process has more than they do. */
+  raiseLimit(turns: LimiterSemaphore, fleetTurnCount: number): void {
+    const { limit } = this.turns.semaphore
+    if (!(turns.semaphore.limit >= MIN_GROWTH * limit || fleetTurnCount > limit)) return
     this.turns = turns
     for (const controller of this.waiting) controller.abort(LIMIT_RAISED)
   }

@@ -96,7 +96,7 @@ const FAULTS: Record<string, Fault> = {
   'a call starts with a lost slot': [SMALL_LIMIT, '(slot) => this.runInQuota(call, slot)', '() => this.runInQuota(call)'],
   'a pause leaves one permit': [PAUSES, 'permits: limiter.limit,', 'permits: Math.max(1, limiter.limit - 1),'],
   'a short pause ends a longer one': [{ ...REDIS, ...DISTANT }, 'other.untilMs <= untilMs &&', ''],
-  'a distant store gets as few turns as a near one': [DISTANT, 'roundTrip?.isLong ?', 'false ?'],
+  'a distant store gets as few turns as a near one': [DISTANT, 'if (!roundTrip.isLong) return 0;', 'return 0;'],
   'an excess is not charged': [SMALL_LIMIT, 'if (excess > 0)', 'if (false)'],
   'a refund without pools stays in the store': [MERGED_REFUNDS, 'current.unused += permits;', ''],
   'a refund is repeated with the next merge': [

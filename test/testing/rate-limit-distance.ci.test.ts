@@ -73,3 +73,12 @@ test('waiting calls keep their order and their signals when the number of turns 
   expect(started).toEqual(indexes)
   expect(await last).toBe('canceled')
 })
+
+test('a distant store gets no further turns if the weight allows only a few calls', async () => {
+  const locksmith = open(() => 50)
+  const limiter = create(locksmith)
+  for (let i = 0; i < 20; i++) limiter.using({ weight: 200_000 }, () => {}).catch(() => {})
+  await clock.advance(10_000)
+  expect((await store.query({ name: 'api:queue' })).held).toHaveLength(1)
+  await Promise.all([locksmith.close(), clock.advance(5_000)])
+})
