@@ -159,9 +159,9 @@ function normalizeString(text: string): unknown {
   return [head, typeof host, typeof pid, { ...(normalize(others) as unknown[]) }]
 }
 
-/** Omits the `saved` field, which only a later call records, and the TTL, which released versions set but never read. */
+/** Omits `saved`, which only a later call records, the `day` of the recording, and the TTL, which released versions set but never read. */
 function withoutSaves(voters: ReleasedVersion['voters']): ReleasedVersion['voters'] {
-  return JSON.parse(JSON.stringify(voters, (key, value) => (key === 'saved' || key === 'expiresInS' ? undefined : value)))
+  return JSON.parse(JSON.stringify(voters, (key, value) => (['saved', 'day', 'expiresInS'].includes(key) ? undefined : value)))
 }
 
 /** Shifts all timestamps in a recording to the present. That includes fencing tokens, which are timestamps. */
