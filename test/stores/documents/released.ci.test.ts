@@ -37,7 +37,7 @@ function alternate(older: LockStore, newer: LockStore): LockStore {
   return new Proxy(newer, { get } as ProxyHandler<LockStore>)
 }
 
-describe.each(limitInCi(ON_ALL_STORES, 5))('$commit alternating with the current version', (release) => {
+describe.each(limitInCi(ON_ALL_STORES, 2))('$commit alternating with the current version', (release) => {
   const module = join(
     dirname(unpackRelease(release)),
     release === THIRD_RELEASE ? 'store/documents/document-store.js' : 'chunks/documents.js',

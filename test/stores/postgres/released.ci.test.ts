@@ -11,7 +11,7 @@ import { usePostgres } from '../../support/servers/postgres.js'
 const postgres = usePostgres()
 const observer = useObserver(postgres)
 
-describe.each(limitInCi(ON_ALL_STORES, 5))('$commit and the current version', (release) => {
+describe.each(limitInCi(ON_ALL_STORES, 2))('$commit and the current version', (release) => {
   const sides = useMixedFleet(release, postgres)
   testHandoff(sides, observer)
   testSharedFeatures(sides, observer)

@@ -14,7 +14,7 @@ import { limitInCi, ON_ALL_STORES, requireRelease, SINCE_3_3 } from '../../suppo
 const storeOptions = { url: `file:${useLockDir()}` }
 const observer = useObserver(storeOptions)
 
-describe.each(limitInCi(ON_ALL_STORES, 5))('$commit and the current version', (release) => {
+describe.each(limitInCi(ON_ALL_STORES, 2))('$commit and the current version', (release) => {
   const sides = useMixedFleet(release, storeOptions)
   testHandoff(sides, observer)
   testSharedFeatures(sides, observer)
