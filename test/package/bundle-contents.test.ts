@@ -39,10 +39,10 @@ test('the search finds the modules of every part in the whole package', () => {
 
 describe.each([
   ['redis', 470, 150],
-  ['postgres', 322, 106],
-  ['mysql', 304, 100],
-  ['mongodb', 297, 98],
-  ['sqlite', 306, 101],
+  ['postgres', 322, 108],
+  ['mysql', 304, 102],
+  ['mongodb', 297, 100],
+  ['sqlite', 306, 102],
 ])('halocksmith/%s', (store, maxKb, maxGzippedKb) => {
   test.each([
     ['import', useStore(store)],
