@@ -57,7 +57,7 @@ export class Releaser {
         timer?.cancel()
         this.warnIfNotCached(name, result)
         this.releases.delete(handle)
-        if (status === 'unanswered') void this.send(name, id, lease.deadlineMs, options)
+        if (status === 'unanswered') void this.send(name, id, getLatestExpiryMs(lease, nowMs), options)
         else this.lastReplyAtMs = clock.now()
         // If the lock is absent although its lease is certainly still valid, an earlier attempt released it and the reply was lost.
         const wasReleased = status === 'absent' && isInDoubt && clock.now() + missedMs(clock, sharedGrant.validFromMs) < lease.deadlineMs
@@ -123,6 +123,14 @@ export class Releaser {
     const problem = `Failed to cache the result of once(${JSON.stringify(name)}), so other callers will ${effect}`
     this.warnings.warn('ONCE_RESULT', `${problem}: ${resultFailure.message}`, name)
   }
+}
+
+/**
+ * A renewal whose reply was lost may have extended the lease beyond the deadline that this process knows. The lock of an owner may be in
+ * use by a later attempt by then.
+ */
+function getLatestExpiryMs({ deadlineMs, terms }: Lease, releasedAtMs: number): number {
+  return terms.owner === undefined ? Math.max(deadlineMs, releasedAtMs + terms.ttlMs) : deadlineMs
 }
 
 /** Returns undefined if no option applies, which saves an allocation for most releases. */

@@ -144,6 +144,19 @@ describe('release()', () => {
     await expectNoTimer(clock)
   })
 
+  test('retries beyond the known deadline, because a renewal whose reply was lost may have extended the lease', async () => {
+    vi.spyOn(store, 'renew').mockRejectedValue(unreachableFailure())
+    const attempts = vi.spyOn(store, 'release').mockRejectedValue(unreachableFailure())
+    const lock = hold({ autoExtend: true })
+    await clock.advance(TTL_MS - 2_000)
+    void lock.release()
+    await clock.advance(10_000)
+    attempts.mockClear().mockResolvedValue({ status: 'released' })
+    await clock.advance(5_000)
+    expect(attempts).toHaveBeenCalledOnce()
+    await expectNoTimer(clock)
+  })
+
   test('rejects with the cause on a permanent error', async () => {
     const lock = hold()
     const releasing = lock.release()
