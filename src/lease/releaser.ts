@@ -125,12 +125,12 @@ export class Releaser {
   }
 }
 
-/**
- * A renewal whose reply was lost may have extended the lease beyond the deadline that this process knows. The lock of an owner may be in
- * use by a later attempt by then.
- */
-function getLatestExpiryMs({ deadlineMs, terms }: Lease, releasedAtMs: number): number {
-  return terms.owner === undefined ? Math.max(deadlineMs, releasedAtMs + terms.ttlMs) : deadlineMs
+/** A renewal whose reply was lost may have extended the lease beyond the deadline that this process knows. */
+function getLatestExpiryMs(lease: Lease, releasedAtMs: number): number {
+  const { deadlineMs, terms, sharedGrant } = lease
+  // If another process can restore the lock, a late release could take it away from that process.
+  const isPrivate = lease.belongsTo === 'process' && terms.owner === undefined && !sharedGrant.isRestored && !lease.isPassedOn
+  return isPrivate && (lease.willRenew || lease.needsConfirmation) ? Math.max(deadlineMs, releasedAtMs + terms.ttlMs) : deadlineMs
 }
 
 /** Returns undefined if no option applies, which saves an allocation for most releases. */

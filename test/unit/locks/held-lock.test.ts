@@ -144,16 +144,21 @@ describe('release()', () => {
     await expectNoTimer(clock)
   })
 
-  test('retries beyond the known deadline, because a renewal whose reply was lost may have extended the lease', async () => {
+  test.each([
+    { title: 'retries if a renewal whose reply was lost may have extended the lease', autoExtend: true, isSerialized: false, retries: 1 },
+    { title: 'does not retry if the lease was never renewed', autoExtend: false, isSerialized: false, retries: 0 },
+    { title: 'does not retry if another process may have restored the lock', autoExtend: true, isSerialized: true, retries: 0 },
+  ])('after the known deadline, $title', async ({ autoExtend, isSerialized, retries }) => {
     vi.spyOn(store, 'renew').mockRejectedValue(unreachableFailure())
     const attempts = vi.spyOn(store, 'release').mockRejectedValue(unreachableFailure())
-    const lock = hold({ autoExtend: true })
+    const lock = hold({ autoExtend })
+    if (isSerialized) lock.serialize()
     await clock.advance(TTL_MS - 2_000)
     void lock.release()
     await clock.advance(10_000)
     attempts.mockClear().mockResolvedValue({ status: 'released' })
     await clock.advance(5_000)
-    expect(attempts).toHaveBeenCalledOnce()
+    expect(attempts).toHaveBeenCalledTimes(retries)
     await expectNoTimer(clock)
   })
 
