@@ -19,9 +19,9 @@ const STEADY_PARAMS = {
   full: { redis: { calls: 1_000, windowMs: 15_000 }, other: { calls: 700, windowMs: 30_000 } },
   tiny: { redis: { calls: 4, windowMs: 1_000 }, other: { calls: 4, windowMs: 1_000 } },
 }
-/** Each process makes few calls in a window. */
+/** Each process makes few calls in a window. With a new locksmith for each, 20 calls a second overload two cores. */
 const FLEET_PARAMS = {
-  full: { processes: 10, calls: 200, windowMs: 10_000 },
+  full: { processes: 10, calls: 100, windowMs: 20_000 },
   tiny: { processes: 3, calls: 4, windowMs: 1_000 },
 }
 /** The limit exceeds the steady calls by this factor, so that none of them waits for quota. */
@@ -232,6 +232,9 @@ async function openHalocksmith({ url, maxCalls, windowMs }, name) {
 
 /** As in a script or a serverless function. @param {Setup} setup @param {string} name @returns {Promise<Limiter>} */
 async function openForEachCall(setup, name) {
+  // Loads the driver, or calls would pile up while all processes do that.
+  const warmUp = await openHalocksmith(setup, `${name}-warm-up`)
+  await warmUp.schedule(() => {}).finally(warmUp.close)
   return {
     async schedule(fn) {
       const { schedule, close } = await openHalocksmith(setup, name)
