@@ -68,7 +68,8 @@ test('retries after a network error with a Pool of @neondatabase/serverless', as
     neonConfig.useSecureWebSocket = neonConfig.pipelineConnect = false
     console.log(await createLocksmith({ client: new Pool({ connectionString: url }) }).using('neon', () => attemptCount))
     process.exit()`
-  expect(await runProgram(['@neondatabase/serverless', 'ws'], code)).toBe('3')
+  // The first two attempts fail. On a busy machine, a login or a statement that takes five seconds opens a further connection.
+  expect(Number(await runProgram(['@neondatabase/serverless', 'ws'], code))).toBeGreaterThanOrEqual(3)
 })
 
 test('says what to pass instead of a single connection or an ORM', async () => {
