@@ -47,7 +47,7 @@ class IntervalCheck {
   private async drain(): Promise<void> {
     try {
       for (const job of this.queue) {
-        if (!this.manager.isClosed) await this.lookUp(job)
+        if (!this.manager.isClosed) await this.readLastRun(job)
         this.queue.delete(job)
       }
     } catch {
@@ -56,7 +56,7 @@ class IntervalCheck {
     }
   }
 
-  private async lookUp(job: Job): Promise<void> {
+  private async readLastRun(job: Job): Promise<void> {
     const { services, clock, warnings } = this.manager
     const skippedForMs = (await services.store.getResultTtlMs?.(job.name)) ?? 0
     if (!outlastsInterval(skippedForMs, job.everyMs)) return

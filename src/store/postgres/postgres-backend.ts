@@ -87,7 +87,7 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
     // A monitor may list the locks on a standby, but an owner would take a missing grant for a lost one.
     const [timeRow, ...rows] = await (name === undefined
       ? this.reads.scan(marker, key, cursor ?? key)
-      : this.reads.lookUp({ key, marker, needsPrimary: infoIncludes !== undefined }))
+      : this.reads.find({ key, marker, needsPrimary: infoIncludes !== undefined }))
     const nextCursor = rows.length > LIST_PAGE_SIZE ? getColumn(rows.pop(), 'name') : undefined
     const entries = await mapYielding(rows, (row) => ({
       name: fromKey(getColumn(row, 'name')).slice(storePrefix.length),

@@ -18,7 +18,7 @@ type LookupOutcome = { readonly rows: readonly PostgresRow[] } | { readonly erro
 
 export class SharedReads {
   readonly isGuarded = coalesce((keys: readonly string[]) => this.probeGuards(keys), LIST_PAGE_SIZE)
-  private readonly queueLookup = coalesce((lookups: readonly Lookup[]) => this.lookUpAll(lookups), LIST_PAGE_SIZE)
+  private readonly queueLookup = coalesce((lookups: readonly Lookup[]) => this.findAll(lookups), LIST_PAGE_SIZE)
   private readonly scans = new ScanQueue<readonly PostgresRow[]>(1)
 
   constructor(
@@ -27,7 +27,7 @@ export class SharedReads {
   ) {}
 
   /** Resolves to a row with the server's time, followed by the name's row if it is in use. */
-  async lookUp(lookup: Lookup): Promise<readonly PostgresRow[]> {
+  async find(lookup: Lookup): Promise<readonly PostgresRow[]> {
     const outcome = await this.queueLookup(lookup)
     if ('error' in outcome) throw outcome.error
     return outcome.rows
@@ -39,7 +39,7 @@ export class SharedReads {
     return this.scans.run(JSON.stringify(parameters), () => this.connections.query(() => this.table.current.listPageSql, parameters))
   }
 
-  private async lookUpAll(lookups: readonly Lookup[]): Promise<LookupOutcome[]> {
+  private async findAll(lookups: readonly Lookup[]): Promise<LookupOutcome[]> {
     const pairs = new Set(lookups.map(({ key, marker }) => JSON.stringify([key, marker])))
     const server = lookups.some(({ needsPrimary }) => needsPrimary) ? 'primary' : 'any'
     try {
@@ -50,7 +50,7 @@ export class SharedReads {
       if (!isValueError(error)) throw error
       // Halving the batch finds the name that the server rejects, for example because its encoding lacks a character.
       const half = lookups.length >> 1
-      return half === 0 ? [{ error }] : [...(await this.lookUpAll(lookups.slice(0, half))), ...(await this.lookUpAll(lookups.slice(half)))]
+      return half === 0 ? [{ error }] : [...(await this.findAll(lookups.slice(0, half))), ...(await this.findAll(lookups.slice(half)))]
     }
   }
 
