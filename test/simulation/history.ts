@@ -93,7 +93,7 @@ export interface Run {
   /** When a last step began in which `restore()` rejected with `LOCK_LOST` for every name. */
   foundEmptyAtMs?: number
   /** What the owner still held after that step had succeeded, and all attempts had ended. */
-  readonly remains: { readonly name: string; readonly atMs: number; readonly kind: 'committed' | 'provisional' | 'unknown' }[]
+  readonly remains: { readonly name: string; readonly atMs: number; readonly kind: 'nothing' | 'committed' | 'provisional' | 'unknown' }[]
 }
 
 export interface GuardedTransaction {

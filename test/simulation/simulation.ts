@@ -5,6 +5,7 @@ import { PostgresDatabase } from './databases/postgres.js'
 import { RecordDatabase } from './databases/records.js'
 import { History } from './history.js'
 import { findViolations, type Violation } from './invariants/index.js'
+import type { Counts } from './invariants/tally.js'
 import { RedisDeployment } from './redis/deployment.js'
 import type { LuaHost } from './redis/lua-host.js'
 import { createScenario, type ProcessFault, type Scenario, type StoreFault } from './scenario.js'
@@ -36,6 +37,8 @@ export class Simulation {
   readonly world: World
   readonly scenario: Scenario
   readonly history: History
+  /** What the invariants have checked and excused, once the run has ended. */
+  readonly counts: Counts = {}
   private deployment!: Deployment
   private processCount = 0
   private faultCount = 0
@@ -80,7 +83,7 @@ export class Simulation {
     }
     process.off('unhandledRejection', onCrash).off('uncaughtException', onCrash)
     for (const [channel, listener] of listeners) unsubscribe(channel, listener)
-    return findViolations(history)
+    return findViolations(history, this.counts)
   }
 
   private createStore(luaHost: LuaHost): SimulatedStore {

@@ -2,9 +2,10 @@
 
 import { type Call, type History, type Hold, type LockRequest, NEVER, type Participant } from '../history.js'
 import { getOverlapMs, type Period } from '../world/world.js'
+import { applies, type Exceptions, type Tally } from './tally.js'
 
-/** Yields the time and the description of each violation. */
-export type Invariant = (history: History) => Iterable<readonly [atMs: number, message: string]>
+/** Yields the time and the description of each violation. Each case and its exceptions go through `tally`. */
+export type Invariant = (history: History, tally: Tally) => Iterable<readonly [atMs: number, message: string]>
 
 /** A hold, or a name that a request has got while it waits for others. */
 type Grant = Pick<Hold, 'request'> & Partial<Hold>
@@ -84,8 +85,16 @@ export function isWellSized({ participants, scenario }: History): boolean {
 
 /** Whether the deployment {@link isWellSized}, and processes have at most been killed or closed in this period. */
 export function isOrderly(history: History, fromMs: number, untilMs: number): boolean {
-  if (!isWellSized(history)) return false
-  return isUndisturbed(history, history.participants, fromMs, untilMs) && !hasLostData(history, fromMs - AFTERMATH_MS, untilMs)
+  return !applies(getDisorder(history, fromMs, untilMs))
+}
+
+/** The exceptions to {@link isOrderly}. */
+export function getDisorder(history: History, fromMs: number, untilMs: number): Exceptions {
+  return {
+    'slow network or overload': !isWellSized(history),
+    'recent fault': !isUndisturbed(history, history.participants, fromMs, untilMs),
+    'lost data': hasLostData(history, fromMs - AFTERMATH_MS, untilMs),
+  }
 }
 
 /** A quorum takes tickets and tokens from the clocks of the processes. */
@@ -121,6 +130,11 @@ export function mayTakeEffect(call: Call, fromMs: number, untilMs: number): bool
 
 /** Whether the lock may have been taken from its holder by `untilMs`, or released by another step of its owner. */
 export function mayBeRevoked(history: History, hold: Grant, untilMs: number): boolean {
+  return applies(getRevocations(history, hold, untilMs))
+}
+
+/** The reasons for {@link mayBeRevoked}. */
+export function getRevocations(history: History, hold: Grant, untilMs: number): Exceptions {
   const { requests = [], releases = [] } = hold.request.run ?? {}
   // Without `idempotent`, restore() also finds what a pending request has got, and that request releases it if it fails.
   // After a fault, it may also start over.
@@ -130,15 +144,23 @@ export function mayBeRevoked(history: History, hold: Grant, untilMs: number): bo
     (other) => other.method !== 'restore' && !other.options.idempotent && (other.holds.length === 0 || mayStartOver(other)),
   )
   const endsHold = (call: Call) => call !== hold.request && sharesName(call, hold.request) && call.calledAtMs <= untilMs
-  return [...releases.filter((release) => release.hold !== hold), ...failures].some(endsHold) || mayBeTakenAway(history, hold, untilMs)
+  return {
+    'released by its owner': releases.some((release) => release.hold !== hold && endsHold(release)),
+    'failed request of its owner': failures.some(endsHold),
+    ...getRemovals(history, hold, untilMs),
+  }
 }
 
-/** Whether the lock may have been taken from its holder by `untilMs`, in one of the ways that the guarantees exclude. */
-export function mayBeTakenAway(history: History, hold: Grant, untilMs: number): boolean {
+/** How the lock may have been taken from its holder by `untilMs`, in the ways that the guarantees exclude. */
+export function getRemovals(history: History, hold: Grant, untilMs: number): Exceptions {
+  const revocations = history.calls.filter(
+    (call) => REVOKING_METHODS.has(call.method) && call !== hold.request && sharesName(call, hold.request),
+  )
+  // Most runs have neither, and the time of the grant is expensive to find.
+  if (revocations.length === 0 && !hasLostData(history, 0, untilMs)) return {}
   const fromMs = getGrantRequestedMs(history, hold)
-  const revokes = (call: Call) => REVOKING_METHODS.has(call.method) && call !== hold.request && sharesName(call, hold.request)
   const takesEffect = (call: Call) => mayTakeEffect(call, isOnImpairedQuorum(history, call) ? 0 : fromMs, untilMs)
-  return hasLostData(history, fromMs, untilMs) || history.calls.some((call) => revokes(call) && takesEffect(call))
+  return { 'lost data': hasLostData(history, fromMs, untilMs), 'forced release': revocations.some(takesEffect) }
 }
 
 /** A forced release resolves without the servers that fail. They keep the lock, or execute the request later. */

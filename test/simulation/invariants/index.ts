@@ -9,6 +9,7 @@ import { ORDER } from './order.js'
 import { OWNERS } from './owners.js'
 import { PROGRESS } from './progress.js'
 import { SAFETY } from './safety.js'
+import { type Counts, Tally } from './tally.js'
 import { TIME_LIMITS } from './time-limits.js'
 
 const INVARIANTS = {
@@ -29,10 +30,14 @@ export interface Violation {
   readonly message: string
 }
 
-/** Returns the first violation of each invariant. */
-export function findViolations(history: History): Violation[] {
+export function describeViolation({ invariant, message }: Violation): string {
+  return `VIOLATION of "${invariant}": ${message}`
+}
+
+/** Returns the first violation of each invariant, and adds the cases up to it to `counts`. */
+export function findViolations(history: History, counts: Counts): Violation[] {
   return Object.entries(INVARIANTS).flatMap(([invariant, check]) => {
-    const [first] = check(history)
+    const [first] = check(history, new Tally(counts, invariant))
     return first === undefined ? [] : { invariant, atMs: first[0], message: first[1] }
   })
 }

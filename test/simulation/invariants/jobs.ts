@@ -4,14 +4,17 @@ import { type Hold, NEVER } from '../history.js'
 import { getOverlapMs } from '../world/world.js'
 import {
   formatMs,
+  getDisorder,
   getOtherHolds,
   getQueuedByMs,
+  getRevocations,
   getStepMs,
+  getWaitEndMs,
+  hasWorked,
   type Invariant,
-  isOrderly,
   MIN_RATE,
-  mayBeRevoked,
   mayTakeEffect,
+  sharesName,
   TOLERANCE_MS,
 } from './conditions.js'
 
@@ -21,12 +24,14 @@ const EARLY_SHARE = 0.1
 const isStoredRun = ({ request, isReleased }: Hold): boolean => request.names[0] === 'job' && isReleased === true
 
 export const JOBS: Record<string, Invariant> = {
-  *'one run per interval'(history) {
+  *'one run per interval'(history, tally) {
     for (const hold of history.holds.filter(isStoredRun)) {
       const keepUntilMs = getKeepUntilMs(hold)
       const [next] = getOtherHolds(history, hold, hold.startMs, keepUntilMs - TOLERANCE_MS)
-      if (next === undefined || [hold, next].some((one) => mayBeRevoked(history, one, next.startMs))) continue
-      if (!history.calls.some((call) => call.method === 'forget' && mayTakeEffect(call, hold.endMs, next.startMs)))
+      const untilMs = next?.startMs ?? keepUntilMs
+      const isForgotten = history.calls.some((call) => call.method === 'forget' && mayTakeEffect(call, hold.endMs, untilMs))
+      const revocations = [hold, next ?? hold].map((one) => getRevocations(history, one, untilMs))
+      if (tally.checks(...revocations, { 'forget()': isForgotten }) && next !== undefined)
         yield [
           next.startMs,
           `${next.request.label} runs ${formatMs(keepUntilMs - next.startMs)} before the result of ${hold.request.label} expires`,
@@ -34,31 +39,37 @@ export const JOBS: Record<string, Invariant> = {
     }
   },
 
-  *'concurrent callers share a run'(history) {
+  *'concurrent callers share a run'(history, tally) {
     for (const hold of history.holds.filter(isStoredRun)) {
-      for (const next of getOtherHolds(history, hold, hold.endMs, NEVER)) {
-        const { request, startMs } = next
-        if (getQueuedByMs(history, request) > hold.endMs || !isOrderly(history, request.calledAtMs, startMs)) continue
-        if (![hold, next].some((one) => mayBeRevoked(history, one, startMs)))
+      for (const request of history.requests.filter((other) => other !== hold.request && sharesName(other, hold.request))) {
+        const startMs = getWaitEndMs(request)
+        if (request.calledAtMs > hold.endMs || startMs < hold.endMs) continue
+        const isChecked = tally.checks(
+          { 'not yet queued': getQueuedByMs(history, request) > hold.endMs },
+          getDisorder(history, request.calledAtMs, startMs),
+          ...[hold, ...request.holds].map((one) => getRevocations(history, one, startMs)),
+        )
+        if (isChecked && request.holds.some(hasWorked))
           yield [startMs, `${request.label} runs, although it was waiting for ${hold.request.label}`]
       }
     }
   },
 
-  *'a result expires'(history) {
-    if (history.clockChanges.length > 0) return
+  *'a result expires'(history, tally) {
+    const clockChange = { "change of a server's clock": history.clockChanges.length > 0 }
     for (const { method, result, holds, calledAtMs, settledAtMs, label } of history.requests) {
       const run = method === 'once' && holds.length === 0 ? history.requests.find((other) => other.label === result) : undefined
-      if (run === undefined || !isOrderly(history, run.calledAtMs, run.settledAtMs)) continue
+      if (run === undefined || !tally.checks(clockChange, getDisorder(history, run.calledAtMs, run.settledAtMs))) continue
       const { keepMs, everyMs = keepMs } = run.options
       const lateMs = calledAtMs - run.settledAtMs - Number(everyMs) / MIN_RATE - getStepMs(history)
       if (lateMs > 0) yield [settledAtMs, `${label} gets the result of ${run.label}, ${formatMs(lateMs)} after it has expired`]
     }
   },
 
-  *results({ requests, holds }) {
+  *results({ requests, holds }, tally) {
     for (const { method, result, error, settledAtMs, label, holds: own } of requests) {
       if (!['once', 'using'].includes(method) || error !== undefined || settledAtMs === NEVER) continue
+      tally.checks()
       const run = own[0] ?? holds.find(({ request }) => request.label === result && request.names[0] === 'job')
       if (run === undefined || run.request.label !== result || run.hasFailed) yield [settledAtMs, `${label} resolves to ${result}`]
     }

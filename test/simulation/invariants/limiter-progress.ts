@@ -4,7 +4,8 @@ import type { RateLimitStatus } from '../../../src/rate-limit/index.js'
 import { type History, type LimitedCall, NEVER } from '../history.js'
 import { getOverlapMs } from '../world/world.js'
 import { formatMs, getRunningMs, getStepMs, type Invariant, isOrderly, MIN_RATE, TOLERANCE_MS } from './conditions.js'
-import { getMaxSlots, getMaxUsage, getResults, getWaitEndMs, isCalm, mayBePaused } from './limiter-usage.js'
+import { getLeftovers, getMaxSlots, getMaxUsage, getResults, getWaitEndMs, mayBePaused } from './limiter-usage.js'
+import type { Tally } from './tally.js'
 import { outlastsSilence, SILENCE_LIMIT_MS } from './time-limits.js'
 
 /** How long a call waits for the first response about a lock, for the usage in its error, and for the confirmation of a grant. */
@@ -21,28 +22,28 @@ const MAX_POLL_INTERVAL_MS = 5_000
 const RECOVERY_MS = 10_000
 
 export const LIMITER_PROGRESS: Record<string, Invariant> = {
-  *'waitMs of a limited call'(history) {
+  *'waitMs of a limited call'(history, tally) {
     for (const call of history.limitedCalls.filter(({ waitMs }) => waitMs > 0 && waitMs < NEVER)) {
       const { caller, calledAtMs, waitMs, error, label } = call
       const endMs = getWaitEndMs(call)
       const isEarly =
         error?.code === 'LOCK_TIMEOUT' && endMs - calledAtMs < MIN_RATE * waitMs - TOLERANCE_MS * (1 + caller.process.stalls.length)
-      if (isEarly || isLate(history, call, calledAtMs, waitMs + getOvertimeMs(history, call)))
+      if (isLate(history, tally, call, calledAtMs, waitMs + getOvertimeMs(history, call)) || isEarly)
         yield [endMs, `${label} waits ${formatMs(endMs - calledAtMs)} with a waitMs of ${waitMs}`]
     }
   },
 
-  *'signal of a limited call'(history) {
+  *'signal of a limited call'(history, tally) {
     for (const call of history.limitedCalls.filter(({ waitMs }) => waitMs > 0)) {
       const { abortedAtMs, label } = call
       const endMs = getWaitEndMs(call)
-      if (abortedAtMs < endMs && isLate(history, call, abortedAtMs, getRollbackMs(history, call)))
+      if (abortedAtMs < endMs && isLate(history, tally, call, abortedAtMs, getRollbackMs(history, call)))
         yield [endMs, `${label} waits ${formatMs(endMs - abortedAtMs)} after its signal has aborted`]
     }
   },
 
   /** If there is room for any of the waiting calls, one of them starts. */
-  *'a limited call starts if there is room'(history) {
+  *'a limited call starts if there is room'(history, tally) {
     const { limitedCalls } = history
     const limitMs = getLockCount(history) * getStepMs(history)
     // Only the end of a wait can take room away, so the last part of the time between two of them has the most.
@@ -58,25 +59,27 @@ export const LIMITER_PROGRESS: Record<string, Invariant> = {
       const waiting = limitedCalls.filter((call) => call.calledAtMs < untilMs && getWaitEndMs(call) >= untilMs)
       const first = waiting.find(({ calledAtMs }) => calledAtMs < fromMs)
       const others = limitedCalls.filter((call) => getWaitEndMs(call) < untilMs)
-      if (first !== undefined && hasRoom(history, others, Math.max(...waiting.map(({ weight }) => weight)), fromMs, untilMs))
+      if (first === undefined || !tally.checks(getLeftovers(history, fromMs, untilMs))) continue
+      if (hasRoom(history, others, Math.max(...waiting.map(({ weight }) => weight)), fromMs, untilMs))
         yield [untilMs, `${first.label} waits for more than ${formatMs(limitMs)} while there is room`]
     }
   },
 
-  *'a single attempt gets free quota'(history) {
+  *'a single attempt gets free quota'(history, tally) {
     for (const call of history.limitedCalls) {
       const { waitMs, startMs, error, calledAtMs, settledAtMs, weight, label } = call
       if (waitMs > 0 || startMs < NEVER || settledAtMs === NEVER || (error !== undefined && error.code !== 'LOCK_TIMEOUT')) continue
+      if (!tally.checks(getLeftovers(history, calledAtMs, settledAtMs))) continue
       const others = history.limitedCalls.filter((other) => other !== call && other.calledAtMs < settledAtMs)
       if (hasRoom(history, others, weight, calledAtMs, settledAtMs)) yield [settledAtMs, `${label} is refused while there is room`]
     }
   },
 
-  *'status() shows the free quota'(history) {
+  *'status() shows the free quota'(history, tally) {
     const { maxCalls, maxWeight } = history.scenario.rateLimit
     const stepMs = getStepMs(history)
     for (const { calledAtMs, settledAtMs, result, label } of getResults<RateLimitStatus>(history, 'status')) {
-      if (!isCalm(history, calledAtMs, settledAtMs)) continue
+      if (!tally.checks(getLeftovers(history, calledAtMs, settledAtMs))) continue
       const made = history.limitedCalls.filter((call) => call.calledAtMs < settledAtMs)
       const { calls, weight } = getMaxUsage(history, made, calledAtMs)
       const mayWait = made.filter((call) => getWaitEndMs(call) + stepMs + MAX_POLL_INTERVAL_MS > calledAtMs)
@@ -95,9 +98,10 @@ export const LIMITER_PROGRESS: Record<string, Invariant> = {
   },
 
   /** Calls keep starting even while a backlog grows, so the other invariants miss it. This workload never uses up a quota. */
-  *'the backlog of a pause is bounded'(history) {
+  *'the backlog of a pause is bounded'(history, tally) {
     const [pause] = history.pauses
     if (history.scenario.workload !== 'distantLimit' || pause === undefined) return
+    tally.checks()
     const fromMs = pause.calledAtMs + pause.durationMs + RECOVERY_MS
     const limitMs = getLockCount(history) * getStepMs(history)
     const later = history.limitedCalls.filter(({ calledAtMs }) => calledAtMs > fromMs)
@@ -119,14 +123,16 @@ function hasRoom(history: History, others: readonly LimitedCall[], weight: numbe
   const { maxCalls = NEVER, maxWeight = NEVER, concurrency = NEVER } = history.scenario.rateLimit
   const usage = getMaxUsage(history, others, fromMs)
   const fits = usage.calls < maxCalls && usage.weight + weight <= maxWeight && getMaxSlots(history, others, fromMs) < concurrency
-  return fits && !mayBePaused(history, fromMs, untilMs) && isCalm(history, fromMs, untilMs)
+  return fits && !mayBePaused(history, fromMs, untilMs)
 }
 
 /** The release of a slot has no time limit while the store responds to other requests. */
-function isLate(history: History, call: LimitedCall, sinceMs: number, limitMs: number): boolean {
+function isLate(history: History, tally: Tally, call: LimitedCall, sinceMs: number, limitMs: number): boolean {
   const endMs = getWaitEndMs(call)
   const lateMs = getRunningMs(call.caller, sinceMs, endMs) - limitMs
   const isStrict = history.scenario.rateLimit.concurrency === undefined || isOrderly(history, call.calledAtMs, endMs)
+  tally.checks()
+  tally.allow({ 'release of a slot after a fault': Number(!isStrict) })
   return lateMs > 0 && (isStrict || outlastsSilence(call, endMs - lateMs - SILENCE_LIMIT_MS, endMs))
 }
 

@@ -18,44 +18,64 @@ import {
 
 export const LIMITER_SAFETY: Record<string, Invariant> = {
   /** A reset or a loss of data excuses only the calls that were made before it. */
-  *'rate limit'(history) {
+  *'rate limit'(history, tally) {
     const { windowMs, maxCalls = NEVER, maxWeight = NEVER } = history.scenario.rateLimit
     for (const call of getStartedCalls(history)) {
       const { calledAtMs, startMs, label } = call
-      if (mayBeCleared(history, calledAtMs, startMs)) continue
+      if (!tally.checks({ 'paused at its start': call.isPreempted, 'reset or lost data': mayBeCleared(history, calledAtMs, startMs) }))
+        continue
+      tally.allow({ 'reset or lost data in the window': Number(mayBeCleared(history, startMs - windowMs, startMs)) })
       const { calls, weight } = getMinUsage(history, getFirstGrantMs(history, call), startMs, startMs)
       if (calls > maxCalls || (call.weight > 0 && weight > maxWeight))
         yield [startMs, `${label} starts as one of ${calls} calls with the weight ${weight} within ${windowMs} ms`]
     }
   },
 
-  *concurrency(history) {
+  *concurrency(history, tally) {
     const { rateLimit, leasesMs } = history.scenario
     const { concurrency } = rateLimit
     if (concurrency === undefined) return
     const started = getStartedCalls(history)
-    for (const { startMs } of started) {
-      const running = started.filter((call) => call.startMs <= startMs && call.endMs > startMs && hasSlot(call, startMs))
+    for (const { startMs, isPreempted } of started) {
       // A holder learns of a loss of data when it renews its lease.
-      if (running.length > concurrency && !hasLostData(history, startMs - 2 * Math.max(...leasesMs), startMs))
-        yield [startMs, `${running.map(({ label }) => label).join(' and ')} run together`]
+      if (
+        !tally.checks({
+          'paused at its start': isPreempted,
+          'lost data': hasLostData(history, startMs - 2 * Math.max(...leasesMs), startMs),
+        })
+      )
+        continue
+      const active = started.filter((call) => call.startMs <= startMs && call.endMs > startMs)
+      const running = active.filter((call) => !call.isPreempted && hasSlot(call, startMs))
+      tally.allow({ 'lost slot': active.length - running.length })
+      if (running.length > concurrency) yield [startMs, `${running.map(({ label }) => label).join(' and ')} run together`]
     }
   },
 
-  *pause(history) {
+  *pause(history, tally) {
     for (const call of history.pauses.length > 0 ? getStartedCalls(history) : []) {
       const { startMs, weight, label } = call
-      const pause = needsQuota(history, weight) ? findPause(history, getLastGrantMs(history, call), startMs) : undefined
+      const grantedAtMs = getLastGrantMs(history, call)
+      const met = history.pauses.filter(
+        (one) => one.error === undefined && one.settledAtMs < startMs && getMinPauseEndMs(one) > call.calledAtMs,
+      )
+      if (met.length === 0 || !needsQuota(history, weight)) continue
+      const isChecked = tally.checks({
+        'paused at its start': call.isPreempted,
+        'quota from before the pause': met.every(({ settledAtMs }) => settledAtMs >= grantedAtMs),
+        'reset or lost data': met.every(({ calledAtMs }) => mayBeCleared(history, calledAtMs, startMs)),
+      })
+      const pause = isChecked ? findPause(history, grantedAtMs, startMs) : undefined
       if (pause !== undefined) yield [startMs, `${label} starts ${formatMs(getMinPauseEndMs(pause) - startMs)} before ${pause.label} ends`]
     }
   },
 
-  *'status() shows the used quota'(history) {
+  *'status() shows the used quota'(history, tally) {
     const { maxCalls, maxWeight } = history.scenario.rateLimit
     for (const call of getResults<RateLimitStatus>(history, 'status')) {
       const { calledAtMs, settledAtMs, result, label } = call
       // A quorum lists a holder only if a majority reports it, and one of its servers may not reply.
-      if (isOnImpairedQuorum(history, call)) continue
+      if (!tally.checks({ 'impaired quorum': isOnImpairedQuorum(history, call) })) continue
       const { calls, weight } = getMinUsage(history, calledAtMs, settledAtMs, calledAtMs)
       const pause = findPause(history, calledAtMs, settledAtMs)
       const pausedMs = pause === undefined ? 0 : MIN_RATE * (getMinPauseEndMs(pause) - settledAtMs)
@@ -68,8 +88,9 @@ export const LIMITER_SAFETY: Record<string, Invariant> = {
     }
   },
 
-  *'the result of a limited call'({ limitedCalls }) {
+  *'the result of a limited call'({ limitedCalls }, tally) {
     for (const { startMs, endMs, abortedAtMs, settledAtMs, result, error, label } of limitedCalls) {
+      tally.checks()
       const { value = result } = Object(result)
       if (startMs > abortedAtMs && startMs < NEVER) yield [startMs, `${label} starts after its signal has aborted`]
       if (startMs < NEVER && settledAtMs < NEVER && (endMs > settledAtMs || (error === undefined ? value !== label : 'code' in error)))

@@ -5,6 +5,7 @@ import type { Call, History, Participant } from '../history.js'
 import { getOverlapMs } from '../world/world.js'
 import { getStepMs, hasLostData, type Invariant, isUndisturbed } from './conditions.js'
 import { getResults } from './limiter-usage.js'
+import type { Tally } from './tally.js'
 
 /** Without pools, a process merges its permits after this many calls, if they end within the same share of the window. */
 const CALLS_PER_MERGE = 16
@@ -16,15 +17,15 @@ const MAX_NAMED_PROCESSES = 20
 const ROUNDING_MS = 2
 
 export const LIMITER_SIZE: Record<string, Invariant> = {
-  *'permits are pooled'(history) {
-    for (const call of usesPools(history) ? getListings(history) : []) {
+  *'permits are pooled'(history, tally) {
+    for (const call of usesPools(history) ? getListings(history, tally) : []) {
       const permits = call.result.filter(({ owner }) => owner === 'rate-limit')
       let namedCount = 0
       for (const name of new Set(permits.map(({ label }) => label))) {
         const holders = permits.filter(({ label }) => label === name)
         const participant = history.participants.find(({ process }) => process.name === name)
         const unmovedCount = participant === undefined ? 0 : getMaxUnmoved(history, participant, call)
-        const maxCount = getMaxShares(history, holders) + unmovedCount
+        const maxCount = getMaxShares(history, holders) + tally.allow({ 'permits that may not have moved': unmovedCount })
         if (holders.length > maxCount)
           yield [call.settledAtMs, `${call.label} shows ${holders.length} holders of ${name}, instead of at most ${maxCount}`]
         if (participant !== undefined && holders.length > unmovedCount) namedCount += 1
@@ -33,8 +34,8 @@ export const LIMITER_SIZE: Record<string, Invariant> = {
     }
   },
 
-  *'permits are merged'(history) {
-    for (const call of usesPools(history) ? [] : getListings(history)) {
+  *'permits are merged'(history, tally) {
+    for (const call of usesPools(history) ? [] : getListings(history, tally)) {
       for (const participant of history.participants) {
         const { name } = participant.process
         const holderCount = call.result.filter(({ label, owner }) => label === name && owner === 'rate-limit').length
@@ -51,9 +52,10 @@ function usesPools({ scenario }: History): boolean {
 }
 
 /** A snapshot can bring replaced permits back, and they last longer if the server's clock is set back. */
-function getListings(history: History): (Call & { readonly result: LockInfo[] })[] {
-  const listings = history.clockChanges.length > 0 ? [] : getResults<LockInfo[]>(history, 'listPermits')
-  return listings.filter(({ settledAtMs }) => !hasLostData(history, 0, settledAtMs))
+function getListings(history: History, tally: Tally): (Call & { readonly result: LockInfo[] })[] {
+  return getResults<LockInfo[]>(history, 'listPermits').filter(({ settledAtMs }) =>
+    tally.checks({ "change of a server's clock": history.clockChanges.length > 0, 'lost data': hasLostData(history, 0, settledAtMs) }),
+  )
 }
 
 /** How many of these holders can be in different pools. Wherever the boundaries are, no three pools end within a hundredth of the window. */

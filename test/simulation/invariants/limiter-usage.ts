@@ -1,7 +1,8 @@
 /** The least and the most that the store can count for a rate limiter, as far as the applications can tell. */
 
 import { type Call, type History, type LimitedCall, NEVER, type Pause } from '../history.js'
-import { getStepMs, hasLostData, isOrderly, MIN_RATE, mayTakeEffect, TOLERANCE_MS } from './conditions.js'
+import { getDisorder, getStepMs, hasLostData, isOrderly, MIN_RATE, mayTakeEffect, TOLERANCE_MS } from './conditions.js'
+import type { Exceptions } from './tally.js'
 
 /** A permit outlasts its window by 1% for the drift of clocks, and by another 1% if it is pooled or merged. The clocks drift too. */
 const MAX_PERMIT_SHARE = 1.03
@@ -13,9 +14,9 @@ export interface Usage {
   readonly weight: number
 }
 
-/** The calls whose callback started directly after the limiter's check. */
+/** The calls whose callback has started. */
 export function getStartedCalls({ limitedCalls }: History): LimitedCall[] {
-  return limitedCalls.filter(({ startMs, isPreempted }) => startMs < NEVER && !isPreempted)
+  return limitedCalls.filter(({ startMs }) => startMs < NEVER)
 }
 
 /** When the call started, settled without starting, or was killed. */
@@ -66,7 +67,7 @@ function isCorrected(history: History, { caller, calledAtMs, settledAtMs }: Limi
   return caller.closedAtMs > settledAtMs && (!hasWarning || isOrderly(history, calledAtMs, settledAtMs))
 }
 
-/** The quota that these calls can have at any time from `fromMs` on, if the limiter {@link isCalm}. One that has not started may have it all. */
+/** The quota that these calls can have at any time from `fromMs` on, apart from {@link getLeftovers}. One that has not started may have it all. */
 export function getMaxUsage(history: History, limitedCalls: readonly LimitedCall[], fromMs: number): Usage {
   const stepMs = getStepMs(history)
   const lifeMs = MAX_PERMIT_SHARE * history.scenario.rateLimit.windowMs + stepMs
@@ -84,7 +85,7 @@ export function getMaxUsage(history: History, limitedCalls: readonly LimitedCall
   return { calls, weight }
 }
 
-/** How many of these calls can have a concurrency slot at any time from `fromMs` on, if the limiter {@link isCalm}. */
+/** How many of these calls can have a concurrency slot at any time from `fromMs` on, apart from {@link getLeftovers}. */
 export function getMaxSlots(history: History, limitedCalls: readonly LimitedCall[], fromMs: number): number {
   const sinceMs = fromMs - getStepMs(history)
   return limitedCalls.filter(({ settledAtMs, caller }) => Math.min(settledAtMs, caller.process.killedAtMs) > sinceMs).length
@@ -115,16 +116,17 @@ export function mayBePaused(history: History, fromMs: number, untilMs: number): 
   return history.pauses.some((pause) => pause.calledAtMs < untilMs && getMaxPauseEndMs(history, pause) > fromMs)
 }
 
-/** Whether the store has nothing in this period that a fault has left behind: a queue entry, a slot, or a permit whose reply was lost. */
-export function isCalm(history: History, fromMs: number, untilMs: number): boolean {
+/** Why a fault may have left something behind in this period: a queue entry, a slot, or a permit whose reply was lost. */
+export function getLeftovers(history: History, fromMs: number, untilMs: number): Exceptions {
   const { scenario, participants, clockChanges, minorityFaults } = history
   const sinceMs = fromMs - WAITER_LIFE_MS - Math.max(scenario.rateLimit.windowMs, ...scenario.leasesMs)
-  const eventsMs = [...participants.map(({ process }) => process.killedAtMs), ...clockChanges.map(({ atMs }) => atMs)]
-  return (
-    !eventsMs.some((atMs) => atMs > sinceMs && atMs < untilMs) &&
-    !minorityFaults.some((fault) => fault.untilMs > sinceMs && fault.fromMs < untilMs) &&
-    isOrderly(history, sinceMs, untilMs)
-  )
+  const isRecent = (atMs: number) => atMs > sinceMs && atMs < untilMs
+  return {
+    ...getDisorder(history, sinceMs, untilMs),
+    'killed process': participants.some(({ process }) => isRecent(process.killedAtMs)),
+    "change of a server's clock": clockChanges.some(({ atMs }) => isRecent(atMs)),
+    'impaired quorum': minorityFaults.some((fault) => fault.untilMs > sinceMs && fault.fromMs < untilMs),
+  }
 }
 
 /** The calls of a method that have a result. */

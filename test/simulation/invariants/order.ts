@@ -5,7 +5,9 @@ import { getOverlapMs, type Period } from '../world/world.js'
 import {
   dependsOnWrongClock,
   formatMs,
+  getDisorder,
   getQueuedByMs,
+  getRevocations,
   getRoundTripMs,
   getStepMs,
   getWaitEndMs,
@@ -39,28 +41,35 @@ const MAX_RESUBSCRIBE_MS = 35_000
 const POLL_BACKOFF_MS = 8_000
 
 export const ORDER: Record<string, Invariant> = {
-  *'a free lock is granted'(history) {
-    for (const request of isWellSized(history) ? history.requests : []) {
+  *'a free lock is granted'(history, tally) {
+    for (const request of history.requests) {
       const [endMs, limitMs] = [getWaitEndMs(request), getStepMs(history)]
-      if (endMs - request.calledAtMs < limitMs || request.names.length > 1) continue
-      let freeSinceMs = request.calledAtMs
-      const excused = [...getBusyPeriods(history, request), ...getFaultPeriods(history, request), { fromMs: endMs, untilMs: NEVER }]
-      for (const { fromMs, untilMs } of excused.sort((a, b) => a.fromMs - b.fromMs)) {
-        const freeUntilMs = Math.min(fromMs, endMs)
-        const allowedMs = limitMs + getLostVoteDelayMs(history, request, freeSinceMs) + getPollDelayMs(history, request, freeSinceMs)
-        const lateMs = freeUntilMs - freeSinceMs - allowedMs
-        if (lateMs > 0 && lateMs > getCrashDelayMs(history, request, freeSinceMs, freeUntilMs))
-          yield [freeUntilMs, `${request.label} waits ${formatMs(freeUntilMs - freeSinceMs)} for a free lock`]
-        freeSinceMs = Math.max(freeSinceMs, untilMs)
+      if (endMs - request.calledAtMs < limitMs) continue
+      const faults = getFaultPeriods(history, request)
+      const isChecked = tally.checks({
+        'slow network or overload': !isWellSized(history),
+        'several names': request.names.length > 1,
+        'faults throughout the wait': getGaps(faults, request.calledAtMs, endMs).every((gap) => gap.untilMs - gap.fromMs < limitMs),
+      })
+      if (!isChecked) continue
+      tally.allow({ 'fault during the wait': getOverlapMs(faults, request.calledAtMs, endMs) })
+      for (const { fromMs, untilMs } of getGaps([...getBusyPeriods(history, request), ...faults], request.calledAtMs, endMs)) {
+        if (untilMs - fromMs <= limitMs) continue
+        const allowedMs = tally.allow({
+          'vote lost at the handoff': getLostVoteDelayMs(history, request, fromMs),
+          'failed subscription': getPollDelayMs(history, request, fromMs),
+          ...getCrashDelaysMs(history, request, fromMs, untilMs),
+        })
+        if (untilMs - fromMs > limitMs + allowedMs) yield [untilMs, `${request.label} waits ${formatMs(untilMs - fromMs)} for a free lock`]
       }
     }
   },
 
-  *'a single attempt gets a free lock'(history) {
+  *'a single attempt gets a free lock'(history, tally) {
     for (const request of history.requests) {
       const { options, holds, error, calledAtMs, settledAtMs, label, names, share } = request
-      const wasRefused = options.waitMs === 0 && holds.length === 0 && (error === undefined || error.code === 'LOCK_TIMEOUT')
-      if (!wasRefused || settledAtMs === NEVER || names[0] === 'job') continue
+      const wasRefused = holds.length === 0 && (error === undefined || error.code === 'LOCK_TIMEOUT')
+      if (options.waitMs > 0 || settledAtMs === NEVER || names[0] === 'job') continue
       const fromMs = calledAtMs - getStepMs(history)
       const others = history.requests.filter(
         (other) => other !== request && sharesName(other, request) && other.calledAtMs < settledAtMs && getEndMs(history, other) > fromMs,
@@ -70,55 +79,63 @@ export const ORDER: Record<string, Invariant> = {
       const isGuarded = history.transactions.some(
         ({ hold, calledAtMs: guardedFromMs, endMs }) => sharesName(hold.request, request) && guardedFromMs < settledAtMs && endMs > fromMs,
       )
-      if (
-        (others.length === 0 || total <= 1) &&
-        !isGuarded &&
-        isOrderly(history, fromMs, settledAtMs) &&
-        !getCrashDelayMs(history, request, fromMs, settledAtMs)
-      )
+      if ((others.length > 0 && total > 1) || isGuarded) continue
+      const delays = Object.entries(getCrashDelaysMs(history, request, fromMs, settledAtMs)).map(([name, delayMs]) => ({
+        [name]: delayMs > 0,
+      }))
+      if (tally.checks(getDisorder(history, fromMs, settledAtMs), ...delays) && wasRefused)
         yield [settledAtMs, `${label} is refused a free lock`]
     }
   },
 
-  *'a slow process gets its turn'(history) {
+  *'a slow process gets its turn'(history, tally) {
     const { requests, scenario } = history
     const request = requests.findLast(({ caller }) => caller.process.pid === 1)
     if (scenario.workload !== 'slowProcess' || request === undefined) return
     const getsTurn = isOrderly(history, 0, NEVER)
+    tally.checks()
+    tally.allow({ 'too slow for its turn': Number(!getsTurn) })
     const tookMs = Math.min(getsTurn ? NEVER : request.queuedAtMs, getWaitEndMs(request)) - request.calledAtMs
     // It also waits for the holders that are ahead of it.
     if (tookMs > ROUND_TRIPS_TO_ACQUIRE * scenario.slowRoundTripMs + 3_000)
       yield [NEVER, `${request.label} takes ${formatMs(tookMs)} to ${getsTurn ? 'get the lock' : 'join the queue'}`]
   },
 
-  *'order of arrival'(history) {
-    if (history.scenario.handOverLimit !== 0 || dependsOnWrongClock(history)) return
-    // A crashed holder's lease then ends at different times on the servers. The first waiter gives up its place to resolve the split vote.
-    if (history.scenario.store === 'quorum' && history.clockChanges.length > 0) return
-    const queued = history.requests.filter(
-      ({ names, method, holds, options }) =>
-        holds.length > 0 && !options.idempotent && names.length === 1 && names[0] !== 'job' && !['steal', 'restore'].includes(method),
+  *'order of arrival'(history, tally) {
+    const { scenario, clockChanges, requests } = history
+    const exceptions = {
+      'local handoff': scenario.handOverLimit !== 0,
+      'wrong clock on a quorum': dependsOnWrongClock(history),
+      // A crashed holder's lease then ends at different times on the servers. The first waiter gives up its place to resolve the split vote.
+      "change of a server's clock": scenario.store === 'quorum' && clockChanges.length > 0,
+    }
+    const granted = requests.filter(
+      ({ names, method, holds }) => holds.length > 0 && names[0] !== 'job' && !['steal', 'restore'].includes(method),
     )
-    for (const first of queued) {
+    const queued = granted.filter(({ names, options }) => !options.idempotent && names.length === 1)
+    for (const first of granted) {
       const [queuedByMs, startMs] = [getQueuedByMs(history, first), getWaitEndMs(first)]
+      const kind = { 'several names': first.names.length > 1, 'idempotent request': first.options.idempotent }
+      const revocations = getRevocations(history, first.holds[0] as Hold, startMs)
+      if (!tally.checks(exceptions, kind, getDisorder(history, first.calledAtMs, startMs), revocations)) continue
       const overtakes = (other: LockRequest) =>
         other.calledAtMs > queuedByMs + TOLERANCE_MS &&
         getWaitEndMs(other) < startMs &&
         (other.options.priority ?? 0) <= (first.options.priority ?? 0) &&
         [first.share, other.share].includes('exclusive')
       const other = queued.find((request) => overtakes(request) && sharesName(first, request))
-      if (other !== undefined && isOrderly(history, first.calledAtMs, startMs) && !mayBeRevoked(history, first.holds[0] as Hold, startMs))
-        yield [startMs, `${other.label} overtakes ${first.label}`]
+      if (other !== undefined) yield [startMs, `${other.label} overtakes ${first.label}`]
     }
   },
 
   /** A process can have one grant, and one place in the queue ahead of the waiter. */
-  *'limits of local handoff'(history) {
+  *'limits of local handoff'(history, tally) {
     const { scenario, requests, holds, participants } = history
     const limit = scenario.handOverLimit ?? HAND_OVER_LIMIT
     for (const request of scenario.workload === 'busyLock' ? requests.filter(({ caller }) => caller.process.pid === 1) : []) {
       const noticeMs = (['mysql', 'mongodb'].includes(scenario.store) ? WATCH_INTERVAL_MS : 0) + 3 * getRoundTripMs(participants)
       const [fromMs, endMs] = [request.queuedAtMs + noticeMs, getWaitEndMs(request)]
+      if (!tally.checks({ 'not known to be queued': fromMs === NEVER })) continue
       for (const participant of participants) {
         const startsMs = holds.flatMap(({ request, startMs }) =>
           request.caller === participant && startMs > fromMs && startMs < endMs ? startMs : [],
@@ -133,6 +150,17 @@ export const ORDER: Record<string, Invariant> = {
       }
     }
   },
+}
+
+/** Returns the parts of the time from `fromMs` to `untilMs` that none of the periods covers. */
+function getGaps(periods: readonly Period[], fromMs: number, untilMs: number): Period[] {
+  const gaps: Period[] = []
+  let sinceMs = fromMs
+  for (const period of [...periods, { fromMs: untilMs, untilMs: NEVER }].sort((a, b) => a.fromMs - b.fromMs)) {
+    if (period.fromMs > sinceMs) gaps.push({ fromMs: sinceMs, untilMs: period.fromMs })
+    sinceMs = Math.max(sinceMs, period.untilMs)
+  }
+  return gaps
 }
 
 /** Until when a hold can keep its lock, if its process does not crash. */
@@ -208,15 +236,17 @@ function getLostVoteDelayMs({ minorityFaults, participants }: History, waiter: L
 }
 
 /** How long the remains of other requests can block the lock in this period. A lease can start over when the server's clock is set back. */
-function getCrashDelayMs(history: History, waiter: LockRequest, fromMs: number, untilMs: number): number {
+function getCrashDelaysMs(history: History, waiter: LockRequest, fromMs: number, untilMs: number): Record<string, number> {
   const maxLeaseMs = 2 * Math.max(...history.scenario.leasesMs)
   const changes = history.clockChanges.filter(({ atMs, byMs }) => atMs < untilMs && byMs < 0)
   const requests = history.requests.filter((request) => request.calledAtMs < untilMs && sharesName(request, waiter))
-  const delaysMs = [
-    ...changes.map(({ byMs }) => Math.min(-byMs, maxLeaseMs + CLAIM_WINDOW_MS)),
-    ...requests.map((request) => getOwnDelayMs(history, request, fromMs, untilMs)),
-  ]
-  return delaysMs.reduce((sumMs, delayMs) => sumMs + delayMs, 0)
+  const delaysMs: Record<string, number> = {
+    "change of a server's clock": changes.reduce((sumMs, { byMs }) => sumMs + Math.min(-byMs, maxLeaseMs + CLAIM_WINDOW_MS), 0),
+  }
+  for (const request of requests)
+    for (const [name, delayMs] of Object.entries(getOwnDelayMs(history, request, fromMs, untilMs)))
+      delaysMs[name] = (delaysMs[name] ?? 0) + delayMs
+  return delaysMs
 }
 
 /** On a quorum, a grant that is force-released before its holder starts can leave a queue entry behind. */
@@ -229,20 +259,22 @@ function mayBeRevokedBeforeStart({ scenario, calls }: History, request: LockRequ
 }
 
 /** A request leaves a queue entry or a lease behind if its process is killed, or its release or cancellation is lost. */
-function getOwnDelayMs(history: History, request: LockRequest, fromMs: number, untilMs: number): number {
+function getOwnDelayMs(history: History, request: LockRequest, fromMs: number, untilMs: number): Record<string, number> {
   const { caller, calledAtMs, holds, options, names } = request
   const { killedAtMs, isCrashVisible } = caller.process
   const [endMs, stepMs] = [getEndMs(history, request), getStepMs(history)]
   const leaseMs = Math.max(options.ttlMs, ...holds.map((hold) => hold.longestLeaseMs))
-  if (endMs + WAITER_LIFE_MS + leaseMs < fromMs) return 0
+  if (endMs + WAITER_LIFE_MS + leaseMs < fromMs) return {}
   // A renewal before the start adds the duration of the previous one to the lease.
   const remainsMs = 2 * leaseMs + CLAIM_WINDOW_MS + (options.idempotent ? TURN_LEASE_MS : 0) + stepMs
   // A snapshot can bring a lock back, unless only a minority of a quorum restarts.
   const mayReturn = history.partialLossesMs.some((atMs) => atMs > calledAtMs && atMs < untilMs)
-  if (mayReturn && !history.scenario.redis.impairsMinority) return remainsMs
-  if (!isUndisturbed(history, [caller], calledAtMs, endMs + stepMs) && !cleansUp(history, request, untilMs)) return remainsMs
-  if (killedAtMs > Math.min(untilMs, endMs + stepMs)) return mayBeRevokedBeforeStart(history, request, untilMs) ? CLAIM_WINDOW_MS : 0
-  if (options.idempotent) return leaseMs + TURN_LEASE_MS + stepMs
+  if (mayReturn && !history.scenario.redis.impairsMinority) return { snapshot: remainsMs }
+  if (!isUndisturbed(history, [caller], calledAtMs, endMs + stepMs) && !cleansUp(history, request, untilMs))
+    return { 'lost release': remainsMs }
+  if (killedAtMs > Math.min(untilMs, endMs + stepMs))
+    return mayBeRevokedBeforeStart(history, request, untilMs) ? { 'forced release before the start': CLAIM_WINDOW_MS } : {}
+  if (options.idempotent) return { 'killed attempt of an owner': leaseMs + TURN_LEASE_MS + stepMs }
   const covers = ({ request: other, startMs, endMs, downgradedAtMs }: Hold) =>
     other.caller !== caller &&
     other.share === 'exclusive' &&
@@ -250,10 +282,10 @@ function getOwnDelayMs(history: History, request: LockRequest, fromMs: number, u
     startMs < killedAtMs &&
     Math.min(endMs, downgradedAtMs, other.caller.process.killedAtMs) > killedAtMs + RECENT_REQUEST_MS + getRoundTripMs([caller])
   const holder = names.length === 1 ? history.holds.find(covers) : undefined
-  if (holder === undefined || mayBeRevoked(history, holder, untilMs)) return leaseMs + stepMs
+  if (holder === undefined || mayBeRevoked(history, holder, untilMs)) return { 'killed holder': leaseMs + stepMs }
   const hasSilentConnection = getOverlapMs(history.minorityFaults, 0, killedAtMs) > 0
   const isSkipped = isCrashVisible && !hasSilentConnection && !['mysql', 'mongodb'].includes(history.scenario.store)
-  return isSkipped ? 0 : Math.min(CLAIM_WINDOW_MS, options.ttlMs) + stepMs
+  return isSkipped ? {} : { 'killed waiter': Math.min(CLAIM_WINDOW_MS, options.ttlMs) + stepMs }
 }
 
 /** Whether the process of a disturbed request repeats its release or cancellation until the faults before `untilMs` are over. */

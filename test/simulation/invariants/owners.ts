@@ -3,8 +3,11 @@
 import { type History, type Hold, type LockRequest, NEVER, type Run } from '../history.js'
 import {
   formatMs,
+  getDisorder,
   getOtherHolds,
   getRelianceEndMs,
+  getRemovals,
+  getRevocations,
   getRoundTripMs,
   getRunningMs,
   getStepMs,
@@ -16,13 +19,13 @@ import {
   isUndisturbed,
   MIN_RATE,
   mayBeRevoked,
-  mayBeTakenAway,
   POLL_MS,
   SAMPLE_AGE_MS,
   sharesName,
   TOLERANCE_MS,
 } from './conditions.js'
 import { findExcess, isRelying } from './safety.js'
+import { applies } from './tally.js'
 
 /** Attempts that are called within this time of each other count as simultaneous. */
 const SIMULTANEOUS_MS = 250
@@ -31,21 +34,31 @@ const getHolds = ({ requests }: Run): Hold[] => requests.flatMap(({ holds }) => 
 const covers = (wider: LockRequest, { names }: LockRequest): boolean => names.every((name) => wider.names.includes(name))
 
 export const OWNERS: Record<string, Invariant> = {
-  *"an owner's lock lasts"(history) {
+  *"an owner's lock lasts"(history, tally) {
+    const lookups = tally.getPart('for its next step')
     if (history.runs.length === 0) return
+    // The lock need not outlast the first release by its owner.
+    for (const hold of history.runs.flatMap(getHolds))
+      tally.checks(
+        getRevocations(history, hold, Math.max(hold.startMs, Math.min(getLastingMs(hold), (hold.request.run as Run).lastStepAtMs))),
+      )
     yield* findExcess(history, (hold, atMs) => (hold.request.run !== undefined && getLastingMs(hold) > atMs) || isRelying(hold, atMs))
     for (const request of history.runs.flatMap(({ requests }) => requests)) {
       const { method, options, holds, error, calledAtMs, settledAtMs, label } = request
-      if (holds.length > 0 || settledAtMs === NEVER) continue
-      const isRefused = options.idempotent && error === undefined && isOrderly(history, calledAtMs, settledAtMs)
-      if (!isRefused && !(error?.code === 'LOCK_LOST' && (method === 'restore' || !hasRival(request)))) continue
-      const hold = findLastingHolds(history, request, calledAtMs, settledAtMs)[0]
-      if (hold !== undefined && !mayLoseVotes(history, settledAtMs) && !mayMissHolder(history, request))
-        yield [settledAtMs, `${label} does not find the lock of ${hold.request.label}`]
+      const [hold] = findLastingHolds(history, request, calledAtMs, settledAtMs)
+      if (hold === undefined) continue
+      const isRefused = holds.length === 0 && options.idempotent && error === undefined
+      const isLost = holds.length === 0 && error?.code === 'LOCK_LOST'
+      const isChecked = lookups.checks(isRefused ? getDisorder(history, calledAtMs, settledAtMs) : {}, {
+        'rival attempt': !isRefused && method !== 'restore' && hasRival(request),
+        'bare majority': mayLoseVotes(history, settledAtMs),
+        'clock set back during a lookup': mayMissHolder(history, request),
+      })
+      if (isChecked && (isRefused || isLost)) yield [settledAtMs, `${label} does not find the lock of ${hold.request.label}`]
     }
   },
 
-  *'an attempt keeps the names of its owner'(history) {
+  *'an attempt keeps the names of its owner'(history, tally) {
     for (const request of history.runs.flatMap(({ requests }) => requests)) {
       const { options, names, calledAtMs, abortedAtMs, run, label } = request
       if (!options.idempotent || names.length === 1) continue
@@ -54,22 +67,25 @@ export const OWNERS: Record<string, Invariant> = {
         Math.min(getWaitEndMs(request), abortedAtMs, calledAtMs + options.waitMs),
       ]
       // Until it has its turn, an attempt renews nothing.
-      if (
-        run?.requests.some(
-          (other) => other !== request && other.options.idempotent && other.calledAtMs < renewedByMs && other.settledAtMs > calledAtMs,
-        )
+      const lacksTurn = run?.requests.some(
+        (other) => other !== request && other.options.idempotent && other.calledAtMs < renewedByMs && other.settledAtMs > calledAtMs,
       )
-        continue
       for (const hold of getHolds(run as Run).filter((one) => one.startMs < calledAtMs && getLastingMs(one) > renewedByMs)) {
         const [next] = getOtherHolds(history, hold, renewedByMs, endMs)
-        if (next === undefined || (run as Run).lastStepAtMs < next.startMs || mayBeRevoked(history, hold, next.startMs)) continue
-        if (isOrderly(history, calledAtMs, next.startMs) && next.startMs < request.caller.closedAtMs && !mayLoseVotes(history, endMs))
+        const untilMs = next?.startMs ?? endMs
+        const isChecked = tally.checks(getRevocations(history, hold, untilMs), getDisorder(history, calledAtMs, untilMs), {
+          'rival attempt': lacksTurn,
+          'canceled run': (run as Run).lastStepAtMs < untilMs,
+          'close()': request.caller.closedAtMs <= untilMs,
+          'bare majority': mayLoseVotes(history, endMs),
+        })
+        if (isChecked && next !== undefined)
           yield [next.startMs, `${next.request.label} takes the lock of ${hold.request.label} while ${label} waits`]
       }
     }
   },
 
-  *'the attempts of an owner get one hold'(history) {
+  *'the attempts of an owner get one hold'(history, tally) {
     for (const run of history.runs.filter(({ isIdempotent }) => isIdempotent)) {
       for (const later of getHolds(run).filter(hasWorked)) {
         const { request, startMs, token } = later
@@ -78,47 +94,54 @@ export const OWNERS: Record<string, Invariant> = {
           const mayBeRaised = run.requests.some(
             (other) => other.options.idempotent && other.calledAtMs < startMs && !covers(earlier.request, other),
           )
-          // A request that overlaps such an attempt may get the token from before.
-          if (token < earlier.token && request.calledAtMs <= earlier.startMs && !covers(request, earlier.request)) continue
-          if (token < earlier.token && history.scenario.store === 'quorum' && mayUndoRaise(run, earlier)) continue
-          if (mayMissHolder(history, earlier.request)) continue
+          const isChecked = tally.checks(getRevocations(history, later, startMs), {
+            // A request that overlaps such an attempt may get the token from before.
+            'token being raised': token < earlier.token && request.calledAtMs <= earlier.startMs && !covers(request, earlier.request),
+            'earlier token on a quorum': token < earlier.token && history.scenario.store === 'quorum' && mayUndoRaise(run, earlier),
+            'clock set back during a lookup': mayMissHolder(history, earlier.request),
+            'bare majority': mayLoseVotes(history, startMs),
+          })
           const isWrong = mayBeRaised ? token < earlier.token && request.calledAtMs > earlier.startMs : token !== earlier.token
-          if (isWrong && !mayBeRevoked(history, later, startMs) && !mayLoseVotes(history, startMs))
+          if (isChecked && isWrong)
             yield [startMs, `${request.label} has the token ${token}, while ${earlier.request.label} has ${earlier.token}`]
         }
       }
     }
   },
 
-  *'only an earlier attempt is superseded'(history) {
+  *'only an earlier attempt is superseded'(history, tally) {
     for (const request of history.runs.flatMap(({ requests }) => requests)) {
       const { options, error, calledAtMs, settledAtMs, label, run } = request
       const isLater = (other: LockRequest) =>
         other !== request && other.options.idempotent && other.calledAtMs > calledAtMs - SIMULTANEOUS_MS && other.calledAtMs < settledAtMs
-      if (!options.idempotent || error?.code !== 'LOCK_LOST' || run?.requests.some(isLater)) continue
+      if (!options.idempotent || settledAtMs === NEVER || run?.requests.some(isLater)) continue
       // An attempt seems to be later than it was if its note arrives late, or the server's clock is set back.
       const isClockSetBack = history.clockChanges.some(({ atMs, byMs }) => byMs < 0 && atMs < settledAtMs)
-      // A jump of the process's clock counts as a pause.
-      if (
-        !isClockSetBack &&
-        getRoundTripMs(history.participants) < SIMULTANEOUS_MS &&
-        request.caller.process.clockJumpsMs.length === 0 &&
-        isUndisturbed(history, history.participants, (run as Run).startMs, settledAtMs)
-      )
-        yield [settledAtMs, `${label} rejects: ${error.message}`]
+      const isChecked = tally.checks({
+        "change of a server's clock": isClockSetBack,
+        'slow network': getRoundTripMs(history.participants) >= SIMULTANEOUS_MS,
+        // It counts as a pause.
+        "jump of the process's clock": request.caller.process.clockJumpsMs.length > 0,
+        'recent fault': !isUndisturbed(history, history.participants, (run as Run).startMs, settledAtMs),
+      })
+      if (isChecked && error?.code === 'LOCK_LOST') yield [settledAtMs, `${label} rejects: ${error.message}`]
     }
   },
 
-  *'every handle learns of a release'(history) {
+  *'every handle learns of a release'(history, tally) {
     for (const run of history.runs) {
       for (const release of run.releases.filter(({ result }) => Object(result).released)) {
         for (const hold of getHolds(run)) {
           const { request, startMs, endMs, token } = hold
           const { caller, label } = request
           const isReleased = sharesName(request, release) && (run.isIdempotent || token === release.hold.token)
-          if (!isReleased || startMs > release.calledAtMs) continue
+          if (!isReleased || startMs > release.calledAtMs || endMs < release.calledAtMs || hold === release.hold) continue
           const isLocal = caller === release.caller && token === release.hold.token
-          if (!isLocal && (!isUndisturbed(history, history.participants, startMs, endMs) || isOnImpairedQuorum(history, release))) continue
+          const faults = {
+            'recent fault': !isUndisturbed(history, history.participants, startMs, endMs),
+            'impaired quorum': isOnImpairedQuorum(history, release),
+          }
+          if (!tally.checks(isLocal ? {} : faults)) continue
           const lateMs = getRunningMs(caller, release.settledAtMs, endMs)
           if (lateMs > (isLocal ? 0 : POLL_MS + 10 * getRoundTripMs(history.participants)) + TOLERANCE_MS)
             yield [endMs, `${label} works for ${formatMs(lateMs)} after ${release.label}`]
@@ -127,8 +150,8 @@ export const OWNERS: Record<string, Invariant> = {
     }
   },
 
-  *'every handle learns of the expiry'(history) {
-    for (const run of history.clockChanges.length === 0 ? history.runs : []) {
+  *'every handle learns of the expiry'(history, tally) {
+    for (const run of history.runs) {
       const holds = getHolds(run)
       for (const hold of holds) {
         const endMs = getRelianceEndMs(hold)
@@ -141,29 +164,38 @@ export const OWNERS: Record<string, Invariant> = {
         // PostgreSQL counts a lease from the latest possible time, which includes the drift since the last reading of the server's clock.
         const driftMs = (1 - MIN_RATE) * (run.longestLeaseMs + (history.scenario.store === 'postgres' ? SAMPLE_AGE_MS : 0))
         const lateMs = endMs - Math.max(...renewalsMs) - driftMs - getRoundTripMs(history.participants)
-        if (lateMs > TOLERANCE_MS && isUndisturbed(history, history.participants, run.startMs, endMs))
+        const isChecked = tally.checks({
+          "change of a server's clock": history.clockChanges.length > 0,
+          'recent fault': !isUndisturbed(history, history.participants, run.startMs, endMs),
+        })
+        if (isChecked && lateMs > TOLERANCE_MS)
           yield [endMs, `${hold.request.label} works for ${formatMs(lateMs)} after its lease has expired`]
       }
     }
   },
 
-  *'no lock is left after the last step'(history) {
+  *'no lock is left after the last step'(history, tally) {
     for (const run of history.runs) {
       for (const { name, atMs, kind } of run.remains) {
         const attempts = run.requests.filter(({ options }) => options.idempotent)
         // A locksmith that is closing may not have left the queue yet.
         const isCutOff = ({ caller, error, settledAtMs }: LockRequest) =>
           caller.process.killedAtMs <= atMs || (error?.code === 'LOCK_CLOSED' && settledAtMs + 10 * getRoundTripMs([caller]) > atMs)
-        const isCalm = isOrderly(history, run.startMs, atMs) && !attempts.some(isCutOff)
         const isLate = attempts.some((attempt) => attempt.names.includes(name) && mayAcquireLate(history, run, attempt))
-        const isExcused = (kind !== 'provisional' && isLate) || (kind !== 'committed' && !isCalm)
-        // A snapshot can bring a lock back, and so can a clock that is set back after the lease has expired. A release does not wait for
-        // every server of a quorum.
-        const mayReturn =
-          history.clockChanges.some((change) => change.byMs < 0 && change.atMs > run.startMs && change.atMs < atMs) ||
-          history.partialLossesMs.some((lossMs) => lossMs > run.startMs) ||
-          run.releases.some((call) => isOnImpairedQuorum(history, call))
-        if (!isExcused && !mayReturn) yield [atMs, `"${run.owner}" still holds "${name}"${kind === 'provisional' ? ' provisionally' : ''}`]
+        const provisional = { ...getDisorder(history, run.startMs, atMs), 'attempt that was cut off': attempts.some(isCutOff) }
+        const isChecked = tally.checks(kind === 'committed' || kind === 'nothing' ? {} : provisional, {
+          'attempt after the last step': kind !== 'provisional' && isLate,
+          // A snapshot can bring a lock back, and so can a clock that is set back after the lease has expired.
+          snapshot: history.partialLossesMs.some((lossMs) => lossMs > run.startMs),
+          "change of a server's clock": history.clockChanges.some(
+            (change) => change.byMs < 0 && change.atMs > run.startMs && change.atMs < atMs,
+          ),
+          // A release does not wait for every server.
+          'impaired quorum': run.releases.some((call) => isOnImpairedQuorum(history, call)),
+        })
+        if (isChecked) tally.allow({ 'provisional lock after a fault': Number(applies(provisional)) })
+        if (isChecked && kind !== 'nothing')
+          yield [atMs, `"${run.owner}" still holds "${name}"${kind === 'provisional' ? ' provisionally' : ''}`]
       }
     }
   },
@@ -223,7 +255,7 @@ function mayAcquireLate(history: History, { requests, lastStepAtMs, foundEmptyAt
     other.options.idempotent &&
     other.calledAtMs > calledAtMs + SIMULTANEOUS_MS + getRoundTripMs(history.participants) &&
     covers(other, attempt) &&
-    other.holds.some((hold) => hold.startMs < lastStepAtMs && !mayBeTakenAway(history, hold, NEVER))
+    other.holds.some((hold) => hold.startMs < lastStepAtMs && !applies(getRemovals(history, hold, NEVER)))
   if (requests.some(supersedes)) return false
   return Math.min(getWaitEndMs(attempt), abortedAtMs) > lastStepAtMs
 }

@@ -6,67 +6,78 @@ import { APPLICATION_ERROR } from '../workload/holder.js'
 import { TRANSACTION_LIFETIME_MS } from '../workload/transaction.js'
 import { getOverlapMs } from '../world/world.js'
 import {
+  getDisorder,
+  getRevocations,
   getRoundTripMs,
   getStepMs,
   hasLostData,
   type Invariant,
   isOnImpairedQuorum,
-  isOrderly,
   isUndisturbed,
   MIN_RATE,
-  mayBeRevoked,
   sharesName,
   suitsNetwork,
   TOLERANCE_MS,
 } from './conditions.js'
+import { applies, type Exceptions } from './tally.js'
 
 /** A single attempt or a short wait can fail if the steps of a request take this many round trips. */
 const ROUND_TRIPS_PER_REQUEST = 30
 
 export const PROGRESS: Record<string, Invariant> = {
-  *'no crash'({ crashes }) {
+  *'no crash'({ crashes }, tally) {
+    tally.checks()
     for (const error of crashes) yield [NEVER, inspect(error)]
   },
 
-  *'every promise settles'({ calls, scenario }) {
+  *'every promise settles'({ calls, scenario }, tally) {
     for (const { settledAtMs, caller, label, method, calledAtMs, names, run } of calls as (Call & Partial<LockRequest>)[]) {
-      if (settledAtMs < NEVER || !caller.process.isAlive) continue
+      if (settledAtMs === NEVER && !caller.process.isAlive) continue
       // A process that is too slow for its lease loses one concurrency slot after another, and reports that. Only `waitMs` ends its call.
       const keepsLosingSlots = caller.slotLossesMs.filter((atMs) => atMs > Math.max(calledAtMs, scenario.durationMs)).length > 1
-      if (method === 'limiter.using' && keepsLosingSlots && !suitsNetwork(Math.min(...scenario.leasesMs), [caller])) continue
-      // Likewise, an idempotent request starts over as long as it loses its first names before it has the last one.
-      if (run?.isIdempotent && names.length > 1 && !suitsNetwork(run.ttlMs, [caller])) continue
-      yield [NEVER, `${label} is pending`]
+      const isChecked = tally.checks({
+        'too slow for its slot': method === 'limiter.using' && keepsLosingSlots && !suitsNetwork(Math.min(...scenario.leasesMs), [caller]),
+        // Likewise, an idempotent request starts over as long as it loses its first names before it has the last one.
+        'too slow for several names': run?.isIdempotent && names.length > 1 && !suitsNetwork(run.ttlMs, [caller]),
+      })
+      if (isChecked && settledAtMs === NEVER) yield [NEVER, `${label} is pending`]
     }
   },
 
-  *'nothing outlives close()'({ participants }) {
+  *'nothing outlives close()'({ participants }, tally) {
     for (const { process, link, closedAtMs } of participants) {
       const [timerCount, connectionCount] = [process.timers.size, link.connections.size]
-      if (process.isAlive && closedAtMs < NEVER && timerCount + connectionCount > 0)
+      if (process.isAlive && closedAtMs < NEVER && tally.checks() && timerCount + connectionCount > 0)
         yield [NEVER, `${process.name} has ${timerCount} timers and ${connectionCount} connections`]
     }
   },
 
-  *'documented errors'(history) {
+  *'documented errors'(history, tally) {
     for (const call of history.calls) {
-      if (call.error !== undefined && !isErrorExpected(history, call))
+      if (call.error !== undefined && tally.checks(getErrorExceptions(history, call)) && !isErrorExpected(history, call))
         yield [call.settledAtMs, `${call.label} rejects: ${call.error.message}`]
     }
   },
 
-  *'a healthy holder keeps its lock'(history) {
+  *'a healthy holder keeps its lock'(history, tally) {
+    const afterMinorityFault = tally.getPart("after a fault of a quorum's minority")
     for (const hold of history.holds) {
       const { request, startMs, lostAtMs, releasedAtMs, lossReason } = hold
       const { caller, options } = request
-      if (lostAtMs >= releasedAtMs || options.autoExtend === false || options.maxHoldMs !== undefined) continue
-      const isHealthy = suitsNetwork(getDecisiveLeaseMs(history, hold), [caller]) && isUndisturbed(history, [caller], startMs, lostAtMs)
-      if (isHealthy && !mayBeRevoked(history, hold, lostAtMs) && !mayLackVotes(history, hold))
-        yield [lostAtMs, `${request.label}: ${lossReason}`]
+      if (options.autoExtend === false || options.maxHoldMs !== undefined) continue
+      const endMs = Math.min(lostAtMs, releasedAtMs, caller.process.killedAtMs)
+      const unhealthy = {
+        'lease too short for the network': !suitsNetwork(getDecisiveLeaseMs(history, hold, endMs), [caller]),
+        'recent fault': !isUndisturbed(history, [caller], startMs, endMs),
+        ...getRevocations(history, hold, endMs),
+      }
+      const votes = { 'bare majority': mayLackVotes(history, hold, endMs) }
+      if (!applies(unhealthy) && getOverlapMs(history.minorityFaults, 0, endMs) > 0) afterMinorityFault.checks(votes)
+      if (tally.checks(unhealthy, votes) && lostAtMs < releasedAtMs) yield [lostAtMs, `${request.label}: ${lossReason}`]
     }
   },
 
-  *'guard() accepts a holder'(history) {
+  *'guard() accepts a holder'(history, tally) {
     for (const transaction of history.transactions) {
       const { hold, beganAtMs, calledAtMs, guardedAtMs, endMs } = transaction
       const { request } = hold
@@ -76,37 +87,32 @@ export const PROGRESS: Record<string, Invariant> = {
         (other) => other !== transaction && sharesName(other.hold.request, request) && other.calledAtMs < endMs && other.endMs > beganAtMs,
       )
       const isInTime = beganAtMs > hold.startMs && endMs - beganAtMs < TRANSACTION_LIFETIME_MS - 1_000
-      if (guardedAtMs < NEVER || !isHeld || conflicts || !isInTime) continue
-      if (isOrderly(history, beganAtMs, endMs) && !mayBeRevoked(history, hold, endMs))
+      if (!isHeld) continue
+      const exceptions = { 'conflicting transaction': conflicts, 'old snapshot': !isInTime }
+      if (tally.checks(exceptions, getDisorder(history, beganAtMs, endMs), getRevocations(history, hold, endMs)) && guardedAtMs === NEVER)
         yield [calledAtMs, `guard() rejects ${request.label}`]
     }
   },
 }
 
 /** On a database, the renewals of another process stop waiting for a reservation before their own lease expires. The shortest lease counts. */
-function getDecisiveLeaseMs({ scenario, holds }: History, { request, lostAtMs }: Hold): number {
+function getDecisiveLeaseMs({ scenario, holds }: History, { request }: Hold, atMs: number): number {
   const { ttlMs } = request.options
   if (scenario.store === 'redis' || scenario.store === 'quorum') return ttlMs
   const renewing = holds
-    .filter(({ startMs, releasedAtMs }) => startMs < lostAtMs && releasedAtMs > lostAtMs - ttlMs)
+    .filter(({ startMs, releasedAtMs }) => startMs < atMs && releasedAtMs > atMs - ttlMs)
     .map((other) => other.request)
     .filter((other) => other.caller !== request.caller && other.options.autoExtend !== false && sharesName(other, request))
   return Math.min(ttlMs, ...renewing.map(({ options }) => options.ttlMs))
 }
 
 /** A bare majority may have granted the lock. If one of those servers fails before two renewals have restored the others, it is lost. */
-function mayLackVotes(history: History, hold: Hold): boolean {
+function mayLackVotes(history: History, hold: Hold, untilMs: number): boolean {
   const { minorityFaults, requests } = history
+  if (minorityFaults.length === 0) return false
   const { request, startMs, longestLeaseMs } = hold.origin ?? hold
   const isContended = requests.some((other) => other !== request && sharesName(other, request) && other.calledAtMs < startMs + 1_000)
-  return isContended && getOverlapMs(minorityFaults, 0, Math.min(hold.lostAtMs, hold.startMs + longestLeaseMs)) > 0
-}
-
-/** A request renews the names that it has, whatever its options. */
-function mayLoseName(history: History, request: LockRequest): boolean {
-  const { calledAtMs, settledAtMs } = request
-  if (!isOrderly(history, calledAtMs, settledAtMs) || isOnImpairedQuorum(history, request)) return true
-  return mayBeRevoked(history, { request }, settledAtMs)
+  return isContended && getOverlapMs(minorityFaults, 0, Math.min(untilMs, hold.startMs + longestLeaseMs)) > 0
 }
 
 /** Whether an idempotent attempt may have had a provisional lock during a call. One that was killed, or has failed to commit, leaves it. */
@@ -133,8 +139,44 @@ function mayWaitOutOfOrder(attempt: LockRequest, call: Call): boolean {
   return options.idempotent === true && names.length > 1 && isRepeated && calledAtMs < call.settledAtMs && settledAtMs > call.calledAtMs
 }
 
+/** Whether one of several names was lost while the request waited for the others. */
+const hasLostName = ({ names, error }: Call): boolean => names.length > 1 && Object(error?.cause).code === 'LOCK_LOST'
+
+/** Why a call may fail with an error that its arguments do not explain. */
+function getErrorExceptions(history: History, call: Call & Partial<LockRequest & LimitedCall>): Exceptions {
+  const { error, caller, calledAtMs, settledAtMs, method, options, holds = [], run } = call
+  const request = call as LockRequest
+  if (holds.length > 0 && method !== 'lead') return {}
+  // Without `idempotent`, a step can release what a pending request has got. The store may then refuse that request.
+  const releasesPart = (release: Call) => sharesName(release, call) && release.calledAtMs < settledAtMs
+  if (Object(error?.cause).kind === 'refused' && run?.isIdempotent === false && run.releases.some(releasesPart))
+    return { 'released by its owner': true }
+  if (error?.code !== 'LOCK_UNAVAILABLE') return {}
+  // These renew a lock. A request renews the names that it has, whatever its options.
+  const lacksVotes = (['restore', 'extend'].includes(method) || call.names.length > 1) && isOnImpairedQuorum(history, call)
+  if (hasLostName(call)) {
+    const disorder = getDisorder(history, calledAtMs, settledAtMs)
+    return applies(disorder) ? disorder : { ...getRevocations(history, { request }, settledAtMs), 'bare majority': lacksVotes }
+  }
+  const attempts = {
+    'rival attempt': method === 'restore' && run?.requests.some((attempt) => mayBeAcquiring(history, attempt, call)),
+    'attempt that gives up': options?.idempotent && mayGiveUp(history, request),
+  }
+  if ((options ?? call).waitMs === NEVER) return attempts
+  return {
+    ...attempts,
+    'guarded transaction': ['steal', 'downgrade'].includes(method) && history.transactions.length > 0,
+    'slow network': ROUND_TRIPS_PER_REQUEST * getRoundTripMs(history.participants) > Math.min(1_000, options?.ttlMs ?? NEVER),
+    'recent fault': !isUndisturbed(history, history.participants, calledAtMs, settledAtMs),
+    'lost data': hasLostData(history, calledAtMs, settledAtMs),
+    // A new instance briefly waits for every server of a quorum.
+    'new instance': history.minorityFaults.length > 0 && settledAtMs < (caller.link.repliesMs[0] ?? NEVER) + TOLERANCE_MS,
+    'bare majority': lacksVotes,
+  }
+}
+
 function isErrorExpected(history: History, call: Call & Partial<LockRequest & LimitedCall>): boolean {
-  const { error, caller, calledAtMs, settledAtMs, method, options, holds = [] } = call
+  const { error, caller, settledAtMs, method, options, holds = [] } = call
   const isClosed = caller.closedAtMs <= settledAtMs
   const isLimited = (options ?? call).waitMs !== NEVER
   // guard() passes on the errors of the transaction, and has an invariant of its own.
@@ -143,9 +185,6 @@ function isErrorExpected(history: History, call: Call & Partial<LockRequest & Li
     const isLoss = options?.throwIfLost ? error?.code === 'LOCK_LOST' : error?.name === 'AbortError'
     return isLoss && (isClosed || holds.some(({ lostAtMs }) => lostAtMs < NEVER))
   }
-  // Without `idempotent`, a step can release what a pending request has got. The store may then refuse that request.
-  const releasesPart = (release: Call) => sharesName(release, call) && release.calledAtMs < settledAtMs
-  if (Object(error?.cause).kind === 'refused' && call.run?.isIdempotent === false && call.run.releases.some(releasesPart)) return true
   switch (error?.code) {
     case 'LOCK_CLOSED':
       return isClosed
@@ -157,21 +196,8 @@ function isErrorExpected(history: History, call: Call & Partial<LockRequest & Li
       return options === undefined || method === 'restore' || options.idempotent || (holds.length > 0 && options.throwIfLost === true)
     case 'LOCK_ONCE_FAILED':
       return history.holds.some(({ hasFailed, endMs }) => hasFailed && endMs <= settledAtMs)
-    case 'LOCK_UNAVAILABLE': {
-      // One of several names was lost while the request waited for the others.
-      if (call.names.length > 1 && Object(error.cause).code === 'LOCK_LOST') return mayLoseName(history, call as LockRequest)
-      if (method === 'restore' && call.run?.requests.some((attempt) => mayBeAcquiring(history, attempt, call))) return true
-      if (options?.idempotent && mayGiveUp(history, call as LockRequest)) return true
-      const isBlocked = ['steal', 'downgrade'].includes(method) && history.transactions.length > 0
-      const isSlow = ROUND_TRIPS_PER_REQUEST * getRoundTripMs(history.participants) > Math.min(1_000, options?.ttlMs ?? NEVER)
-      const hasFault =
-        !isUndisturbed(history, history.participants, calledAtMs, settledAtMs) || hasLostData(history, calledAtMs, settledAtMs)
-      // A new instance briefly waits for every server of a quorum.
-      const isStarting = history.minorityFaults.length > 0 && settledAtMs < (caller.link.repliesMs[0] ?? NEVER) + TOLERANCE_MS
-      // These renew a lock. See `mayLackVotes()`.
-      const lacksVotes = (['restore', 'extend'].includes(method) || call.names.length > 1) && isOnImpairedQuorum(history, call)
-      return isLimited && (isClosed || isBlocked || isSlow || hasFault || isStarting || lacksVotes)
-    }
+    case 'LOCK_UNAVAILABLE':
+      return isLimited && isClosed && !hasLostName(call)
     default:
       return false
   }

@@ -10,6 +10,7 @@ import {
   getHolder,
   getOtherHolds,
   getRelianceEndMs,
+  getRevocations,
   getRoundTripMs,
   hasLostData,
   hasWorked,
@@ -21,6 +22,7 @@ import {
   sharesName,
   TOLERANCE_MS,
 } from './conditions.js'
+import { applies, type Exceptions } from './tally.js'
 
 /** A release that gets no reply for this long reports the lock as lost. */
 const RELEASE_TIMEOUT_MS = 5_000
@@ -46,11 +48,15 @@ export function* findExcess(history: History, isCounted: (hold: Hold, atMs: numb
 
 export const isRelying = (hold: Hold, atMs: number): boolean => hold.endMs > atMs && getRelianceEndMs(hold) > atMs
 
+function getRetentionExceptions({ origin, isTransferred, lostAtMs }: Hold): Exceptions {
+  return { 'transferred lock': origin !== undefined || isTransferred, 'lost lock': lostAtMs < NEVER }
+}
+
 /** Whether a released lock must still be kept for its `minHoldMs`. */
 function isRetained(history: History, hold: Hold, atMs: number): boolean {
-  const { request, origin, isTransferred, lostAtMs, startMs, endMs, releasedAtMs, initialMs } = hold
+  const { request, startMs, endMs, releasedAtMs, initialMs } = hold
   const { options, calledAtMs, names, caller } = request
-  if (options.minHoldMs === undefined || origin || isTransferred || lostAtMs < NEVER || releasedAtMs === NEVER) return false
+  if (options.minHoldMs === undefined || releasedAtMs === NEVER || applies(getRetentionExceptions(hold))) return false
   // The store grants the lock before the holder starts, by at most what is missing from the initial lease.
   const stalledMs = getOverlapMs(caller.process.stalls, calledAtMs, endMs)
   // A grant is renewed while it waits for other names, or for the verification of an earlier holder in its process.
@@ -60,9 +66,14 @@ function isRetained(history: History, hold: Hold, atMs: number): boolean {
 }
 
 export const SAFETY: Record<string, Invariant> = {
-  'mutual exclusion': (history) => findExcess(history, isRelying),
+  /** A holder counts as excused even if only the end of its hold is. */
+  'mutual exclusion'(history, tally) {
+    for (const hold of history.holds.filter(hasWorked))
+      tally.checks(getRevocations(history, hold, Math.max(hold.startMs, getRelianceEndMs(hold))))
+    return findExcess(history, isRelying)
+  },
 
-  *'a lost lock stays lost'(history) {
+  *'a lost lock stays lost'(history, tally) {
     for (const hold of history.holds) {
       const { startMs, checkedAtMs, guaranteedUntilMs, longestLeaseMs, request } = hold
       // A renewal that was sent after this time has succeeded.
@@ -72,12 +83,13 @@ export const SAFETY: Record<string, Invariant> = {
         (other) => other.token > hold.token && [hold, other].some((one) => isExclusive(one, other.startMs)),
       )
       // A snapshot can bring a lock back.
-      if (next !== undefined && !history.partialLossesMs.some((atMs) => atMs > next.request.calledAtMs && atMs < guaranteedUntilMs))
+      const mayReturn = history.partialLossesMs.some((atMs) => atMs > (next ?? hold).request.calledAtMs && atMs < guaranteedUntilMs)
+      if (renewedAtMs >= startMs && tally.checks({ snapshot: mayReturn }) && next !== undefined)
         yield [renewedAtMs, `${request.label} is renewed after ${next.request.label} has held the lock`]
     }
   },
 
-  *'no loss within the lease'(history) {
+  *'no loss within the lease'(history, tally) {
     for (const hold of history.holds) {
       const { lostAtMs, guaranteedUntilMs, releasedAtMs, request, lossReason } = hold
       const { stalls, clockJumpsMs } = request.caller.process
@@ -91,24 +103,34 @@ export const SAFETY: Record<string, Invariant> = {
         lostAtMs > releasedAtMs &&
         history.scenario.store === 'quorum' &&
         (hold.origin !== undefined || hold.isTransferred || request.run !== undefined)
-      if (earlyMs > 0 && !isUnanswered && !isUncertain && !isOvertaken && !mayBeRevoked(history, hold, lostAtMs))
+      const exceptions = {
+        'unanswered release': isUnanswered,
+        'release after a clock jump': isUncertain,
+        'release overtaken by another handle': isOvertaken,
+      }
+      const isLost = lostAtMs < NEVER
+      if (tally.checks(isLost ? exceptions : {}, getRevocations(history, hold, isLost ? lostAtMs : getRelianceEndMs(hold))) && earlyMs > 0)
         yield [lostAtMs, `${request.label} was guaranteed ${formatMs(earlyMs)} more. ${lossReason}`]
     }
   },
 
-  *'token order'(history) {
+  *'token order'(history, tally) {
     for (const later of history.holds.filter(hasWorked)) {
-      for (const earlier of getOtherHolds(history, later, 0, later.startMs)) {
-        if (earlier.token < later.token || isOrderLostWithData(history, earlier, later)) continue
+      // A holder whose lock was revoked before it started is in fact the earlier one.
+      const revocations = getRevocations(history, later, later.startMs)
+      const earlierHolds = getOtherHolds(history, later, 0, later.startMs)
+      // The cases are a holder's predecessor, and any earlier holder that is out of order.
+      for (const earlier of earlierHolds.filter((one) => one.token >= later.token || one === earlierHolds.at(-1))) {
         const isOrdered = [earlier, later].some(({ request }) => request.share === 'exclusive')
-        // A holder whose lock was revoked before it started is in fact the earlier one.
-        if (earlier.token === later.token || (isOrdered && !mayBeRevoked(history, later, later.startMs)))
+        const isEqual = earlier.token === later.token
+        if (!tally.checks(getTokenExceptions(history, earlier, later), isOrdered && !isEqual ? revocations : {})) continue
+        if (isEqual || (isOrdered && earlier.token > later.token))
           yield [later.startMs, `${later.request.label} has the token ${later.token}, after ${earlier.request.label} had ${earlier.token}`]
       }
     }
   },
 
-  *'initial lease'({ holds }) {
+  *'initial lease'({ holds }, tally) {
     for (const { initialMs = NEVER, request, startMs, origin } of holds) {
       const { ttlMs, maxHoldMs } = request.options
       // Another step of the owner can release the lock between the resolution of a promise and its continuation.
@@ -116,30 +138,41 @@ export const SAFETY: Record<string, Invariant> = {
         (call) =>
           call.caller === request.caller && sharesName(call, request) && call.calledAtMs <= startMs && call.calledAtMs > startMs - 1,
       )
-      if (isJustReleased) continue
       // A restored lock has only the rest of its maxHoldMs.
-      if (initialMs < (2 / 3) * ttlMs && !(origin && maxHoldMs))
+      const exceptions = {
+        'Web Lock': initialMs === NEVER,
+        'released by its owner': isJustReleased,
+        'rest of maxHoldMs': Boolean(origin && maxHoldMs),
+      }
+      if (tally.checks(exceptions) && initialMs < (2 / 3) * ttlMs)
         yield [startMs, `${request.label} starts with ${formatMs(initialMs)} of ${ttlMs} ms`]
     }
   },
 
-  minHoldMs: (history) => findExcess(history, (hold, atMs) => isRetained(history, hold, atMs) || isRelying(hold, atMs)),
+  *minHoldMs(history, tally) {
+    const holds = history.holds.filter(({ request }) => request.options.minHoldMs !== undefined)
+    for (const hold of holds)
+      tally.checks(getRetentionExceptions(hold), getRevocations(history, hold, hold.startMs + Number(hold.request.options.minHoldMs)))
+    if (holds.length > 0) yield* findExcess(history, (hold, atMs) => isRetained(history, hold, atMs) || isRelying(hold, atMs))
+  },
 
-  *maxHoldMs({ holds }) {
+  *maxHoldMs({ holds }, tally) {
     for (const hold of holds) {
       const { maxHoldMs = NEVER, autoExtend, ttlMs } = hold.request.options
       const limitMs = autoExtend === false && hold.extendedUntilMs === undefined && !hold.request.run ? ttlMs : maxHoldMs
+      if (limitMs === NEVER) continue
+      tally.checks()
       const endMs = getRelianceEndMs(hold)
-      const heldMs = endMs - hold.startMs - getOverlapMs(hold.request.caller.process.freezes, hold.startMs, endMs)
+      const heldMs = endMs - hold.startMs - tally.allow({ freeze: getOverlapMs(hold.request.caller.process.freezes, hold.startMs, endMs) })
       if (MIN_RATE * heldMs > limitMs + TOLERANCE_MS)
         yield [hold.endMs, `${hold.request.label} holds for ${formatMs(heldMs)}, with a limit of ${limitMs} ms`]
     }
   },
 
-  *'guarded transactions'(history) {
+  *'guarded transactions'(history, tally) {
     for (const { hold, endMs, isCommitted, hasLostUpdate } of history.transactions) {
       const { label, share } = hold.request
-      if (!isCommitted || history.deletionsMs.some((atMs) => atMs <= endMs)) continue
+      if (!isCommitted || !tally.checks({ 'lost data': history.deletionsMs.some((atMs) => atMs <= endMs) })) continue
       if (hasLostUpdate) yield [endMs, `the transaction of ${label} overwrites a guarded write that it has not seen`]
       const next = getOtherHolds(history, hold, 0, endMs).find(
         ({ token, request }) => token > hold.token && [share, request.share].includes('exclusive'),
@@ -150,14 +183,16 @@ export const SAFETY: Record<string, Invariant> = {
 }
 
 /** After a deletion, tokens depend on the server's clock, as estimated when the lock is requested. */
-function isOrderLostWithData(history: History, earlier: Hold, later: Hold): boolean {
-  if (dependsOnWrongClock(history) && [...history.partialLossesMs, ...history.deletionsMs].some((atMs) => atMs < later.startMs)) return true
-  if (usesLostRange(history, earlier) || usesLostRange(history, later)) return true
+function getTokenExceptions(history: History, earlier: Hold, later: Hold): Exceptions {
+  if (![...history.partialLossesMs, ...history.deletionsMs].some((atMs) => atMs <= later.startMs)) return {}
   const requestedMs = getGrantRequestedMs(history, later)
-  if (!hasLostData({ ...history, clockChanges: [] }, Math.min(requestedMs, getGrantRequestedMs(history, earlier)), later.startMs))
-    return false
-  const isLate = !isUndisturbed(history, [later.request.caller], requestedMs, later.startMs)
-  return history.clockChanges.length > 0 || isLate || requestedMs - earlier.startMs < 100 + getRoundTripMs(history.participants)
+  const isLost = hasLostData({ ...history, clockChanges: [] }, Math.min(requestedMs, getGrantRequestedMs(history, earlier)), later.startMs)
+  return {
+    'lost data and a wrong clock': dependsOnWrongClock(history) || (isLost && history.clockChanges.length > 0),
+    'spare tokens of a lost grant': usesLostRange(history, earlier) || usesLostRange(history, later),
+    'lost data and a recent fault': isLost && !isUndisturbed(history, [later.request.caller], requestedMs, later.startMs),
+    'lost data and an early request': isLost && requestedMs - earlier.startMs < 100 + getRoundTripMs(history.participants),
+  }
 }
 
 /** If the clock was also set back, the spare tokens of a deleted grant are larger than the store's, and its process still uses them. */

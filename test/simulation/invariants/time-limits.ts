@@ -41,7 +41,7 @@ const MAX_RECONNECT_DELAY_MS = 1_000
 const MAX_QUORUM_ROUND_TRIP_MS = 500
 
 export const TIME_LIMITS: Record<string, Invariant> = {
-  *waitMs(history) {
+  *waitMs(history, tally) {
     for (const request of history.requests.filter(({ options }) => options.waitMs > 0 && options.waitMs < NEVER)) {
       const { caller, calledAtMs, label, error, options } = request
       const endMs = getWaitEndMs(request)
@@ -51,13 +51,16 @@ export const TIME_LIMITS: Record<string, Invariant> = {
         error?.code === 'LOCK_UNAVAILABLE' && caller.closedAtMs > endMs && !isSlowQuorum && isUndisturbed(history, [caller], 0, endMs)
       const minMs = error?.code === 'LOCK_TIMEOUT' ? options.waitMs : isUnanswered && !Object(error.cause).code ? FIRST_RESPONSE_MS : 0
       const isEarly = endMs - calledAtMs < MIN_RATE * minMs - TOLERANCE_MS * caller.process.stalls.length
+      tally.checks()
+      tally.allow({ 'early failure on a slow quorum': Number(isSlowQuorum) })
       if (isLate || isEarly) yield [endMs, `${label} waits ${formatMs(endMs - calledAtMs)} with a waitMs of ${options.waitMs}`]
     }
   },
 
-  *signal(history) {
+  *signal(history, tally) {
     for (const request of history.requests) {
       const endMs = getWaitEndMs(request)
+      if (request.abortedAtMs >= endMs || !tally.checks({ 'commit during a fault': getCommitMs(history, request) === NEVER })) continue
       // A request that has already timed out looks up the holders.
       const limitMs =
         TOLERANCE_MS +
@@ -69,7 +72,7 @@ export const TIME_LIMITS: Record<string, Invariant> = {
     }
   },
 
-  *'single attempt'(history) {
+  *'single attempt'(history, tally) {
     for (const request of history.requests.filter(({ options, method }) => options.waitMs === 0 && method !== 'restore')) {
       const { caller, calledAtMs, label } = request
       const endMs = getWaitEndMs(request)
@@ -77,31 +80,38 @@ export const TIME_LIMITS: Record<string, Invariant> = {
       const decidedAtMs =
         calledAtMs + getRunningMs(caller, calledAtMs, endMs) - getRollbackMs(request) - HOLDER_LOOKUP_MS - getGraceMs(request, endMs)
       const turnMs = TURN_WAIT_MS + (hasLostData(history, calledAtMs, endMs) ? NEXT_ROUND_MS : 0)
-      const limitMs = SILENCE_LIMIT_MS + (request.options.idempotent ? turnMs : 0)
-      if (wasInUse && outlastsSilence(request, calledAtMs, decidedAtMs, limitMs))
+      const limitMs = SILENCE_LIMIT_MS + tally.allow({ 'turn of an idempotent request': request.options.idempotent ? turnMs : 0 })
+      if (tally.checks({ 'unused connection': !wasInUse }) && outlastsSilence(request, calledAtMs, decidedAtMs, limitMs))
         yield [endMs, `${label} waits ${formatMs(endMs - calledAtMs)} for a silent server`]
     }
   },
 
-  *'release and close'({ calls }) {
+  *'release and close'({ calls }, tally) {
     for (const call of calls) {
       const { caller, calledAtMs, settledAtMs, limitMs = NEVER, label, method } = call
-      const lateMs = getRunningMs(caller, calledAtMs, settledAtMs) - limitMs - getGraceMs(call, settledAtMs)
+      if (limitMs === NEVER) continue
+      tally.checks()
+      const lateMs = getRunningMs(caller, calledAtMs, settledAtMs) - limitMs - tally.allow({ stall: getGraceMs(call, settledAtMs) })
       const dueMs = Math.min(settledAtMs, caller.process.killedAtMs) - lateMs
       const silenceMs = method === 'close' ? CLOSE_SILENCE_LIMIT_MS : SILENCE_LIMIT_MS
+      tally.allow({ 'in line behind other requests': lateMs - TOLERANCE_MS })
       if (lateMs > TOLERANCE_MS && outlastsSilence(call, dueMs - silenceMs, settledAtMs, silenceMs))
         yield [settledAtMs, `${label} takes ${formatMs(settledAtMs - calledAtMs)}, with a limit of ${limitMs} ms`]
     }
   },
 
-  *'notice of a forced release'(history) {
+  *'notice of a forced release'(history, tally) {
     for (const call of history.calls.filter(({ method, error }) => method === 'forceRelease' && error === undefined)) {
-      if (isOnImpairedQuorum(history, call)) continue
       for (const { request, startMs, endMs, origin } of history.holds) {
         const { caller, label } = request
         const lateMs = getRunningMs(caller, call.settledAtMs, endMs)
-        if (startMs > call.calledAtMs || !sharesName(call, request) || !isUndisturbed(history, history.participants, startMs, endMs))
+        if (startMs > call.calledAtMs || Math.min(endMs, caller.process.killedAtMs) < call.calledAtMs || !sharesName(call, request))
           continue
+        const isChecked = tally.checks({
+          'impaired quorum': isOnImpairedQuorum(history, call),
+          'recent fault': !isUndisturbed(history, history.participants, startMs, endMs),
+          'lost data': hasLostData(history, request.calledAtMs, endMs),
+        })
         // The holder's check shares its turn with the writes of local waiters, which compete with other processes.
         const hasLocalWaiter = history.requests.some(
           (other) =>
@@ -109,22 +119,22 @@ export const TIME_LIMITS: Record<string, Invariant> = {
         )
         const polls = origin !== undefined || request.run !== undefined || ['mysql', 'mongodb'].includes(history.scenario.store)
         const limitMs = (polls ? POLL_MS : SUBSCRIBE_DELAY_MS) + (hasLocalWaiter ? 10 : 4) * getRoundTripMs(history.participants)
-        if (!hasLostData(history, request.calledAtMs, endMs) && lateMs > limitMs + TOLERANCE_MS)
-          yield [endMs, `${label} works for ${formatMs(lateMs)} after ${call.label}`]
+        if (isChecked && lateMs > limitMs + TOLERANCE_MS) yield [endMs, `${label} works for ${formatMs(lateMs)} after ${call.label}`]
       }
     }
   },
 
-  *'warning of an outage'({ outages, serverFaults, requests, scenario }) {
+  *'warning of an outage'({ outages, serverFaults, requests, scenario }, tally) {
     // On Redis, a request fails with the next attempt to connect.
     const limitMs = UNREACHABLE_WARNING_MS + (scenario.store === 'redis' || scenario.store === 'quorum' ? MAX_RECONNECT_DELAY_MS : 0)
     for (const request of requests) {
       const { caller, calledAtMs, label } = request
       const dueMs = calledAtMs + limitMs + 4 * getRoundTripMs([caller])
       const isInOutage = outages.some(({ fromMs, untilMs }) => fromMs < calledAtMs && dueMs < untilMs)
-      if (!isInOutage || getWaitEndMs(request) < dueMs || caller.process.disturbances.length > 0 || request.options.waitMs < NEVER) continue
+      if (!isInOutage || getWaitEndMs(request) < dueMs || request.options.waitMs < NEVER) continue
       // The limit does not include the round trips of a slow server.
-      if (getOverlapMs(serverFaults, calledAtMs, dueMs) > 0) continue
+      const isSlow = getOverlapMs(serverFaults, calledAtMs, dueMs) > 0
+      if (!tally.checks({ 'fault of the process': caller.process.disturbances.length > 0, 'fault of a server': isSlow })) continue
       if (!caller.warnings.some(({ code, atMs }) => code === 'UNREACHABLE' && atMs <= dueMs))
         yield [dueMs, `${label} waits without a warning`]
     }

@@ -159,7 +159,9 @@ export class Workflow {
     await engine.process.sleep(1_000)
     for (const name of run.names) {
       const atMs = engine.process.nowMs
-      if (!(await isHeld(name))) continue
+      const isListed = await isHeld(name)
+      if (isListed === false) run.remains.push({ name, atMs, kind: 'nothing' })
+      if (!isListed) continue
       const holder = await this.restore(engine, name)
       holder?.finish()
       // A lock of either kind may have expired since the query.
