@@ -66,6 +66,19 @@ test('quarantines a server for a long lease while that may be held, and not afte
   expect(await restartAt(4 * DAY_MS, [2])).toBe(0)
 })
 
+test('has no second holder after a long extend() on two servers, if one of them is emptied', async ({ skip }) => {
+  const { servers, useAt, restartAt } = await setUp(skip)
+  const absent = servers[0] as RedisServer
+  await absent.restart({ args: ['--appendonly', 'yes', '--appendfsync', 'always'] })
+  await useAt(0, lockBriefly)
+  await absent.kill('SIGKILL')
+  await useAt(0, async (locksmith) => (await acquireOrder(20_000)(locksmith)).extend(HOUR_MS))
+  await absent.start()
+  await restartAt(0, [1])
+  await useAt(HOUR_MS / 2, async (locksmith) => expect(await locksmith.tryAcquire('order')).toBeNull())
+  await useAt(2 * HOUR_MS, async (locksmith) => expect(await locksmith.tryAcquire('order')).not.toBeNull())
+})
+
 test('remembers a lease of a year through quiet months and the replacement of all servers', async ({ skip }) => {
   const { useAt, restartAt } = await setUp(skip)
   await useAt(0, acquireOrder(365 * DAY_MS))
