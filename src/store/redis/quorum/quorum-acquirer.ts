@@ -35,7 +35,7 @@ const CANCEL_WAIT_MS = 20
 /** How many consecutive split votes a claim tries to resolve. After that it waits for its next poll. */
 const MAX_SPLIT_VOTES = 5
 
-/** A claim's state is discarded if the claim has been inactive for its lease plus this time. */
+/** A claim's state is discarded this long after the end of its lease. */
 const ATTEMPT_TTL_MS = 60_000
 
 type NodeRequest = (store: RedisStore) => Promise<ClaimReply>
@@ -64,11 +64,16 @@ export class QuorumAttempt {
   /** The round trip of the last refused token. A reader's next one is this far ahead, or faster readers would overtake it every time. */
   tokenLeadMs = 0
   hasEnded = false
-  expiresAtMs = 0
+  /** The latest known end of the lease on any node. */
+  leaseEndMs = 0
   /** The hints received since the last request, as `<node index> <hint>`. */
   readonly hints = new Set<string>()
 
   constructor(readonly tally: VoteTally) {}
+
+  recordLease(endMs: number): void {
+    this.leaseEndMs = Math.max(this.leaseEndMs, endMs)
+  }
 }
 
 function createRound(nodeCount: number, startedAtMs: number): VotingRound {
@@ -124,7 +129,7 @@ export class QuorumAcquirer {
     attempt.splitVoteCount = 0
     attempt.hints.clear()
     this.cancelSplitVoteTimer(attempt)
-    this.touch(attempt)
+    attempt.recordLease(this.clock.now() + tally.request.ttlMs)
     const round = createRound(this.nodes.length, this.clock.now())
     attempt.round = round
     for (const index of this.nodes.keys()) this.sendClaim(attempt, index, proposedUs, round)
@@ -203,10 +208,6 @@ export class QuorumAcquirer {
     return attempt
   }
 
-  touch(attempt: QuorumAttempt): void {
-    attempt.expiresAtMs = this.clock.now() + attempt.tally.request.ttlMs + ATTEMPT_TTL_MS
-  }
-
   close(): void {
     for (const id of [...this.attempts.keys()]) this.end(id)
     this.outageTimer?.cancel()
@@ -267,7 +268,7 @@ export class QuorumAcquirer {
     attempt.reportedGrant = grant
     attempt.reportedAtMs = this.clock.now()
     this.cancelSplitVoteTimer(attempt)
-    this.touch(attempt)
+    attempt.recordLease(this.clock.now() + tally.request.ttlMs)
     this.hybridClock.observe(grant.fencingToken + SPARE_TOKENS)
     this.endRound(attempt)
     if (round !== undefined) round.resolve({ status: 'granted', ...grant })
@@ -390,7 +391,7 @@ export class QuorumAcquirer {
   private sweep(): void {
     if (this.attempts.size < this.sweepThreshold) return
     const nowMs = this.clock.now()
-    for (const [id, { expiresAtMs }] of this.attempts) if (expiresAtMs < nowMs) this.end(id)
+    for (const [id, { leaseEndMs }] of this.attempts) if (leaseEndMs + ATTEMPT_TTL_MS < nowMs) this.end(id)
     this.sweepThreshold = Math.max(1_000, 2 * this.attempts.size)
   }
 }

@@ -5,16 +5,16 @@
  * increasing fencing tokens.
  *
  * - `quorum-acquirer.ts` sends a claim to all nodes, and `vote-tally.ts` counts their votes
- * - `voter-admission.ts` decides which nodes may vote, and `vote-restorer.ts` restores held locks on a node that lacks them
+ * - `voter-admission.ts` decides which nodes may vote
+ * - `vote-restorer.ts` copies held locks to a node that lacks them, and `vote-remover.ts` repeats the releases that it has missed
  * - `quorum-node.ts` talks to one node, and `poll.ts` sends one request to all nodes
  */
 
-import { MAX_PRIORITY } from '../../../checks.js'
+import { MAX_DURATION_MS, MAX_PRIORITY } from '../../../checks.js'
 import { sleep } from '../../../util/async/timeout.js'
 import { getSessionId } from '../../../util/claim-id.js'
-import { majoritySize } from '../../../util/majority.js'
+import { getMajorityValue, majoritySize } from '../../../util/majority.js'
 import { type Clock, systemClock } from '../../../util/time/clock.js'
-import { releaseWithRetry } from '../../release-with-retry.js'
 import {
   ALL_CAPABILITIES,
   type ClaimReply,
@@ -35,11 +35,12 @@ import {
 import type { RedisClient } from '../clients/client.js'
 import { voterKey } from '../protocol/keys.js'
 import { HybridClock } from './hybrid-clock.js'
-import { asStoreFailure, describeSilentNodes, pollQuorum } from './poll.js'
+import { describeSilentNodes, pollQuorum } from './poll.js'
 import { areHoldersDecided, areRecordsDecided, mergeSnapshots, needsWaiters } from './query.js'
-import { PUSH_WINDOW_MS, QuorumAcquirer } from './quorum-acquirer.js'
+import { PUSH_WINDOW_MS, QuorumAcquirer, type QuorumAttempt } from './quorum-acquirer.js'
 import { QuorumNode, type QuorumNodeOptions } from './quorum-node.js'
-import { type RenewedLock, VoteRestorer } from './vote-restorer.js'
+import { VoteRemover } from './vote-remover.js'
+import { getExpiryMs, VoteRestorer } from './vote-restorer.js'
 import { VoterAdmission } from './voter-admission.js'
 
 export interface QuorumStoreOptions extends Omit<QuorumNodeOptions, 'client' | 'label' | 'voterKey' | 'clock'> {
@@ -57,13 +58,8 @@ const RELEASE_GRACE_MS = 20
 /** How long `close()` waits for a vote that is being restored. */
 const RESTORE_GRACE_MS = 200
 
-/** A quarantine outlasts the node's grants, so a release is repeated there only for as long as an earlier request may still arrive. */
-const QUARANTINED_RETRY_MS = 30_000
-
 /** How long a query waits for the remaining nodes if the others disagree on the token or the info of a holder. */
 const RECORD_GRACE_MS = 100
-
-type RenewStatus = RenewReply['status']
 
 export class QuorumStore implements LockStore {
   readonly capabilities = ALL_CAPABILITIES
@@ -77,6 +73,7 @@ export class QuorumStore implements LockStore {
   private readonly admission: VoterAdmission
   private readonly acquirer: QuorumAcquirer
   private readonly restorer: VoteRestorer
+  private readonly removers: readonly VoteRemover[]
   private readonly hybridClock = new HybridClock()
   private readonly listeners = new Map<string, SessionListener>()
   private readonly unwatch: (() => void)[]
@@ -99,13 +96,20 @@ export class QuorumStore implements LockStore {
       this.nodes,
       clock,
       this.hybridClock,
-      (id, grant) => this.listeners.get(getSessionId(id))?.granted(id, grant),
+      (id, grant) => {
+        this.restorer.onGranted(id, this.acquirer.get(id))
+        this.listeners.get(getSessionId(id))?.granted(id, grant)
+      },
       (index, { name, id, ttlMs }, isGranted) => this.releaseOnNode(index, name, id, ttlMs, { withdraw: !isGranted }),
       (failure) => this.listeners.forEach((listener) => listener.disconnected(failure, false)),
     )
-    this.restorer = new VoteRestorer(clock, this.hybridClock, (node, { name, id, ttlMs }) => {
-      void this.releaseOnNode(this.nodes.indexOf(node), name, id, ttlMs, { withdraw: true })
+    this.restorer = new VoteRestorer({
+      nodes: this.nodes,
+      clock,
+      queryHolders: (name) => this.query({ name, holdersOnly: true }),
+      cancel: (index, { name, id }, leaseMs) => void this.releaseOnNode(index, name, id, leaseMs, { withdraw: true }),
     })
+    this.removers = this.nodes.map((node) => new VoteRemover(node, clock, this.hybridClock))
     this.unwatch = nodes.map(({ client }) => client.watch({ up: () => this.onUp(), down: (error) => this.onDown(error) }))
   }
 
@@ -144,19 +148,25 @@ export class QuorumStore implements LockStore {
     if (request.steal) throw new OptionFailure('steal', true, 'is not supported on a Redis quorum. Use forceRelease()')
     const announced = this.admission.announceLease(request.ttlMs)
     if (announced !== undefined) await announced
-    return this.acquirer.acquire(request)
+    const reply = await this.acquirer.acquire(request)
+    if (reply.status === 'granted') this.restorer.onGranted(request.id, this.acquirer.get(request.id))
+    return reply
   }
 
   async renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate, minReplicas?: number): Promise<RenewReply> {
     rejectMinReplicas(minReplicas)
     await this.admission.announceLease(ttlMs)
     const proposedUs = this.hybridClock.next()
-    const statuses: (RenewStatus | undefined)[] = []
-    // A process that restores a lock may renew it only once, and then exit.
-    const lock = { name, id, ttlMs, holder, isOnlyRenewal: this.acquirer.get(id) === undefined }
-    let decision: RenewStatus | undefined
+    const sentAtMs = this.clock.now()
     const attempt = this.acquirer.get(id)
+    const isVerification = ttlMs <= VERIFY_TTL_MS
+    // A process that restores a lock may renew it only once, and then exit.
+    const lock = { name, id, attempt, isVerification, isLastChance: attempt === undefined && !isVerification }
+    const nodeReplies: (RenewReply | undefined)[] = []
+    let decision: RenewReply['status'] | undefined
+    const compareVote = (index: number) => this.restorer.onRenewed(lock, index, nodeReplies, this.clock.now() - sentAtMs)
     attempt?.hints.clear()
+    attempt?.recordLease(sentAtMs + ttlMs)
     const renewOn = async (node: QuorumNode, index: number) => {
       const reply = await node.request(proposedUs, (store) => {
         const token = attempt?.tally.getYieldedToken(index) ?? 0
@@ -164,14 +174,14 @@ export class QuorumStore implements LockStore {
         if (attempt !== undefined && token > 0) store.releaseGrant(attempt.tally.request, token).catch(() => undefined)
         return store.renew(name, id, ttlMs, holder)
       })
-      statuses[index] = reply.status
+      nodeReplies[index] = reply
       if (reply.status === 'held') {
         attempt?.tally.recordRenewal(index, holder?.fencingToken ?? 0, reply.validUntilMs)
-        this.restorer.onHeld(node, id)
+        attempt?.recordLease(getExpiryMs(reply))
       } else {
         attempt?.tally.clearVote(index)
       }
-      if (decision !== undefined) this.reconcile(index, decision, statuses, lock)
+      if (decision === 'held') compareVote(index)
       return reply
     }
     const reply = await pollQuorum<QuorumNode, RenewReply, RenewReply>(
@@ -179,7 +189,7 @@ export class QuorumStore implements LockStore {
       async (node, index) => {
         const isGrantDue = attempt !== undefined && this.acquirer.isGrantDue(attempt, index)
         const renewing = renewOn(node, index)
-        const reply = await (lock.isOnlyRenewal && ttlMs > VERIFY_TTL_MS ? this.restorer.track(renewing) : renewing)
+        const reply = await (lock.isLastChance ? this.restorer.track(renewing) : renewing)
         if (reply.status === 'held' || !isGrantDue || decision !== undefined) return reply
         // The renewal may have overtaken the release that frees this node. Its vote is needed if one of the first has failed since.
         await sleep(this.clock, PUSH_WINDOW_MS)
@@ -187,15 +197,18 @@ export class QuorumStore implements LockStore {
       },
       (replies) => {
         const held = replies.values.filter((value) => value?.status === 'held')
-        if (held.length >= this.majority) return mergeRenewals(held, this.majority)
+        if (held.length >= this.majority) return mergeRenewals(held, this.nodes.length)
         const lost = replies.countReplies(({ status }) => status === 'lost')
         return this.nodes.length - lost < this.majority ? { status: 'lost' } : undefined
       },
     )
     decision = reply.status
-    for (const index of statuses.keys()) this.reconcile(index, decision, statuses, lock)
-    if (decision === 'lost') this.acquirer.end(id)
-    else if (attempt !== undefined) this.acquirer.touch(attempt)
+    if (decision === 'lost') this.end(id)
+    for (const index of this.nodes.keys()) {
+      const status = nodeReplies[index]?.status
+      if (decision === 'held' && status !== undefined) compareVote(index)
+      if (decision === 'lost' && status !== 'lost') void this.releaseOnNode(index, name, id, this.getRemainingMs(attempt), {})
+    }
     return reply
   }
 
@@ -204,10 +217,18 @@ export class QuorumStore implements LockStore {
     // A claim that is only waiting holds nothing.
     const attempt = this.acquirer.get(id)
     if (attempt !== undefined && attempt.reportedGrant === undefined && options.withdraw !== true) return { status: 'absent' }
-    const tally = this.acquirer.end(id)?.tally
+    const tally = this.end(id)?.tally
     const proposedUs = this.hybridClock.next()
     const ttlMs = tally?.request.ttlMs ?? this.claimWindowMs
-    const reply = await pollQuorum<QuorumNode, ReleaseReply, ReleaseReply>(
+    // Until a majority has confirmed the release, another process can restore the lock. A much later release would take it away.
+    const repeat = (index: number, nodeOptions: ReleaseOptions) =>
+      releasing
+        .then(
+          () => Math.max(ttlMs, this.getRemainingMs(attempt)),
+          () => ttlMs,
+        )
+        .then((leaseMs) => this.releaseOnNode(index, name, id, leaseMs, nodeOptions))
+    const releasing: Promise<ReleaseReply> = pollQuorum<QuorumNode, ReleaseReply, ReleaseReply>(
       this.nodes,
       async (node, index) => {
         if (tally !== undefined && !tally.sent[index]) return { status: 'absent' }
@@ -218,7 +239,7 @@ export class QuorumStore implements LockStore {
           return await node.request(proposedUs, (store) => store.release(name, id, nodeOptions))
         } catch (error) {
           // An earlier request may still arrive. Cancel again: a cancellation that finds nothing leaves a tombstone that rejects it.
-          void this.releaseOnNode(index, name, id, ttlMs, { ...nodeOptions, withdraw: true })
+          void repeat(index, { ...nodeOptions, withdraw: true })
           throw error
         } finally {
           // The release removed the grant, so this cancellation finds nothing and leaves a tombstone that rejects a late request.
@@ -235,6 +256,7 @@ export class QuorumStore implements LockStore {
       // Keeps the next claim from finding the lock still held on a slow node.
       { clock: this.clock, graceMs: RELEASE_GRACE_MS },
     )
+    const reply = await releasing
     if (tally === undefined && reply.status === 'released' && options.withdraw !== true) {
       // The lock was restored from another process, whose requests may still be in flight and must be rejected. Cancel twice: the first
       // cancellation may remove a queue entry, and the second leaves the tombstone.
@@ -295,38 +317,22 @@ export class QuorumStore implements LockStore {
     if (restoring !== undefined) await restoring
     this.closed = true
     for (const unwatch of this.unwatch) unwatch()
-    this.acquirer.close()
+    for (const part of [this.acquirer, this.restorer, ...this.removers]) part.close()
     await Promise.all(this.nodes.map((node) => node.close()))
   }
 
-  /** After a renewal: if a node disagrees with the majority, acquires or releases the lock on that node. */
-  private reconcile(index: number, decision: RenewStatus, statuses: readonly (RenewStatus | undefined)[], lock: RenewedLock): void {
-    if (statuses[index] === undefined || statuses[index] === decision) return
-    if (decision === 'lost') return void this.releaseOnNode(index, lock.name, lock.id, lock.ttlMs, {})
-    // A renewal for 1 ms only checks the lock, and must not acquire it.
-    if (lock.ttlMs > VERIFY_TTL_MS)
-      this.restorer.onMissing(this.nodes[index] as QuorumNode, this.nodes[statuses.indexOf('held')] as QuorumNode, lock)
+  private end(id: string): QuorumAttempt | undefined {
+    this.restorer.onEnded(id)
+    return this.acquirer.end(id)
   }
 
-  /** Releases or cancels a claim on one node in the background. Retries until the node replies or the lease has expired. */
-  private async releaseOnNode(index: number, name: string, id: string, ttlMs: number, options: ReleaseOptions): Promise<void> {
-    if (this.closed) return
-    const node = this.nodes[index] as QuorumNode
-    const startedAtMs = this.clock.now()
-    const onFailure = (failure: unknown): ReleaseReply => {
-      const isQuarantined = asStoreFailure(failure).replyCode === 'NOVOTE'
-      if (isQuarantined && this.clock.now() - startedAtMs > QUARANTINED_RETRY_MS) return { status: 'absent' }
-      throw failure
-    }
-    const releaser = {
-      release: () => {
-        if (this.closed) return Promise.reject(closedFailure())
-        return node.request(this.hybridClock.next(), (store) => store.release(name, id, options)).catch(onFailure)
-      },
-    }
-    const untilMs = this.clock.now() + Math.max(ttlMs, this.claimWindowMs)
-    // If the node rejects the release, the claim expires there.
-    await releaseWithRetry(releaser, this.clock, name, id, untilMs).catch(() => undefined)
+  /** For how long a node may keep a claim's vote. If another locksmith has acquired the lock, its lease can have any length. */
+  private getRemainingMs(attempt: QuorumAttempt | undefined): number {
+    return attempt === undefined ? MAX_DURATION_MS : attempt.leaseEndMs - this.clock.now()
+  }
+
+  private releaseOnNode(index: number, name: string, id: string, leaseMs: number, options: ReleaseOptions): Promise<void> {
+    return (this.removers[index] as VoteRemover).remove(name, id, leaseMs, options)
   }
 
   private createNodeListener(index: number, { label }: QuorumNode, listener: SessionListener): SessionListener {
@@ -379,9 +385,11 @@ const ONCE_UNSUPPORTED_REASON =
 type HeldReply = Extract<RenewReply, { status: 'held' }>
 
 /** Returns the times until which a majority holds the lock. */
-function mergeRenewals(held: readonly HeldReply[], majority: number): HeldReply {
-  const getMajorityMs = (timesMs: number[]) => timesMs.sort((a, b) => b - a)[majority - 1] as number
-  const validUntilMs = getMajorityMs(held.map((reply) => reply.validUntilMs))
-  const storedUntilMs = getMajorityMs(held.map((reply) => reply.storedUntilMs ?? reply.validUntilMs))
+function mergeRenewals(held: readonly HeldReply[], nodeCount: number): HeldReply {
+  const validUntilMs = getMajorityValue(
+    held.map((reply) => reply.validUntilMs),
+    nodeCount,
+  )
+  const storedUntilMs = getMajorityValue(held.map(getExpiryMs), nodeCount)
   return { status: 'held', validUntilMs, ...(storedUntilMs > validUntilMs && { storedUntilMs }) }
 }

@@ -1,0 +1,146 @@
+/** A server of a quorum misses a grant, an extension or a release. The next failure, of another server, must not matter. */
+
+import { describe, expect, test } from 'vitest'
+import type { RedisServer } from '../../../../scripts/redis-server.mjs'
+import type { HeldLock, Locksmith } from '../../../../src/index.js'
+import { skipAhead } from '../../../support/real-clocks.js'
+import { startQuorumServers } from '../../../support/servers/quorum.js'
+import { until } from '../../../support/util/until.js'
+
+const HOUR_MS = 3_600_000
+const CART = { name: 'cart', owner: 'run-1' }
+const LONG = { owner: CART.owner, ttlMs: HOUR_MS }
+const SHORT = { owner: CART.owner, ttlMs: 20_000 }
+const DURABLE = ['--appendonly', 'yes', '--appendfsync', 'always']
+
+type Three<T> = [T, T, T]
+
+async function setUp(skip: (reason: string) => never) {
+  const quorum = await startQuorumServers(3, skip)
+  const servers = quorum.servers as Three<RedisServer>
+  await Promise.all(servers.map((server) => server.restart({ args: DURABLE })))
+
+  async function open(nodes = quorum.nodes): Promise<Locksmith> {
+    const locksmith = quorum.createLocksmith({ nodes, onWarning() {} })
+    await locksmith.using('start', () => {})
+    return locksmith
+  }
+  const openServer = ({ host, port }: RedisServer) => quorum.createLocksmith({ nodes: [`${host}:${port}`], onWarning() {} })
+  async function readVote(server: RedisServer) {
+    await using locksmith = openServer(server)
+    return (await locksmith.query({ name: 'cart' })).held[0]
+  }
+  const untilLongVote = (server: RedisServer) =>
+    until(async () => ((await readVote(server))?.expiresInMs ?? 0) > HOUR_MS / 2, { intervalMs: 20 })
+  const untilNoVote = (server: RedisServer) => until(async () => (await readVote(server)) === undefined, { intervalMs: 20 })
+
+  /** Skips ahead from one verification of an owner's lock to the next, until `done` has resolved. */
+  async function verifyUntil(done: Promise<unknown>): Promise<void> {
+    let isDone = false
+    await Promise.all([
+      done.finally(() => (isDone = true)),
+      until(() => skipAhead(500).then(() => isDone), { intervalMs: 50, timeoutMs: 10_000 }),
+    ])
+  }
+  return { quorum, servers, open, openServer, readVote, untilLongVote, untilNoVote, verifyUntil }
+}
+
+async function extended(acquiring: Promise<HeldLock>): Promise<HeldLock> {
+  const lock = await acquiring
+  await lock.extend(HOUR_MS)
+  return lock
+}
+
+describe('a server that is down during a release', () => {
+  const LOCKS: Record<string, (locksmith: Locksmith, earlier: Locksmith) => Promise<HeldLock>> = {
+    'an idempotent lock': (locksmith) => locksmith.acquire('cart', { ...LONG, idempotent: true }),
+    'an extended lock': (locksmith) => extended(locksmith.acquire('cart')),
+    'the restored lock of an owner': (locksmith, earlier) => extended(earlier.acquire('cart', SHORT)).then(() => locksmith.restore(CART)),
+    'a serialized lock': async (locksmith, earlier) => locksmith.restore((await extended(earlier.acquire('cart'))).serialize()),
+  }
+
+  test.for(Object.entries(LOCKS))('loses its vote for %s when it returns', async ([, acquire], { skip }) => {
+    const { servers, open, untilLongVote, untilNoVote } = await setUp(skip)
+    const earlier = await open()
+    const lock = await acquire(await open(), earlier)
+    await Promise.all(servers.map(untilLongVote))
+    await earlier.close()
+    await servers[0].kill('SIGKILL')
+    expect(await lock.release()).toMatchObject({ released: true })
+    await skipAhead(600_000)
+    await servers[0].start()
+    await untilNoVote(servers[0])
+    await servers[1].kill('SIGKILL')
+    await (await open()).using('cart', { waitMs: 5_000 }, () => {})
+  })
+
+  test('loses its vote through another handle, if the process that force-released the lock has exited', async ({ skip }) => {
+    const { servers, open, untilLongVote, untilNoVote, verifyUntil } = await setUp(skip)
+    const [operator, locksmith] = [await open(), await open()]
+    const lock = await locksmith.acquire('cart', LONG)
+    await Promise.all(servers.map(untilLongVote))
+    await servers[0].kill('SIGKILL')
+    expect(await operator.forceRelease('cart')).toBe(1)
+    await operator.close()
+    await verifyUntil(until(() => lock.state === 'lost'))
+    await skipAhead(600_000)
+    await servers[0].start()
+    await untilNoVote(servers[0])
+  })
+
+  test('does not get a release that no majority has confirmed, long after another process has restored the lock', async ({ skip }) => {
+    const { quorum, servers, open, readVote } = await setUp(skip)
+    const { proxies, nodes } = await quorum.startProxies()
+    const [cutOff, other] = [await open(nodes), await open()]
+    const serialized = (await other.acquire('cart')).serialize()
+    const lock = await cutOff.restore(serialized)
+    for (const proxy of proxies) proxy.close()
+    const releasing = lock.release()
+    await extended(other.restore(serialized))
+    for (const _ of ['the release', 'its last retries']) await skipAhead(60_000)
+    expect(await releasing).toMatchObject({ released: false })
+    await skipAhead(60_000)
+    await Promise.all(proxies.map((proxy) => proxy.accept()))
+    await cutOff.using('reconnected', () => skipAhead(1_000))
+    await cutOff.query()
+    expect(await Promise.all(servers.map(readVote))).not.toContain(undefined)
+  })
+})
+
+describe('a lock that a bare majority has granted', () => {
+  test.for([
+    ['of an owner', LONG],
+    ['of an idempotent request', { ...LONG, idempotent: true }],
+    ['with a long lease', { ttlMs: HOUR_MS }],
+  ] as const)('gets the remaining vote: a lock %s', async ([, options], { skip }) => {
+    const { servers, open, openServer, untilLongVote } = await setUp(skip)
+    const [locksmith, rival] = [await open(), openServer(servers[0])]
+    const first = await rival.acquire('cart')
+    const lock = (await locksmith.tryAcquire('cart', options)) as HeldLock
+    await first.release()
+    // The server's next token is now larger than the lock's.
+    await (await rival.tryAcquire('cart'))?.release()
+    await untilLongVote(servers[0])
+    await servers[1].kill('SIGKILL')
+    await lock.extend(HOUR_MS)
+    if ('idempotent' in options) expect(await (await open()).restore(CART)).toMatchObject({ fencingToken: lock.fencingToken })
+    expect(await lock.release()).toMatchObject({ released: true })
+  })
+
+  test.for(['acquire', 'extend'])('is copied to a server that was down during %s(), and released there', async (method, { skip }) => {
+    const { servers, open, readVote, untilLongVote, untilNoVote, verifyUntil } = await setUp(skip)
+    const locksmith = await open()
+    if (method === 'acquire') await servers[0].kill('SIGKILL')
+    const lock = await locksmith.acquire('cart', { ...SHORT, ttlMs: 600_000 })
+    if (method === 'extend') await until(() => readVote(servers[0])).then(() => servers[0].kill('SIGKILL'))
+    await lock.extend(HOUR_MS)
+    await servers[0].start()
+    await verifyUntil(untilLongVote(servers[0]))
+    expect((await readVote(servers[0]))?.expiresInMs).toBeLessThan(HOUR_MS + 5_000)
+    await servers[1].kill('SIGKILL')
+    const restored = await (await open()).restore(CART)
+    expect([restored.fencingToken, restored.remainingMs > HOUR_MS / 2]).toEqual([lock.fencingToken, true])
+    expect(await lock.release()).toMatchObject({ released: true })
+    await untilNoVote(servers[0])
+  })
+})
