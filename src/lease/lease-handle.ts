@@ -193,7 +193,7 @@ export class LeaseHandle implements LeaseObserver {
   announceLoss(isReported: boolean): void {
     const error = this.loss as LockLostError
     this.abort(error)
-    if (isReported) this.emit('halocksmith:lost', { error })
+    if (isReported && !this.isSerialized) this.emit('halocksmith:lost', { error })
     else this.emit('halocksmith:dropped', {})
   }
 

@@ -7,11 +7,15 @@ import type { Timer } from '../util/time/clock.js'
 import type { Lease } from './lease.js'
 import type { SessionContext } from './session-context.js'
 
+/** How often an unchanged store in memory is still polled, because a test may mock its replies. Fake timers allow 1,000 runs or more. */
+const MAX_IDLE_POLLS = 100
+
 export class LeasePoller {
   private readonly leases = new Set<Lease>()
   private timer: Timer | undefined
-  /** While a store in memory is unchanged, no timer is set. A test that runs all timers would otherwise run every poll. */
+  /** While a store in memory stays unchanged, the polls end. A test that runs all timers would otherwise run every poll. */
   private watchers: Set<() => void> | undefined
+  private idlePollCount = 0
 
   constructor(
     private readonly context: Pick<SessionContext, 'store' | 'clock'>,
@@ -20,7 +24,7 @@ export class LeasePoller {
 
   add(lease: Lease): void {
     this.leases.add(lease)
-    this.schedule()
+    this.restart()
   }
 
   delete(lease: Lease): void {
@@ -28,21 +32,26 @@ export class LeasePoller {
   }
 
   stop(): void {
-    this.watchers?.delete(this.schedule)
+    this.watchers?.delete(this.restart)
     this.timer?.cancel()
     this.timer = undefined
   }
 
-  private readonly schedule = (): void => {
+  private readonly restart = (): void => {
+    this.idlePollCount = 0
+    this.schedule()
+  }
+
+  private schedule(): void {
     const { store, clock } = this.context
-    this.watchers?.delete(this.schedule)
     this.timer ??= clock.after(store.verifyEveryMs ?? store.checkEveryMs, () => this.poll())
   }
 
   private poll(): void {
     this.timer = undefined
-    this.watchers = this.context.store.leaseWatchers?.add(this.schedule)
-    if (this.watchers === undefined) this.schedule()
+    this.watchers?.delete(this.restart)
+    this.watchers = this.context.store.leaseWatchers?.add(this.restart)
+    if (this.watchers === undefined || ++this.idlePollCount < MAX_IDLE_POLLS) this.schedule()
     for (const lease of [...this.leases]) {
       lease.registerFinalizer()
       this.verify(lease.id)

@@ -117,13 +117,14 @@ describeEachStore((store) => {
       expect(later.serialize()).toBe(earlier.serialize())
     })
 
-    test('publishes a real loss once', async () => {
-      const { signal, later } = await restoreTwice()
+    test.each([0, 1])('publishes a real loss for each handle, except %i that has passed it on', async (passedOnCount) => {
+      const { earlier, signal, later } = await restoreTwice()
+      if (passedOnCount > 0) earlier.serialize()
       const losses = await collectEvents('halocksmith:lost', async () => {
         await create().forceRelease('job')
         await expect(later.extend()).rejects.toMatchObject({ code: 'LOCK_LOST' })
       })
-      expect([losses.length, signal.aborted]).toEqual([1, true])
+      expect([losses.length, signal.aborted]).toEqual([2 - passedOnCount, true])
     })
   })
 
