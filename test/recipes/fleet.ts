@@ -76,9 +76,7 @@ export class Fleet {
     this.server = await this.recipe.startServer?.(this)
     if (this.isService) {
       if (previous !== undefined) writeFileSync(join(this.settings.dir, 'upgrading'), '')
-      await Promise.all(
-        Array.from({ length: FLEET_SIZE }, (_, i) => this.startService(i === 0 && !this.recipe.isNew ? previous : undefined)),
-      )
+      await Promise.all(Array.from({ length: FLEET_SIZE }, (_, i) => this.startService(i === 0 ? previous : undefined)))
     }
     this.background = this.isService ? this.recipe.sendTraffic?.(this, this.closing.signal) : this.runScripts()
   }

@@ -30,8 +30,6 @@ export interface Recipe {
   readonly packages?: readonly string[]
   /** The `Locksmith` instances in one process, including that of `renewInThread`. Default: 1. */
   readonly locksmithCount?: number
-  /** The previous release lacks its API, so its fleet is not upgraded. */
-  readonly isNew?: true
   /** The page limits the time of a shutdown, also in an outage. */
   readonly limitsShutdown?: true
   /** Starts a server that the recipe calls. It runs from before the first process until after the last. */
@@ -304,7 +302,6 @@ export const RECIPES: readonly Recipe[] = [
   },
   {
     name: 'workflow',
-    isNew: true,
     packages: ['bullmq', 'ioredis', 'postgres'],
     getFiles: (getExample) => ({
       'main.mjs': "await Promise.all([import('./worker.mjs'), import('./checkout.mjs')])",
