@@ -1,4 +1,6 @@
+import { readdirSync, readFileSync } from 'node:fs'
 import { defineConfig } from 'vitest/config'
+import { nativeSources } from './scripts/native-sources.mjs'
 import { requireAsImport } from './scripts/require-as-import.mjs'
 
 /** These directories have a project or a configuration of their own. Elsewhere, the suffix of a file is its tier. */
@@ -28,6 +30,20 @@ function project(name: string, include: string, options: object = {}) {
   }
 }
 
+const TEST_DIR = new URL('test/', import.meta.url)
+
+/** The files that mock or reset modules, which only Vitest's module runner can do. */
+const MOCKING = readdirSync(TEST_DIR, { recursive: true, encoding: 'utf8' })
+  .filter((path) => /^[^.]+(\.ci)?\.test\.ts$/.test(path) && !/^(tidy|package|mutants)\/|node_modules/.test(path))
+  .filter((path) => /\.(mock|doMock|resetModules)\(|virtual-suite\.js/.test(readFileSync(new URL(path, TEST_DIR), 'utf8')))
+  .map((path) => `test/${path}`)
+
+/** A project in which Node.js loads the sources. It leaves out the files that mock modules. */
+function nativeProject(name: string, include: string, options: object) {
+  const { plugins, test } = project(name, include, options)
+  return { plugins: [nativeSources, ...plugins], test: { ...test, exclude: [...test.exclude, ...MOCKING] } }
+}
+
 /** Many tests provoke the library's warnings, and observe them as events. Printed, they would bury the summary. */
 const QUIET = { execArgv: ['--disable-warning=HalocksmithWarning'] }
 
@@ -42,11 +58,13 @@ const on = (stores: string) => ({ provide: { stores: `^(?=${process.env.HALOCKSM
 export default defineConfig({
   test: {
     projects: [
-      project('unit', 'unit/**/*', { ...SHARED, exclude: [] }),
-      project('integration', '**/*', { ...FAST, ...on('memory|records|sqlite|redis') }),
+      nativeProject('unit', 'unit/**/*', { ...SHARED, exclude: [] }),
+      nativeProject('integration', '**/*', { ...FAST, ...on('memory|records|sqlite|redis') }),
+      project('mocking', '', { ...SHARED, include: MOCKING, exclude: ['**/*.ci.test.ts'] }),
       project('tidy', 'tidy/*', { exclude: [] }),
-      project('ci', '**/*.ci', on('memory|sqlite|redis|postgres')),
-      project('ci-api', 'api/**/*', { ...FAST, ...on('postgres') }),
+      nativeProject('ci', '**/*.ci', on('memory|sqlite|redis|postgres')),
+      nativeProject('ci-api', 'api/**/*', { ...FAST, ...on('postgres') }),
+      project('ci-mocking', '', { include: MOCKING.filter((path) => path.endsWith('.ci.test.ts')) }),
       project('matrix', '**/*.matrix', { exclude: [...OTHER_DIRECTORIES, 'test/{lockfile,sdks,site,temporal}/**'] }),
       project('matrix-lockfile', 'lockfile/**/*.matrix', { testTimeout: 1_200_000 }),
       project('matrix-sdks', 'sdks/*.matrix', { ...QUIET, hookTimeout: 600_000 }),

@@ -1,8 +1,12 @@
 import { EventEmitter } from 'node:events'
+import { createRequire } from 'node:module'
 import { afterAll, vi } from 'vitest'
 
 // Runs before each file that shares its process with others. Each gets new modules, so that state such as "warn only once" does not leak.
 vi.resetModules()
+// The same for the modules that scripts/native-sources.mjs has compiled.
+const { cache } = createRequire(import.meta.url)
+for (const path of Object.keys(cache)) if (path.includes('/native-sources-')) delete cache[path]
 
 // The modules of earlier files have added their own 'exit' listeners, which must not count as a leak of this file.
 process.setMaxListeners(EventEmitter.defaultMaxListeners + process.listenerCount('exit'))
