@@ -1,5 +1,5 @@
 // @ts-check
-// The `postpack` script: removes the script `prepare` from the manifest in the file that `npm pack` has just written.
+// The `postpack` script: removes `prepare` and itself from the manifest in the file that `npm pack` has just written.
 //
 // The sources need `prepare` to build dist/. A packed file is already built, but npm treats `prepare` as its install script, and warns about
 // it or refuses the package. This script edits the packed file and not package.json, so a failed or concurrent pack cannot change the sources.
@@ -27,14 +27,14 @@ function finishPack() {
   const original = existsSync(file) ? readFileSync(file) : undefined
   if (original === undefined || getIntegrity(original) !== env.npm_package_integrity) {
     // npm does not pass on the settings of an .npmrc file.
-    console.error(`The packed file is not ${file}, so it keeps the script "prepare". Pass its directory as --pack-destination`)
+    console.error(`The packed file is not ${file}, so it keeps the scripts "prepare" and "postpack". Pass its directory as --pack-destination`)
     return
   }
-  const finished = gzipSync(editEntry(gunzipSync(original), MANIFEST, removePrepare), { level: 9 })
+  const finished = gzipSync(editEntry(gunzipSync(original), MANIFEST, removePackScripts), { level: 9 })
   const tempFile = `${file}.${process.pid}`
   writeFileSync(tempFile, finished)
   renameSync(tempFile, file)
-  console.error(`Removed the script "prepare" from the packed file. Its integrity is now ${getIntegrity(finished)}`)
+  console.error(`Removed the scripts "prepare" and "postpack" from the packed file. Its integrity is now ${getIntegrity(finished)}`)
 }
 
 /** @param {Buffer} contents */
@@ -43,9 +43,11 @@ function getIntegrity(contents) {
 }
 
 /** @param {string} text */
-function removePrepare(text) {
+function removePackScripts(text) {
   const manifest = JSON.parse(text)
   delete manifest.scripts.prepare
+  // This file is not in the package, so packing an installed copy would fail.
+  delete manifest.scripts.postpack
   return `${JSON.stringify(manifest, null, 2)}\n`
 }
 

@@ -34,10 +34,10 @@ test('installing the package adds no dependencies and runs no install scripts', 
   expect(Object.entries<any>(packages).filter(([, { hasInstallScript }]) => hasInstallScript)).toEqual([])
 })
 
-test('the packed manifest is package.json without the script `prepare`', () => {
+test('the packed manifest is package.json without the scripts that `npm pack` runs', () => {
   const manifest = JSON.parse(read('package.json'))
-  const { prepare, ...scripts } = manifest.scripts
-  expect(prepare).toBeDefined()
+  const { prepare, postpack, ...scripts } = manifest.scripts
+  expect([prepare, postpack]).not.toContain(undefined)
   expect(JSON.parse(readFileSync(join(inject('app'), 'node_modules/halocksmith/package.json'), 'utf8'))).toEqual({ ...manifest, scripts })
 })
 
