@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { BareRedis } from '../../scripts/bare-redis.mjs'
 import { useRedis } from '../support/servers/redis.js'
+import { expectWithin } from '../support/util/expect-within.js'
 import { until } from '../support/util/until.js'
 import { connectTo, hasSettled, startProxyWithClient } from './proxy-clients.js'
 
@@ -266,11 +267,9 @@ describe('a slow network', () => {
   test('keeps the order, and delays pipelined commands concurrently', async () => {
     const { proxy, client } = await startProxyWithClient(redis)
     proxy.delay(20)
-    const startedMs = performance.now()
-    const replies = await Promise.all(Array.from({ length: 500 }, () => client.command('INCR', 'n')))
-    expect(replies).toEqual(Array.from({ length: 500 }, (_, i) => i + 1))
     // Sequential delays would take twenty seconds.
-    expect(performance.now() - startedMs).toBeLessThan(15_000)
+    const replies = await expectWithin(15_000, () => Promise.all(Array.from({ length: 500 }, () => client.command('INCR', 'n'))))
+    expect(replies).toEqual(Array.from({ length: 500 }, (_, i) => i + 1))
   })
 
   test('limits the bandwidth', async () => {

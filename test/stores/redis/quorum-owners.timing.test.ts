@@ -9,6 +9,7 @@ import { getRejection } from '../../support/locksmiths.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import type { RedisProxy } from '../../support/servers/proxy.js'
 import { startQuorumServers } from '../../support/servers/quorum.js'
+import { expectWithin } from '../../support/util/expect-within.js'
 
 const CART = { name: 'cart', owner: 'run-1' }
 const OWNED = { owner: CART.owner, ttlMs: 600_000 }
@@ -49,9 +50,7 @@ test('a lookup does not wait for a slow server to tell whether another owner hol
   await runStep(2, (locksmith) => locksmith.acquire('cart', { ...OWNED, owner: 'run-0' }))
   await runStep(undefined, async (locksmith, { proxies }) => {
     proxies[0]?.delay({ toClientMs: 3_000 })
-    const startMs = performance.now()
-    await expect(locksmith.restore(CART)).rejects.toMatchObject({ code: 'LOCK_LOST' })
-    expect(performance.now() - startMs).toBeLessThan(2_000)
+    await expectWithin(2_000, () => expect(locksmith.restore(CART)).rejects.toMatchObject({ code: 'LOCK_LOST' }))
     await expect(locksmith.acquire('cart', { ...OWNED, idempotent: true, waitMs: 100 })).rejects.toMatchObject({ code: 'LOCK_TIMEOUT' })
   })
 })

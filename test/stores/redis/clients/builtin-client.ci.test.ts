@@ -6,6 +6,7 @@ import type { ClientError, RedisClient } from '../../../../src/store/redis/clien
 import type { NodeRedisOptions } from '../../../../src/store/redis/clients/node-redis/transport.js'
 import { inspectDeep } from '../../../support/clients/libraries.js'
 import { useRedis } from '../../../support/servers/redis.js'
+import { expectWithin } from '../../../support/util/expect-within.js'
 import { activeResources, expectNoMoreResources } from '../../../support/util/leaks.js'
 import { until } from '../../../support/util/until.js'
 
@@ -204,13 +205,13 @@ test('times out after connectTimeout when the server accepts but never replies',
   const server = await startServer({})
   await server.pause()
   const { client, events } = createClient({ socket: { connectTimeout: 100 } }, server.port)
-  const startMs = performance.now()
-  await expect(client.subscribe('c', createListener())).rejects.toMatchObject({
-    code: 'CONNECTION',
-    message: `127.0.0.1:${server.port}: connection timed out after 100 ms`,
-  })
   // The default is 5 s.
-  expect(performance.now() - startMs).toBeLessThan(4_000)
+  await expectWithin(4_000, () =>
+    expect(client.subscribe('c', createListener())).rejects.toMatchObject({
+      code: 'CONNECTION',
+      message: `127.0.0.1:${server.port}: connection timed out after 100 ms`,
+    }),
+  )
   server.resume()
   await waitUntilUp(client)
   expect(events.downs.length).toBeGreaterThan(0)
