@@ -4,15 +4,15 @@ import { nativeSources } from './scripts/native-sources.mjs'
 import { requireAsImport } from './scripts/require-as-import.mjs'
 
 /** These directories have a project or a configuration of their own. Elsewhere, the suffix of a file is its tier. */
-const OTHER_DIRECTORIES = ['test/{unit,tidy,package,mutants}/**', '**/node_modules/**']
+const OTHER_DIRECTORIES = ['test/{tidy,package,mutants}/**', '**/node_modules/**']
 
 /** CONTRIBUTING.md says which command runs which project. */
-function project(name: string, include: string, options: object = {}) {
+function project(name: string, include: string | string[], options: object = {}) {
   return {
     plugins: [requireAsImport],
     test: {
       name,
-      include: [`test/${include}.test.ts`],
+      include: typeof include === 'string' ? [`test/${include}.test.ts`] : include,
       exclude: OTHER_DIRECTORIES,
       // By default, each test file has its own process, which can be killed, paused and checked for leaks without affecting other files.
       pool: 'forks',
@@ -37,9 +37,10 @@ const MOCKING = readdirSync(TEST_DIR, { recursive: true, encoding: 'utf8' })
   .filter((path) => /^[^.]+(\.ci)?\.test\.ts$/.test(path) && !/^(tidy|package|mutants)\/|node_modules/.test(path))
   .filter((path) => /\.(mock|doMock|resetModules)\(|virtual-suite\.js/.test(readFileSync(new URL(path, TEST_DIR), 'utf8')))
   .map((path) => `test/${path}`)
+const CI_MOCKING = MOCKING.filter((path) => path.endsWith('.ci.test.ts'))
 
 /** A project in which Node.js loads the sources. It leaves out the files that mock modules. */
-function nativeProject(name: string, include: string, options: object) {
+function nativeProject(name: string, include: string | string[], options: object) {
   const { plugins, test } = project(name, include, options)
   return { plugins: [nativeSources, ...plugins], test: { ...test, exclude: [...test.exclude, ...MOCKING] } }
 }
@@ -55,24 +56,27 @@ const FAST = { ...SHARED, exclude: [...OTHER_DIRECTORIES, '**/*.{ci,matrix,timin
 /** Selects the entries of test/support/stores.ts on which a project runs `test/api`. The matrix narrows them to one store. */
 const on = (stores: string) => ({ provide: { stores: `^(?=${process.env.HALOCKSMITH_TEST_STORE ?? ''})(${stores})$` } })
 
+/** The same for `.ci` and `.matrix`, so that a file keeps its stores when it changes its tier. */
+const ON_CI_STORES = on('memory|sqlite|redis|postgres')
+
 export default defineConfig({
   test: {
     projects: [
-      nativeProject('unit', 'unit/**/*', { ...SHARED, exclude: [] }),
-      nativeProject('integration', '**/*', { ...FAST, ...on('memory|records|sqlite|redis') }),
-      project('mocking', '', { ...SHARED, include: MOCKING, exclude: ['**/*.ci.test.ts'] }),
+      nativeProject('unit', 'unit/**/*', FAST),
+      nativeProject('integration', '**/*', { ...FAST, exclude: [...FAST.exclude, 'test/unit/**'], ...on('memory|records|sqlite|redis') }),
+      project('mocking', MOCKING, FAST),
       project('tidy', 'tidy/*', { exclude: [] }),
-      nativeProject('ci', '**/*.ci', on('memory|sqlite|redis|postgres')),
+      nativeProject('ci', '**/*.ci', ON_CI_STORES),
       nativeProject('ci-api', 'api/**/*', { ...FAST, ...on('postgres') }),
-      project('ci-mocking', '', { include: MOCKING.filter((path) => path.endsWith('.ci.test.ts')) }),
-      project('matrix', '**/*.matrix', { exclude: [...OTHER_DIRECTORIES, 'test/{lockfile,sdks,site,temporal}/**'] }),
+      project('ci-mocking', CI_MOCKING, QUIET),
+      project('matrix', '**/*.matrix', { ...ON_CI_STORES, exclude: [...OTHER_DIRECTORIES, 'test/{lockfile,sdks,site,temporal}/**'] }),
       project('matrix-lockfile', 'lockfile/**/*.matrix', { testTimeout: 1_200_000 }),
       project('matrix-sdks', 'sdks/*.matrix', { ...QUIET, hookTimeout: 600_000 }),
       project('matrix-site', 'site/*.matrix', { testTimeout: 300_000, hookTimeout: 600_000 }),
       project('matrix-temporal', 'temporal/*.matrix', { testTimeout: 300_000, hookTimeout: 600_000, maxConcurrency: 20 }),
       project('matrix-api', 'api/**/*', { ...QUIET, exclude: ['test/api/released/**'], ...on('(mysql|mongodb)-.*') }),
       // These depend on real time or keep both cores busy, so each runs alone.
-      project('timing', '**/*.timing', { maxWorkers: 1, sequence: { groupOrder: 1 } }),
+      nativeProject('timing', '**/*.timing', { maxWorkers: 1, sequence: { groupOrder: 1 } }),
     ],
     globalSetup: './test/support/global-setup.ts',
     reporters: ['default', './test/support/summary-reporter.ts'],

@@ -27,7 +27,9 @@ function finishPack() {
   const original = existsSync(file) ? readFileSync(file) : undefined
   if (original === undefined || getIntegrity(original) !== env.npm_package_integrity) {
     // npm does not pass on the settings of an .npmrc file.
-    console.error(`The packed file is not ${file}, so it keeps the scripts "prepare" and "postpack". Pass its directory as --pack-destination`)
+    console.error(
+      `The packed file is not ${file}, so it keeps the scripts "prepare" and "postpack". Pass its directory as --pack-destination`,
+    )
     return
   }
   const finished = gzipSync(editEntry(gunzipSync(original), MANIFEST, removePackScripts), { level: 9 })

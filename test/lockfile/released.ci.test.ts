@@ -7,7 +7,7 @@ import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import * as current from '../../src/lockfile/index.js'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { getRecording } from '../support/recorded-data.js'
-import { requireRelease, SINCE_3_1, unpackRelease } from '../support/released.js'
+import { limitInCi, requireRelease, SINCE_3_1, unpackRelease } from '../support/released.js'
 
 /** Processes of a released version and of the current version lock the same file. */
 
@@ -37,7 +37,7 @@ async function startHolder(distDir: string) {
   return child
 }
 
-describe.each(SINCE_3_1)('$commit and the current version', (release) => {
+describe.each(limitInCi(SINCE_3_1, 2))('$commit and the current version', (release) => {
   const older = { name: 'released', lockfile: requireRelease(release, 'lockfile'), distDir: dirname(unpackRelease(release)) }
   const newer = { name: 'current', lockfile: current, distDir: fileURLToPath(new URL('../../dist', import.meta.url)) }
 

@@ -1,6 +1,7 @@
 import { testBundlers } from './test-bundlers.js'
 
 testBundlers([
+  ['esbuild', 'cjs'],
   ['vite', 'esm'],
   ['webpack', 'cjs'],
 ])

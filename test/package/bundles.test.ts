@@ -1,6 +1,3 @@
 import { testBundlers } from './test-bundlers.js'
 
-testBundlers([
-  ['esbuild', 'cjs'],
-  ['esbuild', 'esm'],
-])
+testBundlers([['esbuild', 'esm']])

@@ -3,9 +3,17 @@ import { join } from 'node:path'
 import { expect, inject, test } from 'vitest'
 import { installConda } from '../support/install.js'
 import { read } from '../tidy/project-files.js'
+import { getRuntimeCommand, RUNTIMES } from './command.js'
 import { createProject } from './project.js'
 import { run, runNode } from './run.js'
 import { testFsInBundles, testFsInVitest } from './test-replaced-fs.js'
+
+const { Deno: deno } = inject('runtimes')
+
+test.concurrent.for(RUNTIMES)('excludes processes and recovers from crashes on %s', async (runtime, { expect }) => {
+  const command = runtime === 'Deno' ? ([deno, 'run', '--allow-all'] as [string, ...string[]]) : getRuntimeCommand(runtime, true)
+  expect(await run(await createProject(inject('app'), ['proper-lockfile']), ...command, 'lockfile.mjs')).toBe('done\n')
+})
 
 test('halocksmith-lockfile works on the oldest Node.js of its `engines`', async () => {
   const project = await createProject(inject('lockfileApp'), ['proper-lockfile'])

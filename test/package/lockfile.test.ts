@@ -13,17 +13,13 @@ import { createProject } from './project.js'
 import { run } from './run.js'
 import { LOCKFILE_PACKAGES, testFsInBundles, testFsInJest } from './test-replaced-fs.js'
 
-const { 'Node.js 20': node, Deno: deno } = inject('runtimes')
+const { 'Node.js 20': node } = inject('runtimes')
 
 const getFirstExample = (page: string): string => /^```js\n([\s\S]*?)^```/m.exec(page)?.[1] ?? ''
 const minify = (input: string, file: string): Promise<unknown> =>
   build({ input, platform: 'node', output: { file, format: 'cjs', minify: true, codeSplitting: false } })
 
-test.concurrent.for(RUNTIMES)('excludes processes and recovers from crashes on %s', async (runtime, { expect }) => {
-  const command = runtime === 'Deno' ? ([deno, 'run', '--allow-all'] as [string, ...string[]]) : getRuntimeCommand(runtime, true)
-  expect(await run(await createProject(inject('app'), ['proper-lockfile']), ...command, 'lockfile.mjs')).toBe('done\n')
-})
-
+// The program tests mutual exclusion and recovery from crashes. The matrix runs it on each runtime.
 test('works in a minified bundle', async () => {
   const [project, dir] = [await createProject(inject('app'), ['proper-lockfile']), createTempDir('bundle')]
   await minify(join(project, 'lockfile.mjs'), join(dir, 'lockfile.cjs'))

@@ -3,7 +3,7 @@ import { openMemoryBackend } from '../stores/records/memory-records.js'
 import { virtualSuite } from '../stores/records/virtual-suite.js'
 import { BROKEN_BACKENDS } from './broken-backends.js'
 
-// test/stores/records/conformance.test.ts shows that the backend passes without a mistake.
+// test/stores/records/conformance.ci.test.ts shows that the backend passes without a mistake.
 for (const [description, [mistake, ...casePrefixes]] of Object.entries(BROKEN_BACKENDS)) {
   test.each(casePrefixes)(`a backend that ${description} fails "%s"`, async (casePrefix) => {
     const cases = virtualSuite((database) => {

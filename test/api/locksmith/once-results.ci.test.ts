@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, test } from 'vitest'
 import type { HeldLock, Locksmith } from '../../../src/index.js'
 import { collectEvents, getRejection, waitForWaiters } from '../../support/locksmiths.js'
-import { ON_ALL_STORES, type ReleasedVersion, unpackRelease, WITH_PLAIN_RESULTS } from '../../support/released.js'
+import { limitInCi, ON_ALL_STORES, type ReleasedVersion, unpackRelease, WITH_PLAIN_RESULTS } from '../../support/released.js'
 import { describeEachStore } from '../../support/stores.js'
 import { until } from '../../support/util/until.js'
 
@@ -190,7 +190,7 @@ describeEachStore((store) => {
     })
 
   if (redis)
-    describe.each(ON_ALL_STORES)('$commit and the current version', (release) => {
+    describe.each(limitInCi(ON_ALL_STORES, 2))('$commit and the current version', (release) => {
       test.each(RESULTS)('exchange %s', async (_what, value, expected = value) => {
         const [older, newer, name] = [createReleasedLocksmith(release), create(), uniqueName()]
         await older.once(name, { keepMs: 60_000 }, () => value)

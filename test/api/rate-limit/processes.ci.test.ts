@@ -7,7 +7,7 @@ import { getRejection } from '../../support/locksmiths.js'
 import { spawnLockWorker } from '../../support/processes/lock-worker.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { usePrograms } from '../../support/processes/programs.js'
-import { ON_ALL_STORES, RELEASES, SINCE_3_1, unpackRelease } from '../../support/released.js'
+import { limitInCi, ON_ALL_STORES, RELEASES, SINCE_3_1, unpackRelease } from '../../support/released.js'
 import { describeEachStore } from '../../support/stores.js'
 
 const LIMITS = { windowMs: 3_600_000, maxCalls: 1 }
@@ -39,7 +39,7 @@ describeEachStore(
     })
 
     const releases = store.name === 'redis' ? RELEASES : ['sqlite', 'postgres'].includes(store.name) ? ON_ALL_STORES : SINCE_3_1
-    test.each(releases)('$commit excludes, lists and force-releases the lock of an owner', async (release) => {
+    test.each(limitInCi(releases, 2))('$commit excludes, lists and force-releases the lock of an owner', async (release) => {
       const locksmith = store.create()
       await locksmith.acquire('cart', { owner: 'run', metadata: { step: 'one' } })
       // The oldest version with PostgreSQL has another default table.

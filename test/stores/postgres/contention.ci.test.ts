@@ -6,7 +6,7 @@ import { LockTable } from '../../../src/store/postgres/table/lock-table.js'
 import { SERVER_TIME_SQL } from '../../../src/store/postgres/table/row-writes.js'
 import { ContentionFailure } from '../../../src/store/store.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
-import { ON_ALL_STORES, unpackRelease } from '../../support/released.js'
+import { limitInCi, ON_ALL_STORES, unpackRelease } from '../../support/released.js'
 import { type TestDatabase, usePostgres } from '../../support/servers/postgres.js'
 import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 import { createRequest, expectGrant, openPostgres, TTL_MS } from '../../support/store/claims.js'
@@ -173,7 +173,7 @@ describe('a reservation', () => {
     expect(await getReserved(database)).toEqual([])
   })
 
-  test.each(ON_ALL_STORES)('leaves the lock usable for $commit', async (release) => {
+  test.each(limitInCi(ON_ALL_STORES, 2))('leaves the lock usable for $commit', async (release) => {
     const database = await postgres.createDatabase()
     const options = { url: database.url(), postgres: { table: TABLE } }
     const lock = await createLocksmith({ url: options.url }).acquire('k')

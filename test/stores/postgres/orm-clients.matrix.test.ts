@@ -1,4 +1,4 @@
-/** ORMs that are passed as `client`. The libraries that CI installs are in test/package/postgres-drivers.test.ts. None of them connects. */
+/** ORMs that are passed as `client`. The libraries that CI installs are in test/package/postgres-drivers.matrix.test.ts. None of them connects. */
 
 import { createRequire } from 'node:module'
 import { expect, test } from 'vitest'

@@ -5,7 +5,7 @@ import { createRecordStore } from '../../../src/store/index.js'
 import { storeConformance } from '../../../src/testing/index.js'
 import { type Entry, MapBackend } from '../../released/programs/a99f9cb/database.mjs'
 import { testRecordedData } from '../../support/recorded-data.js'
-import { requireRelease, SINCE_3_1 } from '../../support/released.js'
+import { limitInCi, requireRelease, SINCE_3_1 } from '../../support/released.js'
 
 /** A released version and the current version share a custom backend that was written for 3.1.0. */
 
@@ -15,7 +15,7 @@ function open(createStore: typeof createRecordStore, backend: MapBackend) {
   return { store }
 }
 
-describe.each(SINCE_3_1)('$commit and the current version', (release) => {
+describe.each(limitInCi(SINCE_3_1, 2))('$commit and the current version', (release) => {
   test('exclude each other, with increasing fencing tokens', async () => {
     const backend = new MapBackend()
     await using older = requireRelease(release, '.').createLocksmith(open(requireRelease(release, 'store').createRecordStore, backend))

@@ -23,7 +23,7 @@ useWorkers('file')
 const waitForAbort = (signal: AbortSignal) =>
   new Promise<void>((resolve) => (signal.aborted ? resolve() : signal.addEventListener('abort', () => resolve(), { once: true })))
 
-describe.each(limitInCi(RELEASES, 3))('$commit and the current version', (release) => {
+describe.each(limitInCi(RELEASES, 2))('$commit and the current version', (release) => {
   const sides = useMixedFleet(release, redis)
   let released: LockWorker
   beforeEach(() => {

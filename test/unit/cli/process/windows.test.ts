@@ -3,7 +3,7 @@ import { rejectWrapper } from '../../../../src/cli/process/calling-process.js'
 import { createCmdCommand, resolveWindowsCommand } from '../../../../src/cli/process/windows/command-line.js'
 import { getWindowsCommandLine, terminateProcessTree } from '../../../../src/cli/process/windows/processes.js'
 
-/** The CLI's branches for Windows and macOS. test/package/windows.test.ts runs those that Wine supports. */
+/** The CLI's branches for Windows and macOS. test/package/windows-processes.matrix.test.ts runs those that Wine supports. */
 
 const CMD = ['cmd.exe', '/d', '/e:on', '/v:off', '/s', '/c']
 
