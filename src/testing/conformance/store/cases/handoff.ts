@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { type Grant, SPARE_TOKENS } from '../../../../memory.js'
 import { countedClaim, READER, type StoreCase, type StoreFixture } from '../fixture.js'
-import { type GrantedReply, LONG_LEASE_MS, type TestSession } from '../session.js'
+import { type GrantedReply, LONG_LEASE_MS, type TestSession, TooSlowError } from '../session.js'
 
 /** The minimum number of tokens reserved per millisecond: one per microsecond, on a clock that is 1% slow. */
 const TOKENS_PER_MS = 990
@@ -113,19 +113,23 @@ export const handoffCases: StoreCase[] = [
         const [local, remote] = await fixture.openSessionPair()
         const name = `lone ${priority}`
         await local.claimGranted(name)
+        // The waiters do not poll, so they expire if the machine stalls.
+        const expiryMs = fixture.now() + (fixture.harness.waiterLifeMs ?? LONG_LEASE_MS)
         const lone = await local.claimQueued(name)
         if (lone.reply.waiters === undefined) return
         const own = await local.claimQueued(name)
         await local.drainNotifications()
         assert.deepEqual(local.contendedIds, [], 'a claim of the same session must not trigger othersWait()')
         await fixture.store.release(name, own.id, { withdraw: true })
-        const other = await remote.claimQueued(name, { priority })
+        const other = await fixture.runBefore(expiryMs, () => remote.claimQueued(name, { priority }))
         await fixture.waitFor('the othersWait() notification', () => (local.contendedIds.length > 0 ? true : undefined))
         await remote.claimQueued(name)
         // Resending a queued claim must not trigger a notification.
         await remote.resend(other)
         await local.resend(lone)
         await Promise.all([local.drainNotifications(), remote.drainNotifications()])
+        if (local.contendedIds.length + remote.contendedIds.length > 1 && fixture.now() >= expiryMs)
+          throw new TooSlowError('the store or the machine is too slow: the waiters may have expired before they were resent')
         assert.deepEqual([local.contendedIds, remote.contendedIds], [[lone.id], []])
       }
     },
