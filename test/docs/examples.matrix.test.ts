@@ -62,6 +62,10 @@ test.for(examples.filter((example) => !inFile.includes(example) && !inDatabase.i
   await run(program, isModule ? 'module' : 'commonjs')
 })
 
+test.for(['lock-store', 'client-adapter'])('examples/custom-store/%s.test.mjs passes', async (name) => {
+  expect(await run(readFileSync(`${root}/examples/custom-store/${name}.test.mjs`, 'utf8'))).toMatch(/pass [1-9]/)
+})
+
 describe('with the SQLite store', () => {
   test.for(inFile)('$where runs, and prints something each time', async (example) => {
     const program = getJavascript(example).replace(FILE_URL, JSON.stringify(`file:${createTempDir()}`))

@@ -86,7 +86,7 @@ test.for([
     'Per minute and per day',
     '{ search, perMinute }',
     {},
-    { '1_000 }': '30 }', ...replacements },
+    { 'maxCalls: 1_000': 'maxCalls: 30', ...replacements },
   )
   const startsMs: number[] = []
   const searchAll = () => Promise.all(Array.from({ length: 30 }, () => search(() => startsMs.push(clock.now()))))

@@ -34,7 +34,9 @@ test('show lists the leader and the instance on standby', async () => {
 
 test('show says until when a job is skipped after a manual run', async () => {
   await createInstance(redis.url).once('cron:nightly', { everyMs: 86_400_000 }, () => {})
-  await expectTranscript(createRedisShell(), 'scheduled-jobs', 'Manual runs')
+  // The default store is another one, so only --url finds the job.
+  const env = { HALOCKSMITH_URL: 'file:other', DATABASE_URL: redis.url }
+  await expectTranscript(createShell(startProgram, { cwd: createTempDir(), env }), 'scheduled-jobs', 'Manual runs')
 })
 
 test('ls counts the permits and the waiters of a full semaphore', async () => {

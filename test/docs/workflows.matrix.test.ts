@@ -34,7 +34,7 @@ async function startCheckout(workerChanges: Record<string, string> = {}) {
   const env = { DATABASE_URL: postgres.server.url({ database: name }), REDIS_URL: redis.url }
 
   const run = createShell(startProgram, { cwd, env })
-  const [createTable = '', startRun = ''] = getGuideBlock('workflow-engines', HEADING, 'sh').split('\n')
+  const [createTable = '', startRun = ''] = getGuideBlock('workflow-engines', HEADING, 'sh').split(/(?<!\\)\n/)
   await run(`${createTable} && ${startRun}`)
   const worker = startProgram(process.execPath, ['worker.mjs'], { cwd, env })
   return {

@@ -195,7 +195,7 @@ describe('docs/custom-stores.md', () => {
 
   test('has a backend that passes the conformance suite', async () => {
     const project = await createProject(inject('app'), ['pg'])
-    writeFileSync(join(project, 'backend.mjs'), getGuideExample('custom-stores', 'A complete backend'))
+    writeFileSync(join(project, 'backend.mjs'), read('examples/custom-store/backend.mjs'))
     writeFileSync(join(project, 'test.mjs'), getGuideExample('custom-stores', 'Testing a store'))
     expect(await runWithEnv({ DATABASE_URL: postgres.url }, project, node, 'test.mjs')).toMatch(/pass 1\d\d\n. fail 0/)
   })

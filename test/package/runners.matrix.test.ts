@@ -18,8 +18,8 @@ interface RunResult {
 
 interface Runner {
   readonly name: string
-  /** The info string of this runner's code blocks in the guide. */
-  readonly fence: string
+  /** The documented tests for this runner. */
+  readonly examples: readonly string[]
   readonly extension: string
   /** Adapts the store suite example, which is written for node:test, to this runner. */
   translate(example: string): string
@@ -33,7 +33,7 @@ const [GUIDE, CONFORMANCE] = [read('docs/testing.md'), read('docs/custom-stores.
 const getCodeBlocks = (text: string, fence: string): string[] =>
   [...text.matchAll(/^```(.*)\n([\s\S]*?)^```/gm)].filter(([, info]) => info === fence).map(([, , code]) => code as string)
 
-const [suite = ''] = getCodeBlocks(CONFORMANCE, 'js run')
+const suite = read('examples/custom-store/lock-store.test.mjs')
 const adaptSuiteLoop = (example: string): string => example.replace(/^for \(.*\n/m, getCodeBlocks(CONFORMANCE, 'js').at(-1) as string)
 
 /** Returns a runner's output whether it passes or fails. */
@@ -52,7 +52,7 @@ const REQUIRE = "const { createLocksmith } = require('halocksmith')"
 const RUNNERS: Runner[] = [
   {
     name: 'node:test',
-    fence: 'js run',
+    examples: getCodeBlocks(GUIDE, 'js run'),
     extension: '.mjs',
     translate: (example) => example,
     fakeTimers: {
@@ -71,7 +71,7 @@ const RUNNERS: Runner[] = [
   },
   {
     name: 'vitest',
-    fence: 'js vitest',
+    examples: getCodeBlocks(GUIDE, 'js vitest'),
     extension: '.test.mjs',
     translate: (example) => adaptSuiteLoop(example.replace('node:test', 'vitest')),
     fakeTimers: { vi: [`import { test, vi } from 'vitest'\n${IMPORT}`, 'vi.useFakeTimers()', 'vi.useRealTimers()'] },
@@ -79,7 +79,7 @@ const RUNNERS: Runner[] = [
   },
   {
     name: 'jest',
-    fence: 'js jest',
+    examples: [read('examples/jest/report.test.js')],
     extension: '.test.js',
     translate: (example) =>
       adaptSuiteLoop(example.replace(/^import .* 'node:test'\n/m, '')).replace(/^import (.*) from (.*)$/gm, 'const $1 = require($2)'),
@@ -94,14 +94,13 @@ const RUNNERS: Runner[] = [
 const redis = useRedis()
 afterEach(() => void vi.unstubAllEnvs())
 
-describe.each(RUNNERS)('$name', ({ fence, extension: ending, translate, fakeTimers: replaced, run }) => {
+describe.each(RUNNERS)('$name', ({ examples, extension: ending, translate, fakeTimers: replaced, run }) => {
   const runText = (name: string, text: string): Promise<RunResult> => {
     writeFileSync(join(inject('appWithTools'), `${name}${ending}`), text)
     return run(`${name}${ending}`)
   }
 
   test('runs the examples of the guide', async () => {
-    const examples = getCodeBlocks(GUIDE, fence)
     expect(examples).not.toEqual([])
     for (const [i, example] of examples.entries()) {
       const { passed, failed, output } = await runText(`guide${i}`, example)

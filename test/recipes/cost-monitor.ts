@@ -1,4 +1,4 @@
-/** Compares what the fleets cost the server with the limits in docs/stores.md. */
+/** Compares what the fleets cost the server with the limits in docs/internals/edge-cases.md. */
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Deployment } from './deployments.js'

@@ -37,6 +37,9 @@ const FORMER_SECTIONS: Readonly<Record<string, string>> = {
   'workflow-engines#BullMQ': 'workflows#Running the steps with BullMQ',
 }
 
+/** The examples that a page only names. The manuals of earlier releases contain them. */
+const EXAMPLE_FILES: Readonly<Record<string, string>> = { 'http-servers#Fastify': 'examples/fastify/server.mjs' }
+
 export interface Projects {
   readonly current: string
   /** The same programs with the latest release, from which the fleets upgrade. */
@@ -66,11 +69,13 @@ export async function createProjects(dir: string, selected: readonly Recipe[], c
 function createExampleReader(commit: string | undefined): GetExample {
   const git = (...args: string[]) => execFileSync('git', args, { cwd: root }).toString()
   const readPage = commit === undefined ? read : (file: string) => git('show', `${commit}:${file}`)
-  const hasPage = (page: string) => commit === undefined || git('ls-tree', commit, `docs/${page}.md`) !== ''
+  const hasFile = (file: string) => commit === undefined || git('ls-tree', commit, file) !== ''
   return (currentPage, currentHeading, replacements = {}, language = 'js', index = 0) => {
-    const former = hasPage(currentPage) ? undefined : FORMER_SECTIONS[`${currentPage}#${currentHeading}`]
+    const former = hasFile(`docs/${currentPage}.md`) ? undefined : FORMER_SECTIONS[`${currentPage}#${currentHeading}`]
     const [page = currentPage, heading = currentHeading] = former?.split('#') ?? []
-    const code = getGuideBlock(page, heading, language, index, readPage).replace(STORE_OPTION, '...fleet.options')
+    const file = EXAMPLE_FILES[`${page}#${heading}`]
+    const example = file !== undefined && hasFile(file) ? readPage(file) : getGuideBlock(page, heading, language, index, readPage)
+    const code = example.replace(STORE_OPTION, '...fleet.options')
     return replaceInExample(code, replacements, `the example under "${heading}" in docs/${page}.md`)
   }
 }

@@ -197,8 +197,7 @@ export const RECIPES: readonly Recipe[] = [
     name: 'rate-limit',
     getFiles: (getExample) => ({
       'main.mjs': getExample('rate-limits', 'Calling a model', {
-        "createRateLimiter(locksmith, 'model', { windowMs: 61_000, maxCalls: 30, maxWeight: 20_000 })": `fleet.observeLimiter(
-          createRateLimiter(locksmith, 'model', ${JSON.stringify(RATE)}))`,
+        'createRateLimiter(': `((locksmith, name) => fleet.observeLimiter(createRateLimiter(locksmith, name, ${JSON.stringify(RATE)})))(`,
         // The queue can be longer than the time that a process has to exit.
         'ask(prompt) {': 'ask(prompt, signal) {',
         'waitMs: 300_000': 'waitMs: 40_000, signal',

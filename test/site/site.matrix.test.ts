@@ -83,10 +83,10 @@ describe('the site', () => {
     expect(new URL(page.url()).pathname).toBe(`${BASE}docs/rate-limits.html`)
   })
 
-  test('lists every page in the sidebar, except those that only lead to others', async () => {
+  test('lists every page in the sidebar', async () => {
     const page = await openPage('')
     const links = await page.locator('.VPSidebar a').evaluateAll((links) => links.map((link) => link.getAttribute('href')))
-    expect(manual.filter((name) => !links.includes(`${BASE}docs/${name}.html`))).toEqual(['fence', 'postgres-transactions'])
+    expect(manual.filter((name) => !links.includes(`${BASE}docs/${name}.html`))).toEqual([])
     await page.locator('.VPSidebar').getByRole('heading', { name: 'Locks', exact: true }).click()
     await page.locator('.VPSidebar').getByRole('link', { name: 'Workflows' }).click()
     await waitForTitle(page, /^Workflows/)

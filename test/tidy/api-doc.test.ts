@@ -1,21 +1,16 @@
 import { describe, expect, test } from 'vitest'
-import * as dashboard from '../../src/dashboard/index.js'
 import { ERROR_CODES } from '../../src/errors.js'
 import * as fence from '../../src/fence/index.js'
 import * as main from '../../src/index.js'
 import * as memory from '../../src/memory.js'
-import * as nestjs from '../../src/nestjs/index.js'
-import * as opentelemetry from '../../src/opentelemetry/index.js'
 import { ACQUIRE_DEFAULTS } from '../../src/options/acquire.js'
 import { getLocksmithOptionNames } from '../../src/options/locksmith.js'
 import * as rateLimit from '../../src/rate-limit/index.js'
 import { ALL_STORES } from '../../src/store/all-stores.js'
-import * as store from '../../src/store/index.js'
-import * as clients from '../../src/store/redis/clients/index.js'
 import * as testing from '../../src/testing/index.js'
 import { listFiles, read } from './project-files.js'
 
-/** Checks that the reference pages list exactly the package's exports, members, options and defaults, errors, events and warnings. */
+/** Checks that the reference pages list exactly the package's functions, members, options and defaults, errors, events and warnings. */
 
 /** Returns the distinct matches of the pattern's first capture group. */
 const captureAll = (text: string, pattern: RegExp): string[] => [
@@ -32,12 +27,6 @@ const captureInSources = (pattern: RegExp, dir = 'src/'): string[] =>
 
 const deprecated = captureInSources(/@deprecated.*\n\s*(?:export type |declare |readonly )*(\w+)/g)
 const isCurrent = (name: string): boolean => !deprecated.includes(name)
-
-/** Returns the exports of an entry point, without deprecated ones. Type exports can only be read from its source. */
-function getExports(file: string, module: object): string[] {
-  const lists = captureAll(read(file), /^export (?:type )?\{([^}]*)\}/gm).join()
-  return [...Object.keys(module), ...captureAll(lists, /(\w+)\s*(?:,|$)/g)].filter(isCurrent)
-}
 
 function getBody(file: string, name: string): string {
   const body = new RegExp(`^export (?:interface|class) ${name}\\b.*\\{\\n([\\s\\S]*?)^\\}`, 'm').exec(read(`src/${file}.ts`))?.[1]
@@ -112,17 +101,10 @@ function codeHeadings(title: string): Extract {
   return (page) => captureAll(page.split(/^## /m).find((text) => text.startsWith(`${title}\n`)) ?? '', /^### (\w+)/gm)
 }
 
-/** Extracts the names from the list item of an entry point. */
-function exported(entry: string): Extract {
-  return (page) => getCodeSpans(getSection(page, 'Exports').split(`\n- \`${entry}\``)[1]?.split('\n- ')[0])
-}
-
 /** These are described in v2-api.md. */
 const V2_EXPORTS = ['default', 'HALocksmith']
 
 const storeOptions = cells('createLocksmith()', 'Store', 1)
-const storeExports = getExports('src/store/index.ts', store)
-
 const entryPoints = Object.keys(JSON.parse(read('package.json')).exports)
   .filter((path) => /^\.(\/[\w-]+)?$/.test(path))
   .map((path) => path.replace('.', 'halocksmith'))
@@ -132,24 +114,6 @@ type Check = [what: string, actual: readonly string[], documented: Extract]
 const CHECKS: Record<string, Check[]> = {
   'api.md': [
     ['entry points', entryPoints, cells('Entry points', 'Import from')],
-    ['exports of halocksmith', [...getExports('src/index.ts', main), ...getExports('src/api.ts', main)], exported('halocksmith')],
-    [
-      'exports of halocksmith/memory',
-      getExports('src/memory.ts', memory).filter((name) => !storeExports.includes(name)),
-      exported('halocksmith/memory'),
-    ],
-    ['exports of halocksmith/store', storeExports, exported('halocksmith/store')],
-    ['exports of halocksmith/testing', getExports('src/testing/index.ts', testing), exported('halocksmith/testing')],
-    ['exports of halocksmith/dashboard', getExports('src/dashboard/index.ts', dashboard), exported('halocksmith/dashboard')],
-    ['exports of halocksmith/fence', getExports('src/fence/index.ts', fence), exported('halocksmith/fence')],
-    ['exports of halocksmith/rate-limit', getExports('src/rate-limit/index.ts', rateLimit), exported('halocksmith/rate-limit')],
-    ['exports of halocksmith/nestjs', getExports('src/nestjs/index.ts', nestjs), exported('halocksmith/nestjs')],
-    [
-      'exports of halocksmith/opentelemetry',
-      getExports('src/opentelemetry/index.ts', opentelemetry),
-      exported('halocksmith/opentelemetry'),
-    ],
-    ['exports of halocksmith/clients', getExports('src/store/redis/clients/index.ts', clients), exported('halocksmith/clients')],
     [
       'functions and classes',
       Object.entries({ ...main, ...memory, ...testing, ...fence, ...rateLimit }).flatMap(([name, value]) =>
@@ -221,7 +185,6 @@ const CHECKS: Record<string, Check[]> = {
     ],
     ['fields', events.flatMap(({ fields }) => fields), cells('Fields', 'Field')],
   ],
-  'custom-stores.md': [['deprecated aliases', deprecated, (page) => captureAll(getSection(page, 'Deprecated aliases'), /`(\w+)` →/g)]],
   'v2-api.md': [
     [
       'functions and classes',

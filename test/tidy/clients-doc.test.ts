@@ -5,18 +5,16 @@ import { read } from './project-files.js'
 
 /** Checks that the client matrix, the tables in docs/redis-clients.md and the tested clients agree. */
 
-test('the tables in docs/redis-clients.md match the client matrix', () => {
+test('the tables of current and old libraries match the client matrix', () => {
   const rows = CLIENTS.map(({ packages, on }) => {
     const cells = [on.server, on.sentinel, on.cluster].map((support) =>
       typeof support === 'string' ? 'no' : support.wake === 'none' ? 'polls' : 'yes',
     )
     return `| ${[packages, ...cells].join(' | ')} |`
   })
-  expect(
-    read('docs/redis-clients.md')
-      .match(/^\| .* \| (?:yes|no|polls) \|$/gm)
-      ?.sort(),
-  ).toEqual([...new Set(rows)].sort())
+  expect((read('docs/redis-clients.md') + read('docs/internals/edge-cases.md')).match(/^\| .* \| (?:yes|no|polls) \|$/gm)?.sort()).toEqual(
+    [...new Set(rows)].sort(),
+  )
 })
 
 test.each([

@@ -1,10 +1,14 @@
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
+import { findCodeBlocks } from '../support/doc-examples.js'
 import { findDeadLinks } from './links.js'
 import { listFiles, projectFiles, read } from './project-files.js'
 
-/** Checks the links from Markdown pages to other pages, tests and sources. */
+/** Checks the links from Markdown pages to other pages, tests and sources, and the width of the examples. */
+
+/** The site wraps a longer line, without indentation. */
+const MAX_EXAMPLE_COLUMNS = 92
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const pages = projectFiles().filter((file) => file.endsWith('.md'))
@@ -44,13 +48,12 @@ const RELEASED_CODES = [
   'WAITING',
 ]
 
-/** The pages that messages of released versions cite, and those of their comments that still exist. Entries are only added. */
+/** The pages that messages and comments of released versions cite, except those whose contents have all moved. */
 const CITED_BY_RELEASES = [
   'api.md',
   'cli.md',
   'custom-stores.md',
   'errors.md',
-  'fence.md',
   'fencing.md',
   'fencing.md#privileges',
   'mongodb.md',
@@ -61,7 +64,6 @@ const CITED_BY_RELEASES = [
   'mysql.md#login',
   'mysql.md#versions',
   'performance.md',
-  'postgres-transactions.md',
   'postgres.md',
   'postgres.md#privileges',
   'redis-acl.md',
@@ -79,6 +81,20 @@ test('the index links every page of the manual', () => {
   const index = read('docs/README.md')
   const manual = pages.flatMap((page) => /^docs\/([^/]+)$/.exec(page)?.[1] ?? [])
   expect(manual.filter((page) => !index.includes(`](${page})`))).toEqual(['README.md'])
+})
+
+test('the examples of the manual fit the width of the site', () => {
+  // A console block shows real output, and scrolls.
+  const examples = findCodeBlocks().filter(({ where, info }) => !where.startsWith('docs/internals/') && !info.startsWith('console'))
+  const lines = examples.flatMap(({ where, code }) => code.split('\n').map((line) => ({ where, line })))
+  expect(lines).not.toEqual([])
+  expect(lines.filter(({ line }) => line.length > MAX_EXAMPLE_COLUMNS)).toEqual([])
+})
+
+test('the examples that the manual names exist in the repository', () => {
+  const paths = listFiles('docs', '.md').flatMap((page) => read(page).match(/(?<=`)examples\/[\w./-]+/g) ?? [])
+  expect(paths).not.toEqual([])
+  expect(paths.filter((path) => !existsSync(`${root}/${path}`))).toEqual([])
 })
 
 test('the pages and anchors that the sources cite exist', () => {

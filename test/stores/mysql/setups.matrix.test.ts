@@ -67,7 +67,7 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
     const error = await getRejection(locksmith.acquire('k'))
     expectNoSecret(error, SECRET)
     const statements = /CREATE DATABASE IF.*<user>;/s.exec(error.message)?.[0] as string
-    expect(read('docs/mysql.md')).toContain(statements)
+    expect(read('docs/mysql.md').replace(/\s+/g, ' ')).toContain(statements.replace(/\s+/g, ' '))
     await query(statements.replace('<user>', 'app'))
     expect(await locksmith.tryAcquire('k')).not.toBeNull()
   })

@@ -24,6 +24,7 @@ const LIMITER = {
 const ROWS: readonly LockListRow[] = [
   { name: 'llm', holder: undefined, holders: 0, usage: '20 of 20 calls', waiting: 12, waitedMs: 16 * SECOND_MS, rateLimiter: LIMITER },
   row('invoice:8841', 'billing', 'web-3', 4127, 108, { customer: '1042', step: 'pdf' }, { waiting: 9, waitedMs: 31 * SECOND_MS }),
+  withOwner('run-42', row('cart:7', 'checkout', 'worker-1', 640, 12, undefined, { waiting: 3, waitedMs: 9 * SECOND_MS })),
   row('encoders', 'media', 'worker-2', 977, 216, undefined, { holders: 5, usage: '5 of 5 permits', waiting: 2, waitedMs: 22 * SECOND_MS }),
   row('cron:nightly-report', 'cron', 'worker-2', 350, 420, { date: '2026-05-04' }),
   row('leader:scheduler', 'scheduler', 'worker-1', 212, 1_100),
@@ -42,6 +43,10 @@ function row(
 ): LockListRow {
   const holder = { name, label, host, pid, metadata, heldMs: heldSeconds * SECOND_MS } as LockInfo
   return { name, holder, holders: 1, waiting: 0, waitedMs: 0, ...overrides }
+}
+
+function withOwner(owner: string, entry: LockListRow): LockListRow {
+  return { ...entry, holder: { ...(entry.holder as LockInfo), owner } }
 }
 
 const sumField = (field: 'holders' | 'waiting'): number => ROWS.reduce((sum, entry) => sum + entry[field], 0)

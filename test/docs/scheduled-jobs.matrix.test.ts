@@ -1,0 +1,51 @@
+// Runs the job in local time of docs/scheduled-jobs.md with Croner, on two instances and with fake timers.
+
+import { createRequire } from 'node:module'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { createLocksmith } from '../../src/index.js'
+import { TestStore } from '../../src/testing/index.js'
+import { locatePackage } from '../package/project.js'
+import { getGuideExample } from '../support/guides.js'
+
+const DAY_MS = 86_400_000
+const code = getGuideExample('scheduled-jobs', 'Local time and late retries', { "import { Cron } from 'croner'": '' })
+
+/** Starts both instances at noon UTC of `date`. */
+async function startInstances(date: string) {
+  const { Cron } = createRequire(await locatePackage('croner'))('croner')
+  vi.useFakeTimers({ now: new Date(`${date}T12:00:00Z`) })
+  const store = new TestStore()
+  const sendReport = vi.fn()
+  const logError = vi.fn()
+  const instances = [1, 2].map(() => {
+    const scope = { Cron, locksmith: createLocksmith({ store }), sendReport, console: { error: logError } }
+    return new Function(...Object.keys(scope), `${code}\nreturn { locksmith, task, runReport }`)(...Object.values(scope))
+  })
+  onTestFinished(async () => {
+    for (const { task } of instances) task.stop()
+    await Promise.all([...instances.map(({ locksmith }) => locksmith.close()), vi.advanceTimersByTimeAsync(5_000)])
+    vi.useRealTimers()
+  })
+  return { sendReport, logError, runReport: instances[0].runReport }
+}
+
+test.for([
+  ['is skipped', '2030-03-29', ['2030-03-30', '2030-03-31', '2030-04-01']],
+  ['occurs twice', '2030-10-25', ['2030-10-26', '2030-10-27', '2030-10-28']],
+] as const)('the job runs once on a day when 02:00 %s', async ([, start, dates]) => {
+  const { sendReport, logError } = await startInstances(start)
+  await vi.advanceTimersByTimeAsync(3 * DAY_MS)
+  expect(sendReport.mock.calls.flat()).toEqual(dates)
+  expect(logError).not.toHaveBeenCalled()
+})
+
+test('a late retry does not affect the next run', async () => {
+  const { sendReport, logError, runReport } = await startInstances('2030-05-01')
+  const error = new Error('not now')
+  sendReport.mockRejectedValue(error)
+  await vi.advanceTimersByTimeAsync(DAY_MS)
+  expect(logError).toHaveBeenCalledWith(error)
+  sendReport.mockReset()
+  await Promise.all([runReport('2030-05-02'), vi.advanceTimersByTimeAsync(DAY_MS)])
+  expect(sendReport.mock.calls.flat()).toEqual(['2030-05-02', '2030-05-03'])
+})
