@@ -1,6 +1,6 @@
 /** What the applications have observed. Times are true times, and `NEVER` until the event has happened. */
 
-import type { AcquireOptions, OnceOptions } from '../../src/index.js'
+import type { AcquireOptions, LockInfo, OnceOptions } from '../../src/index.js'
 import type { Scenario } from './scenario.js'
 import type { Link } from './world/network.js'
 import type { SimulatedProcess } from './world/process.js'
@@ -30,6 +30,10 @@ export interface Call {
   error?: Error & { code?: unknown }
   /** The documented time limit of a call that is not a lock request. */
   limitMs?: number
+  /** The hold that `extend()` extends, or that `restore()` takes over. */
+  renews?: Hold
+  /** The only holder that a forced release is to remove. */
+  readonly removes?: LockInfo
 }
 
 /** The share of a lock that a holder has. Holders conflict if their shares add up to more than 1, or one of them is exclusive. */
@@ -125,6 +129,13 @@ export interface Pause extends Call {
   readonly durationMs: number
 }
 
+interface ServerFault extends Period {
+  /** Set if it affects only the connections of this process. */
+  readonly process?: SimulatedProcess
+  /** The server is down or quarantined. */
+  readonly isDown?: boolean
+}
+
 export class History {
   readonly participants: Participant[] = []
   readonly calls: Call[] = []
@@ -138,8 +149,10 @@ export class History {
   readonly resets: Call[] = []
   readonly outages: Period[] = []
   /** Faults of a server that are less than an outage, and those that affect only a minority of a quorum. */
-  readonly serverFaults: Period[] = []
-  readonly minorityFaults: Period[] = []
+  readonly serverFaults: ServerFault[] = []
+  readonly minorityFaults: ServerFault[] = []
+  /** When a server of a quorum failed as the scenario has planned. The time for which it stays down excuses nothing. */
+  readonly failuresMs: number[] = []
   readonly clockChanges: { readonly atMs: number; readonly byMs: number }[] = []
   readonly deletionsMs: number[] = []
   /** When any Redis server lost data. */

@@ -9,12 +9,12 @@ import { type Job, startChildJob, startLocalJob } from './jobs.js'
 import { LuaHost } from './redis/lua-host.js'
 import { STORES, WORKLOADS } from './scenario.js'
 import { selectSeeds } from './seeds.js'
-import { formatShares } from './shares.js'
+import { findExcessiveShares, formatShares } from './shares.js'
 import { Simulation } from './simulation.js'
 import { loadPackage } from './world/package.js'
 
 const USAGE =
-  'Usage: npm run simulate -- [--seed N] [--seconds N] [--count N] [--stores A,B] [--workloads A,B] [--jobs N] [--keep-going] [--dist DIRECTORY]'
+  'Usage: npm run simulate -- [--seed N] [--seconds N] [--count N] [--stores A,B] [--workloads A,B] [--jobs N] [--keep-going] [--check-shares] [--dist DIRECTORY]'
 const DEFAULT_SECONDS = 60
 /** One in this many seeds runs again with a trace, to check that a replay takes the same course. */
 const REPLAY_INTERVAL = 200
@@ -32,6 +32,7 @@ function readOptions() {
         jobs: text,
         dist: text,
         'keep-going': { type: 'boolean' },
+        'check-shares': { type: 'boolean' },
       },
     })
     const toLimit = (name: 'seconds' | 'count') => {
@@ -55,6 +56,7 @@ function readOptions() {
       filter: { stores: toList('stores', STORES), workloads: toList('workloads', Object.keys(WORKLOADS)) },
       jobCount,
       keepsGoing: values['keep-going'] === true,
+      checksShares: values['check-shares'] === true,
       dist: values.dist ?? 'dist',
     }
   } catch (error) {
@@ -81,7 +83,7 @@ async function replay({ firstSeed: seed, dist }: Options): Promise<boolean> {
 }
 
 /** Runs consecutive seeds. Resolves to whether all passed. */
-async function search({ firstSeed, seconds, count, filter, jobCount, keepsGoing, dist }: Options): Promise<boolean> {
+async function search({ firstSeed, seconds, count, filter, jobCount, keepsGoing, checksShares, dist }: Options): Promise<boolean> {
   const jobs = [await startLocalJob(dist), ...Array.from({ length: Math.min(jobCount, count) - 1 }, () => startChildJob(dist))]
   const endMs = performance.now() + seconds * 1_000
   const seeds = selectSeeds(firstSeed, filter)
@@ -106,7 +108,9 @@ async function search({ firstSeed, seconds, count, filter, jobCount, keepsGoing,
   console.log(formatShares(counts))
   const totals = `${(simulatedMs / 3_600_000).toFixed(1)} simulated hours, ${holdCount} holders, ${limitedCount} limited calls`
   console.log(`${seedCount} seeds from ${firstSeed}: ${totals}, ${failedCount} seeds with a violation`)
-  return failedCount === 0
+  const excesses = checksShares && failedCount === 0 ? findExcessiveShares(counts) : []
+  for (const excess of excesses) console.log(excess)
+  return failedCount + excesses.length === 0
 }
 
 const options = readOptions()

@@ -37,6 +37,7 @@ const FLEET = { workloads: ['fleet'] }
 const WORKFLOWS = { workloads: ['workflows'] }
 const ABANDONED = { workloads: ['abandonedRequests'] }
 const YEAR = { workloads: ['year'] }
+const MAINTENANCE = { workloads: ['maintenance'] }
 const LATE = { workloads: ['lateRequests'] }
 
 /** The seeds that can show the fault, the code in `dist/` that it replaces, and the replacement. */
@@ -225,6 +226,13 @@ const FAULTS: Record<string, Fault> = {
     'const quarantineMs = isNew ? 0 :',
     'const quarantineMs = true ? 0 :',
   ],
+  'a missed release is repeated for only five seconds': [MAINTENANCE, 'retryForMs: Math.max(leaseMs,', 'retryForMs: Math.max(0,'],
+  'only a renewal copies a lock to the other servers': [
+    MAINTENANCE,
+    'start(index, lock, untilMs) {',
+    '$& if (lock.isVerification || (lock.isLastChance && lock.attempt)) return;',
+  ],
+  'a long extension is not announced': [{ workloads: ['longExtension'] }, 'await this.admission.announceLease(ttlMs);', ''],
 }
 
 /** Loads the unchanged package, and reports all outdated faults before the long search. */

@@ -1,6 +1,7 @@
 /** What a seed decides in advance. Each seed enables only some faults and features, because frequent faults hide rare ones. */
 
 import type { RateLimiterOptions } from '../../src/rate-limit/index.js'
+import { majoritySize } from '../../src/util/majority.js'
 import { QUARANTINE_MS } from './redis/deployment.js'
 import type { Dice } from './world/dice.js'
 
@@ -8,7 +9,10 @@ export const STORES = ['mysql', 'mongodb', 'postgres', 'redis', 'quorum'] as con
 
 /** How many of 100 seeds run each workload of `workload/programs.ts`. The last eight take about ten times as long as the others. */
 export const WORKLOADS = {
-  mixed: 53,
+  mixed: 48,
+  minorityDown: 3,
+  maintenance: 1.5,
+  longExtension: 0.5,
   workflows: 8,
   crashes: 2,
   revokedHandoffs: 2,
@@ -72,8 +76,22 @@ const FEATURES = [
 const LEASES_MS = [150, 400, 1_000, 3_000, 3_000, 8_000, 30_000]
 const MINUTE_MS = 60_000
 export const DAY_MS = 1_440 * MINUTE_MS
+/** The longest `extend()` of `longWait`, in leases. */
+export const MAX_EXTENSION = 1.5
 const NO_FAULTS = { eventFaults: [], messageFaults: { delay: 0, loss: 0, reset: 0, lostNotification: 0 } }
 const SINGLE_REDIS = { serverCount: 1, isNewQuorum: false, impairsMinority: false }
+const QUORUM_WORKLOADS: readonly Workload[] = ['minorityDown', 'maintenance', 'longExtension']
+/** The schedules of `workload/restarts.ts`. */
+export const MAINTENANCE = { startMs: 2_000, roundMs: 27_000, downAfterMs: 10_000 }
+export const EXTENSION = { acquiredAtMs: 2_000, emptiedAtMs: 6_000 }
+
+/** A server of a quorum stops, hangs, or restarts with all data or none. */
+export interface PlannedFailure {
+  readonly index: number
+  readonly atMs: number
+  readonly kind: 'stop' | 'hang' | 'all data' | 'no data'
+  readonly durationMs?: number
+}
 
 export type StoreName = (typeof STORES)[number]
 export type Workload = keyof typeof WORKLOADS
@@ -84,7 +102,8 @@ export type Feature = (typeof FEATURES)[number] | 'block' | 'reset' | 'killAtSta
 export type Scenario = ReturnType<typeof createMixedScenario>
 
 export function createScenario(dice: Dice): Scenario {
-  const mixed = createMixedScenario(dice, dice.pick(STORES), dice.pickWeighted(WORKLOADS))
+  const [store, workload] = [dice.pick(STORES), dice.pickWeighted(WORKLOADS)]
+  const mixed = createMixedScenario(dice, QUORUM_WORKLOADS.includes(workload) ? 'quorum' : store, workload)
   const scenario = { ...mixed, ...getOverrides(dice, mixed) }
   return { ...scenario, faultsEndMs: dice.pick([scenario.durationMs - 3_000, scenario.durationMs - 3_000, scenario.durationMs / 4]) }
 }
@@ -165,6 +184,7 @@ function createMixedScenario(dice: Dice, store: StoreName, workload: Workload) {
       impairsMinority: store === 'quorum' && !isNewQuorum && dice.chance(0.5),
       /** When each server of a quorum restarts without its data. */
       rollingRestartsMs: [] as number[],
+      failures: [] as PlannedFailure[],
     },
   }
 }
@@ -231,7 +251,7 @@ function createYear(dice: Dice, mixed: Scenario, counted: readonly Operation[]):
     // A quorum takes its tokens from the clocks of the processes, which would drift apart by an hour.
     maxDrift: store === 'quorum' ? 0 : 0.0001,
     operations: ['mutex', 'query', ...counted, ...(UNSUPPORTED[store]?.includes('transaction') ? [] : ['transaction' as const])],
-    features: ['try', 'status', 'actualWeight'],
+    features: ['try', 'status', 'actualWeight', 'extend'],
     rateLimit: { windowMs, ...(store === 'quorum' ? { maxCalls: 1 } : dice.pick([{ maxCalls: 3 }, { maxCalls: 4, maxWeight: 9 }])) },
     eventFaults,
     meanFaultIntervalMs: durationMs / 6,
@@ -244,6 +264,58 @@ function getRestartStepMs(leaseMs: number): number {
   return 3_000 + leaseMs / 3 + Math.max(QUARANTINE_MS, leaseMs + 1_000) + leaseMs
 }
 
+/** The largest minority fails and stays down, in some seeds from the start. */
+function createMinorityDown(dice: Dice, mixed: Scenario): Partial<Scenario> {
+  const { serverCount } = mixed.redis
+  const indexes = dice.shuffle([...Array(serverCount).keys()]).slice(majoritySize(serverCount))
+  const failures = indexes.map((index) => ({
+    index,
+    atMs: Math.max(0, dice.between(-1_000, 8_000)),
+    kind: dice.pick(['stop', 'hang'] as const),
+  }))
+  return {
+    durationMs: 20_000,
+    maxIdleMs: dice.pick([500, 2_000, 6_000]),
+    maxLatencyMs: dice.pick([0.3, 2, 10]),
+    leasesMs: [dice.pick([1_000, 3_000, 8_000, 30_000])],
+    handOverLimit: dice.pick([0, mixed.handOverLimit]),
+    operations: mixed.operations.filter((operation) => operation !== 'forceRelease'),
+    features: mixed.features.filter((feature) => feature !== 'block'),
+    redis: { ...mixed.redis, isNewQuorum: false, failures },
+  }
+}
+
+/** Durable servers restart one after the other. A last round finds them all up. */
+function createMaintenance(dice: Dice, { redis }: Scenario): Partial<Scenario> {
+  const { startMs, roundMs, downAfterMs } = MAINTENANCE
+  const failures = Array.from({ length: redis.serverCount }, (_, index): PlannedFailure => {
+    return { index, atMs: startMs + index * roundMs + downAfterMs, kind: 'all data', durationMs: dice.between(6_000, 12_000) }
+  })
+  const latencyMs = dice.pick([2, 10])
+  return {
+    durationMs: startMs + redis.serverCount * roundMs + downAfterMs,
+    processCount: dice.intInRange([2, 3]),
+    minLatencyMs: latencyMs,
+    maxLatencyMs: latencyMs,
+    leasesMs: [60 * MINUTE_MS],
+    // A waiter is queued on every server, so a bare majority is most likely for a single attempt.
+    defaultWaitMs: dice.pick([0, 2_500]),
+    features: dice.subset(['extend'] as const, 0.5),
+    redis: { ...redis, isDurable: true, isNewQuorum: false, failures },
+  }
+}
+
+/** One server misses the lock, and another loses it. The run outlasts the quarantine for a default lease. */
+function createLongExtension(dice: Dice, { redis }: Scenario): Partial<Scenario> {
+  const { acquiredAtMs, emptiedAtMs } = EXTENSION
+  const failures: PlannedFailure[] = [
+    { index: 0, atMs: 0, kind: 'all data', durationMs: dice.between(acquiredAtMs + 1_000, emptiedAtMs - 1_500) },
+    { index: 1, atMs: emptiedAtMs, kind: 'no data', durationMs: dice.logUniform(60, 3_000) },
+  ]
+  const load = { durationMs: emptiedAtMs + QUARANTINE_MS + 10_000, processCount: 2, maxLatencyMs: 2 }
+  return { ...load, redis: { ...redis, serverCount: 3, isDurable: true, isNewQuorum: false, failures } }
+}
+
 function getOverrides(dice: Dice, mixed: Scenario): Partial<Scenario> {
   const counted: Operation[] = mixed.store === 'quorum' ? ['readWrite'] : ['readWrite', 'semaphore']
   const calm = { ...NO_FAULTS, features: [], leasesMs: [30_000], maxDrift: 0.0001, maxSkewMs: 1 }
@@ -252,6 +324,12 @@ function getOverrides(dice: Dice, mixed: Scenario): Partial<Scenario> {
   switch (mixed.workload) {
     case 'mixed':
       return {}
+    case 'minorityDown':
+      return { ...calm, ...createMinorityDown(dice, mixed) }
+    case 'maintenance':
+      return { ...calm, ...createMaintenance(dice, mixed) }
+    case 'longExtension':
+      return { ...calm, ...createLongExtension(dice, mixed) }
     case 'workflows': {
       // Other holders make attempts wait, and time out. A lease should usually outlast a run.
       const operations: Operation[] = ['owner', 'owner', dice.pick(['mutex', 'severalNames', ...counted])]
@@ -365,10 +443,11 @@ function getOverrides(dice: Dice, mixed: Scenario): Partial<Scenario> {
       if (mixed.store === 'redis' && dice.chance(0.3)) return { ...waiting, durationMs: 65 * MINUTE_MS, handOverLimit: 0 }
       if (mixed.store !== 'quorum') return waiting
       const leaseMs = dice.pick([3_000, 30_000])
-      const stepMs = getRestartStepMs(leaseMs)
+      const features = dice.subset(['extend'] as const, 0.5)
+      const stepMs = getRestartStepMs(features.length > 0 ? MAX_EXTENSION * leaseMs : leaseMs)
       const rollingRestartsMs = Array.from({ length: mixed.redis.serverCount }, (_, index) => leaseMs + 2_000 + index * stepMs)
       const redis = { ...mixed.redis, isDurable: false, isNewQuorum: false, rollingRestartsMs }
-      return { ...waiting, leasesMs: [leaseMs], redis, durationMs: (rollingRestartsMs.at(-1) as number) + stepMs }
+      return { ...waiting, features, leasesMs: [leaseMs], redis, durationMs: (rollingRestartsMs.at(-1) as number) + stepMs }
     }
   }
 }

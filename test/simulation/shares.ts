@@ -1,5 +1,6 @@
-/** Reports how much the invariants have checked. */
+/** Reports how much the invariants have checked, and compares that with the limits in README.md. */
 
+import { readFileSync } from 'node:fs'
 import type { Counts, Row } from './invariants/tally.js'
 
 const countExcused = ({ excused }: Row): number => Object.values(excused).reduce((sum, count) => sum + count, 0)
@@ -18,4 +19,16 @@ export function formatShares(counts: Counts): string {
     ...list('allowances', row.allowed),
   ])
   return [format(['checked', 'excused', 'share'], 'invariant'), ...lines].join('\n')
+}
+
+/** Returns a message for each invariant that has excused more than its limit, or has checked nothing. */
+export function findExcessiveShares(counts: Counts): string[] {
+  const readme = readFileSync(new URL('README.md', import.meta.url), 'utf8')
+  const limits = new Map([...readme.matchAll(/^\| (.+) \| .*% \| (\d+)% \|$/gm)].map(([, name, percent]) => [name, Number(percent)]))
+  return Object.entries(counts).flatMap(([invariant, row]) => {
+    const [percent, maxPercent] = [getExcusedPercent(row), limits.get(invariant) ?? limits.get('All others') ?? 0]
+    if (row.checkedCount === 0 && maxPercent < 100) return `"${invariant}" has checked no case`
+    if (percent <= maxPercent) return []
+    return `"${invariant}" has excused ${percent.toFixed(1)}% of its cases, but the limit in test/simulation/README.md is ${maxPercent}%`
+  })
 }

@@ -58,7 +58,17 @@ export class Simulation {
       if (world.dice.chance(DISTURBED_SHARE)) this.scheduleFault(process.nowMs + world.dice.between(0, 20 * link.latencyMs), application)
     }
     const replace: Deployment['replace'] = (application, how) => this.inject(how, application)
-    this.deployment = { halocksmith, store: this.createStore(luaHost), history, applications, commitCounts: new Map(), disturb, replace }
+    const startWorker: Deployment['startWorker'] = (task) => this.startProcess((worker) => [() => task(worker).then(() => worker.close(0))])
+    this.deployment = {
+      halocksmith,
+      store: this.createStore(luaHost),
+      history,
+      applications,
+      commitCounts: new Map(),
+      disturb,
+      replace,
+      startWorker,
+    }
     const getCurrent = () => applications.find(({ process }) => process === World.current)
     const listeners = Object.entries({
       'halocksmith:waiting': (event: any) => getCurrent()?.onWaiting(event.name),
@@ -93,7 +103,7 @@ export class Simulation {
     return new (store === 'postgres' ? PostgresDatabase : RecordDatabase)(world, history)
   }
 
-  private startProcess(): void {
+  private startProcess(program = PROGRAMS[this.scenario.workload]): void {
     const { world, scenario } = this
     const { dice } = world
     const process = new SimulatedProcess(world, ++this.processCount, 1 + dice.between(-1, 1) * scenario.maxDrift)
@@ -107,7 +117,7 @@ export class Simulation {
     process.at(world.nowMs + dice.between(0, 1_000), () => {
       world.log?.(process, `starts, with a round trip of ${(2 * link.latencyMs).toFixed(1)} ms`)
       const application = new Application(this.deployment, link)
-      for (const task of PROGRAMS[scenario.workload](application)) application.spawn(process.nowMs, task)
+      for (const task of program(application)) application.spawn(process.nowMs, task)
     })
   }
 

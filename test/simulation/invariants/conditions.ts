@@ -8,7 +8,7 @@ import { applies, type Exceptions, type Tally } from './tally.js'
 export type Invariant = (history: History, tally: Tally) => Iterable<readonly [atMs: number, message: string]>
 
 /** A hold, or a name that a request has got while it waits for others. */
-type Grant = Pick<Hold, 'request'> & Partial<Hold>
+export type Grant = Pick<Hold, 'request'> & Partial<Hold>
 
 /** For timers, which have a resolution of 1 ms, and for the simulated execution time. */
 export const TOLERANCE_MS = 10
@@ -29,6 +29,8 @@ const MAX_ORDERLY_ROUND_TRIP_MS = 700
 export const POLL_MS = 2_000
 /** The lease of an idempotent attempt's turn, and of its provisional lock. */
 export const TURN_LEASE_MS = 5_000
+/** After this long without a request, a waiter is removed from the queue. */
+export const WAITER_LIFE_MS = 30_000
 const REVOKING_METHODS = new Set(['forceRelease', 'forceReleaseHolder', 'steal'])
 
 export const sharesName = (a: Call, b: Call): boolean => a.names.some((name) => b.names.includes(name))
@@ -50,6 +52,12 @@ export function getRelianceEndMs({ request, endMs, checkedAtMs, guaranteedUntilM
   const { stalls, freezes, killedAtMs } = request.caller.process
   const stalledAtMs = stalls.find((stall) => stall.untilMs > checkedAtMs || freezes.includes(stall))?.fromMs ?? NEVER
   return Math.min(endMs, killedAtMs, Math.max(guaranteedUntilMs, stalledAtMs))
+}
+
+/** When the lock was released through this handle. Most steps of an owner end without that. */
+export function getReleaseCallMs(hold: Hold): number {
+  const { run } = hold.request
+  return run === undefined ? hold.releasedAtMs : (run.releases.find((release) => release.hold === hold)?.calledAtMs ?? NEVER)
 }
 
 /** The time for which a process was running, on its own clock. */
@@ -159,8 +167,60 @@ export function getRemovals(history: History, hold: Grant, untilMs: number): Exc
   // Most runs have neither, and the time of the grant is expensive to find.
   if (revocations.length === 0 && !hasLostData(history, 0, untilMs)) return {}
   const fromMs = getGrantRequestedMs(history, hold)
-  const takesEffect = (call: Call) => mayTakeEffect(call, isOnImpairedQuorum(history, call) ? 0 : fromMs, untilMs)
-  return { 'lost data': hasLostData(history, fromMs, untilMs), 'forced release': revocations.some(takesEffect) }
+  const grantedAtMs = Math.max(fromMs, getOwnGrantMs(history, hold))
+  const removesHold = (call: Call) => {
+    const isLate = isOnImpairedQuorum(history, call) && call.calledAtMs <= untilMs && getLastArrivalMs(history, call) >= fromMs
+    return (isLate || mayTakeEffect(call, grantedAtMs, untilMs)) && mayBeTarget(history, call, hold)
+  }
+  return { 'lost data': hasLostData(history, fromMs, untilMs), 'forced release': revocations.some(removesHold) }
+}
+
+/** A forced release leaves waiters alone. Returns until when the request was certainly one, or 0 if that is unknown. */
+function getOwnGrantMs(history: History, hold: Grant): number {
+  const { request, startMs } = hold.origin ?? hold
+  const { caller, calledAtMs, names, run } = request
+  if (startMs === undefined || names.length > 1 || run !== undefined || !isOrderly(history, calledAtMs, startMs)) return 0
+  const mayHandOff = (other: Hold) =>
+    other.request.caller === caller &&
+    sharesName(other.request, request) &&
+    other.startMs < startMs &&
+    other.releasedAtMs + TOLERANCE_MS >= calledAtMs
+  return history.holds.some(mayHandOff) || isOnImpairedQuorum(history, request) ? 0 : startMs - getStepMs(history)
+}
+
+/** The store cannot tell apart the holders of one process, which hand a lock off locally. */
+function mayBeTarget(history: History, call: Call, hold: Grant): boolean {
+  const { label, owner } = call.removes ?? { label: findRemovedHold(history, call)?.request.caller.process.name }
+  if (owner !== undefined) return owner === hold.request.run?.owner
+  return label === undefined || [hold, hold.origin].some((one) => one?.request.caller.process.name === label)
+}
+
+/** Returns the exclusive hold that a forced release has certainly met. On a quorum, another request may have had some votes. */
+function findRemovedHold(history: History, call: Call): Hold | undefined {
+  const { method, error, calledAtMs, settledAtMs } = call
+  if (method !== 'forceRelease' || error !== undefined || history.scenario.store === 'quorum') return undefined
+  const hold = history.holds.findLast(({ request, startMs }) => startMs < calledAtMs && sharesName(request, call))
+  if (hold?.request.share !== 'exclusive' || hold.request.run || hold.origin || hold.isTransferred) return undefined
+  const { request, lostAtMs, releasedAtMs, guaranteedUntilMs, downgradedAtMs } = hold
+  const fromMs = getGrantRequestedMs(history, hold)
+  const heldUntilMs = Math.min(
+    lostAtMs <= releasedAtMs ? NEVER : releasedAtMs,
+    guaranteedUntilMs,
+    downgradedAtMs,
+    request.caller.closedAtMs,
+  )
+  const isRival = (other: Call) =>
+    other !== call && REVOKING_METHODS.has(other.method) && sharesName(other, request) && mayTakeEffect(other, fromMs, settledAtMs)
+  return heldUntilMs > settledAtMs && isOrderly(history, fromMs, settledAtMs) && !history.calls.some(isRival) ? hold : undefined
+}
+
+/** Until when consecutive faults can hold back a request of this call. A fault without an end drops it instead. */
+function getLastArrivalMs({ serverFaults, minorityFaults }: History, { caller, settledAtMs }: Call): number {
+  const roundTripMs = getRoundTripMs([caller])
+  return [...serverFaults, ...minorityFaults, ...caller.process.disturbances]
+    .filter(({ untilMs }) => untilMs < NEVER)
+    .sort((a, b) => a.fromMs - b.fromMs)
+    .reduce((endMs, { fromMs, untilMs }) => (fromMs <= endMs ? Math.max(endMs, untilMs + roundTripMs) : endMs), settledAtMs + roundTripMs)
 }
 
 /** A forced release resolves without the servers that fail. They keep the lock, or execute the request later. */

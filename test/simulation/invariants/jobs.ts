@@ -1,6 +1,6 @@
 /** The promises of `once()`. */
 
-import { type Hold, NEVER } from '../history.js'
+import { type History, type Hold, NEVER } from '../history.js'
 import { getOverlapMs } from '../world/world.js'
 import {
   formatMs,
@@ -66,14 +66,23 @@ export const JOBS: Record<string, Invariant> = {
     }
   },
 
-  *results({ requests, holds }, tally) {
+  *results(history, tally) {
+    const { requests, holds } = history
     for (const { method, result, error, settledAtMs, label, holds: own } of requests) {
       if (!['once', 'using'].includes(method) || error !== undefined || settledAtMs === NEVER) continue
       tally.checks()
       const run = own[0] ?? holds.find(({ request }) => request.label === result && request.names[0] === 'job')
       if (run === undefined || run.request.label !== result || run.hasFailed) yield [settledAtMs, `${label} resolves to ${result}`]
+      else if (own.length === 0 && hadLostLock(history, run))
+        yield [settledAtMs, `${label} gets the result of ${result}, which had lost its lock`]
     }
   },
+}
+
+/** Whether a run was told of a loss, or had a successor, before its callback returned. */
+function hadLostLock(history: History, run: Hold): boolean {
+  const { startMs, lostAtMs, releasedAtMs, token } = run
+  return lostAtMs < releasedAtMs || getOtherHolds(history, run, startMs, releasedAtMs).some((next) => next.token > token)
 }
 
 /** The call marks a tick of the schedule. A run that starts after later ticks is that of the latest. */

@@ -1,13 +1,11 @@
 /** The least and the most that the store can count for a rate limiter, as far as the applications can tell. */
 
 import { type Call, type History, type LimitedCall, NEVER, type Pause } from '../history.js'
-import { getDisorder, getStepMs, hasLostData, isOrderly, MIN_RATE, mayTakeEffect, TOLERANCE_MS } from './conditions.js'
+import { getDisorder, getStepMs, hasLostData, isOrderly, MIN_RATE, mayTakeEffect, TOLERANCE_MS, WAITER_LIFE_MS } from './conditions.js'
 import type { Exceptions } from './tally.js'
 
 /** A permit outlasts its window by 1% for the drift of clocks, and by another 1% if it is pooled or merged. The clocks drift too. */
 const MAX_PERMIT_SHARE = 1.03
-/** After this long without a request, a waiter is removed from the queue. */
-const WAITER_LIFE_MS = 30_000
 
 export interface Usage {
   readonly calls: number

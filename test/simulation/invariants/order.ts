@@ -20,13 +20,12 @@ import {
   sharesName,
   TOLERANCE_MS,
   TURN_LEASE_MS,
+  WAITER_LIFE_MS,
 } from './conditions.js'
 
 const CLAIM_WINDOW_MS = 5_000
 /** A waiter that has sent a request this recently is assigned its full lease. */
 const RECENT_REQUEST_MS = 250
-/** After this long without a request, a waiter is removed from the queue. */
-const WAITER_LIFE_MS = 30_000
 const HAND_OVER_LIMIT = 16
 const HAND_OVER_MS = 50
 /** The holder's process learns of another waiter by a notification, or by this poll. */
@@ -164,10 +163,20 @@ function getGaps(periods: readonly Period[], fromMs: number, untilMs: number): P
 }
 
 /** Until when a hold can keep its lock, if its process does not crash. */
-function getHoldEndMs({ request, startMs, releasedAtMs, isTransferred, longestLeaseMs }: Hold): number {
+function getHoldEndMs(hold: Hold): number {
+  const { request, startMs, releasedAtMs, isTransferred, longestLeaseMs } = hold
   // close() does not release the lock of an owner.
   const endMs = Math.min(releasedAtMs, request.caller.process.killedAtMs) + (isTransferred || request.options.owner ? longestLeaseMs : 0)
-  return Math.max(endMs, startMs + (request.options.minHoldMs ?? 0))
+  return Math.max(Math.min(endMs, getOwnerReleaseMs(hold)), startMs + (request.options.minHoldMs ?? 0))
+}
+
+/** When the store had confirmed that the owner has released all names of the hold. Without `idempotent`, it can have several holds. */
+function getOwnerReleaseMs({ request: { run, names }, startMs, token }: Hold): number {
+  if (run === undefined) return NEVER
+  const releases = run.releases.filter(
+    ({ result, calledAtMs, hold }) => Object(result).released && calledAtMs >= startMs && hold.token === token,
+  )
+  return Math.max(...names.map((name) => releases.find((release) => release.names.includes(name))?.settledAtMs ?? NEVER))
 }
 
 /** Whether a request that got no lock may have renewed some of the names, or committed them to their owner. */
@@ -230,8 +239,10 @@ function getPollDelayMs({ scenario, outages, requests }: History, waiter: LockRe
 }
 
 /** If a server fails just after a bare majority has passed the lock on, only the timeout of its renewal shows that the grant is lost. */
-function getLostVoteDelayMs({ minorityFaults, participants }: History, waiter: LockRequest, freeSinceMs: number): number {
-  const failsAtHandoff = minorityFaults.some(({ fromMs }) => Math.abs(fromMs - freeSinceMs) < 2 * getRoundTripMs(participants))
+function getLostVoteDelayMs({ minorityFaults, failuresMs, participants }: History, waiter: LockRequest, freeSinceMs: number): number {
+  const failsAtHandoff = [...failuresMs, ...minorityFaults.map(({ fromMs }) => fromMs)].some(
+    (atMs) => Math.abs(atMs - freeSinceMs) < 2 * getRoundTripMs(participants),
+  )
   return waiter.calledAtMs < freeSinceMs && failsAtHandoff ? REDIS_TIMEOUT_MS : 0
 }
 

@@ -5,6 +5,7 @@ import {
   formatMs,
   getDisorder,
   getOtherHolds,
+  getReleaseCallMs,
   getRelianceEndMs,
   getRemovals,
   getRevocations,
@@ -26,6 +27,7 @@ import {
 } from './conditions.js'
 import { findExcess, isRelying } from './safety.js'
 import { applies } from './tally.js'
+import { mayLackVotes } from './votes.js'
 
 /** Attempts that are called within this time of each other count as simultaneous. */
 const SIMULTANEOUS_MS = 250
@@ -51,7 +53,7 @@ export const OWNERS: Record<string, Invariant> = {
       const isLost = holds.length === 0 && error?.code === 'LOCK_LOST'
       const isChecked = lookups.checks(isRefused ? getDisorder(history, calledAtMs, settledAtMs) : {}, {
         'rival attempt': !isRefused && method !== 'restore' && hasRival(request),
-        'bare majority': mayLoseVotes(history, settledAtMs),
+        'bare majority': mayLoseVotes(history, request, settledAtMs),
         'clock set back during a lookup': mayMissHolder(history, request),
       })
       if (isChecked && (isRefused || isLost)) yield [settledAtMs, `${label} does not find the lock of ${hold.request.label}`]
@@ -77,7 +79,7 @@ export const OWNERS: Record<string, Invariant> = {
           'rival attempt': lacksTurn,
           'canceled run': (run as Run).lastStepAtMs < untilMs,
           'close()': request.caller.closedAtMs <= untilMs,
-          'bare majority': mayLoseVotes(history, endMs),
+          'bare majority': mayLoseVotes(history, request, endMs),
         })
         if (isChecked && next !== undefined)
           yield [next.startMs, `${next.request.label} takes the lock of ${hold.request.label} while ${label} waits`]
@@ -99,7 +101,7 @@ export const OWNERS: Record<string, Invariant> = {
             'token being raised': token < earlier.token && request.calledAtMs <= earlier.startMs && !covers(request, earlier.request),
             'earlier token on a quorum': token < earlier.token && history.scenario.store === 'quorum' && mayUndoRaise(run, earlier),
             'clock set back during a lookup': mayMissHolder(history, earlier.request),
-            'bare majority': mayLoseVotes(history, startMs),
+            'bare majority': mayLoseVotes(history, request, startMs),
           })
           const isWrong = mayBeRaised ? token < earlier.token && request.calledAtMs > earlier.startMs : token !== earlier.token
           if (isChecked && isWrong)
@@ -203,7 +205,7 @@ export const OWNERS: Record<string, Invariant> = {
 
 /** Until when a handle's `remainingMs` has promised the lock to its owner, whatever becomes of the process. */
 function getLastingMs(hold: Hold): number {
-  return Math.min(hold.guaranteedUntilMs, hold.request.run?.releases.find((release) => release.hold === hold)?.calledAtMs ?? NEVER)
+  return Math.min(hold.guaranteedUntilMs, getReleaseCallMs(hold))
 }
 
 /** Returns the holds that guarantee the owner all names of the request throughout this period. */
@@ -242,8 +244,9 @@ function mayUndoRaise({ requests }: Run, raised: Hold): boolean {
 }
 
 /** A bare majority may have granted the lock, and one of those servers may have lost its data since. */
-function mayLoseVotes({ scenario, partialLossesMs }: History, untilMs: number): boolean {
-  return scenario.store === 'quorum' && partialLossesMs.some((atMs) => atMs < untilMs)
+function mayLoseVotes(history: History, request: LockRequest, untilMs: number): boolean {
+  const { startMs } = request.run as Run
+  return history.partialLossesMs.some((atMs) => atMs > startMs && atMs < untilMs) && mayLackVotes(history, { request }, untilMs)
 }
 
 /** Whether the manual allows an attempt to acquire the lock after the last step has looked for it. */

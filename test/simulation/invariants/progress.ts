@@ -4,7 +4,6 @@ import { inspect } from 'node:util'
 import { type Call, type History, type Hold, type LimitedCall, type LockRequest, NEVER } from '../history.js'
 import { APPLICATION_ERROR } from '../workload/holder.js'
 import { TRANSACTION_LIFETIME_MS } from '../workload/transaction.js'
-import { getOverlapMs } from '../world/world.js'
 import {
   getDisorder,
   getRevocations,
@@ -12,7 +11,6 @@ import {
   getStepMs,
   hasLostData,
   type Invariant,
-  isOnImpairedQuorum,
   isUndisturbed,
   MIN_RATE,
   sharesName,
@@ -20,6 +18,7 @@ import {
   TOLERANCE_MS,
 } from './conditions.js'
 import { applies, type Exceptions } from './tally.js'
+import { mayLackVotes } from './votes.js'
 
 /** A single attempt or a short wait can fail if the steps of a request take this many round trips. */
 const ROUND_TRIPS_PER_REQUEST = 30
@@ -72,7 +71,7 @@ export const PROGRESS: Record<string, Invariant> = {
         ...getRevocations(history, hold, endMs),
       }
       const votes = { 'bare majority': mayLackVotes(history, hold, endMs) }
-      if (!applies(unhealthy) && getOverlapMs(history.minorityFaults, 0, endMs) > 0) afterMinorityFault.checks(votes)
+      if (!applies(unhealthy) && hasMinorityFailed(history, endMs)) afterMinorityFault.checks(votes)
       if (tally.checks(unhealthy, votes) && lostAtMs < releasedAtMs) yield [lostAtMs, `${request.label}: ${lossReason}`]
     }
   },
@@ -95,6 +94,10 @@ export const PROGRESS: Record<string, Invariant> = {
   },
 }
 
+function hasMinorityFailed({ minorityFaults, failuresMs }: History, untilMs: number): boolean {
+  return minorityFaults.some(({ fromMs }) => fromMs < untilMs) || failuresMs.some((atMs) => atMs < untilMs)
+}
+
 /** On a database, the renewals of another process stop waiting for a reservation before their own lease expires. The shortest lease counts. */
 function getDecisiveLeaseMs({ scenario, holds }: History, { request }: Hold, atMs: number): number {
   const { ttlMs } = request.options
@@ -104,15 +107,6 @@ function getDecisiveLeaseMs({ scenario, holds }: History, { request }: Hold, atM
     .map((other) => other.request)
     .filter((other) => other.caller !== request.caller && other.options.autoExtend !== false && sharesName(other, request))
   return Math.min(ttlMs, ...renewing.map(({ options }) => options.ttlMs))
-}
-
-/** A bare majority may have granted the lock. If one of those servers fails before two renewals have restored the others, it is lost. */
-function mayLackVotes(history: History, hold: Hold, untilMs: number): boolean {
-  const { minorityFaults, requests } = history
-  if (minorityFaults.length === 0) return false
-  const { request, startMs, longestLeaseMs } = hold.origin ?? hold
-  const isContended = requests.some((other) => other !== request && sharesName(other, request) && other.calledAtMs < startMs + 1_000)
-  return isContended && getOverlapMs(minorityFaults, 0, Math.min(untilMs, hold.startMs + longestLeaseMs)) > 0
 }
 
 /** Whether an idempotent attempt may have had a provisional lock during a call. One that was killed, or has failed to commit, leaves it. */
@@ -153,7 +147,8 @@ function getErrorExceptions(history: History, call: Call & Partial<LockRequest &
     return { 'released by its owner': true }
   if (error?.code !== 'LOCK_UNAVAILABLE') return {}
   // These renew a lock. A request renews the names that it has, whatever its options.
-  const lacksVotes = (['restore', 'extend'].includes(method) || call.names.length > 1) && isOnImpairedQuorum(history, call)
+  const renewed = call.renews ?? (method === 'restore' || (options !== undefined && call.names.length > 1) ? { request } : undefined)
+  const lacksVotes = renewed !== undefined && mayLackVotes(history, renewed, settledAtMs)
   if (hasLostName(call)) {
     const disorder = getDisorder(history, calledAtMs, settledAtMs)
     return applies(disorder) ? disorder : { ...getRevocations(history, { request }, settledAtMs), 'bare majority': lacksVotes }
@@ -170,7 +165,7 @@ function getErrorExceptions(history: History, call: Call & Partial<LockRequest &
     'recent fault': !isUndisturbed(history, history.participants, calledAtMs, settledAtMs),
     'lost data': hasLostData(history, calledAtMs, settledAtMs),
     // A new instance briefly waits for every server of a quorum.
-    'new instance': history.minorityFaults.length > 0 && settledAtMs < (caller.link.repliesMs[0] ?? NEVER) + TOLERANCE_MS,
+    'new instance': hasMinorityFailed(history, settledAtMs) && settledAtMs < (caller.link.repliesMs[0] ?? NEVER) + TOLERANCE_MS,
     'bare majority': lacksVotes,
   }
 }

@@ -9,16 +9,16 @@ import {
   getGrantRequestedMs,
   getHolder,
   getOtherHolds,
+  getReleaseCallMs,
   getRelianceEndMs,
   getRevocations,
   getRoundTripMs,
-  hasLostData,
   hasWorked,
   type Invariant,
   isOnImpairedQuorum,
-  isUndisturbed,
   MIN_RATE,
   mayBeRevoked,
+  SAMPLE_AGE_MS,
   sharesName,
   TOLERANCE_MS,
 } from './conditions.js'
@@ -91,7 +91,8 @@ export const SAFETY: Record<string, Invariant> = {
 
   *'no loss within the lease'(history, tally) {
     for (const hold of history.holds) {
-      const { lostAtMs, guaranteedUntilMs, releasedAtMs, request, lossReason } = hold
+      const { lostAtMs, guaranteedUntilMs, request, lossReason } = hold
+      const releasedAtMs = getReleaseCallMs(hold)
       const { stalls, clockJumpsMs } = request.caller.process
       // The package rounds the duration of each suspend up. A jump of the clock within the resolution of the uptime adds to it.
       const earlyMs = guaranteedUntilMs - lostAtMs - TOLERANCE_MS * (1 + stalls.length + 3 * Math.min(stalls.length, clockJumpsMs.length))
@@ -184,15 +185,31 @@ export const SAFETY: Record<string, Invariant> = {
 
 /** After a deletion, tokens depend on the server's clock, as estimated when the lock is requested. */
 function getTokenExceptions(history: History, earlier: Hold, later: Hold): Exceptions {
-  if (![...history.partialLossesMs, ...history.deletionsMs].some((atMs) => atMs <= later.startMs)) return {}
+  const { scenario, partialLossesMs, deletionsMs, participants } = history
+  if (partialLossesMs.length + deletionsMs.length === 0) return {}
   const requestedMs = getGrantRequestedMs(history, later)
-  const isLost = hasLostData({ ...history, clockChanges: [] }, Math.min(requestedMs, getGrantRequestedMs(history, earlier)), later.startMs)
+  const fromMs = Math.min(requestedMs, getGrantRequestedMs(history, earlier))
+  const isBetween = (atMs: number) => atMs >= fromMs && atMs <= later.startMs
+  // One Redis server reads its own clock when it grants the lock.
+  const readAtMs = scenario.store === 'redis' ? later.startMs : requestedMs
   return {
-    'lost data and a wrong clock': dependsOnWrongClock(history) || (isLost && history.clockChanges.length > 0),
+    'lost data and a clock that is behind':
+      [...partialLossesMs, ...deletionsMs].some(isBetween) && mayClockBeBehind(history, requestedMs, later.startMs),
     'spare tokens of a lost grant': usesLostRange(history, earlier) || usesLostRange(history, later),
-    'lost data and a recent fault': isLost && !isUndisturbed(history, [later.request.caller], requestedMs, later.startMs),
-    'lost data and an early request': isLost && requestedMs - earlier.startMs < 100 + getRoundTripMs(history.participants),
+    'lost data and an early request': deletionsMs.some(isBetween) && readAtMs - earlier.startMs < 100 + getRoundTripMs(participants),
   }
+}
+
+/** Whether the clock that tokens come from may, in this period, be behind a time that it has shown before. */
+function mayClockBeBehind(history: History, fromMs: number, untilMs: number): boolean {
+  const { scenario, clockChanges } = history
+  if (scenario.store === 'quorum') return dependsOnWrongClock(history)
+  // On a database, a process's estimate is also behind a clock that was just set forward.
+  const lagMs = scenario.store === 'redis' ? 0 : SAMPLE_AGE_MS
+  const caughtUpAtMs = clockChanges
+    .filter(({ atMs, byMs }) => atMs < untilMs && (byMs < 0 || lagMs > 0))
+    .reduce((endMs, { atMs, byMs }) => Math.max(endMs, atMs) + Math.max(0, -byMs), -NEVER)
+  return caughtUpAtMs + lagMs > fromMs
 }
 
 /** If the clock was also set back, the spare tokens of a deleted grant are larger than the store's, and its process still uses them. */

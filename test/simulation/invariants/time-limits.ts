@@ -133,8 +133,14 @@ export const TIME_LIMITS: Record<string, Invariant> = {
       const isInOutage = outages.some(({ fromMs, untilMs }) => fromMs < calledAtMs && dueMs < untilMs)
       if (!isInOutage || getWaitEndMs(request) < dueMs || request.options.waitMs < NEVER) continue
       // The limit does not include the round trips of a slow server.
-      const isSlow = getOverlapMs(serverFaults, calledAtMs, dueMs) > 0
-      if (!tally.checks({ 'fault of the process': caller.process.disturbances.length > 0, 'fault of a server': isSlow })) continue
+      const isSlow =
+        getOverlapMs(
+          serverFaults.filter(({ isDown }) => !isDown),
+          calledAtMs,
+          dueMs,
+        ) > 0
+      if (!tally.checks({ 'fault of the process': getOverlapMs(caller.process.disturbances, 0, dueMs) > 0, 'fault of a server': isSlow }))
+        continue
       if (!caller.warnings.some(({ code, atMs }) => code === 'UNREACHABLE' && atMs <= dueMs))
         yield [dueMs, `${label} waits without a warning`]
     }

@@ -3,7 +3,7 @@
 import type { LocksmithOptions } from '../../../src/index.js'
 import { majoritySize } from '../../../src/util/majority.js'
 import { type History, NEVER } from '../history.js'
-import type { StoreFault } from '../scenario.js'
+import type { PlannedFailure, StoreFault } from '../scenario.js'
 import type { SimulatedStore } from '../store.js'
 import { Link } from '../world/network.js'
 import type { Package } from '../world/package.js'
@@ -20,6 +20,8 @@ export class RedisDeployment implements SimulatedStore {
   /** The servers that faults affect. */
   private readonly faulty: readonly RedisServer[]
   private readonly paths = new Map<Link, Link[]>()
+  /** For each server that has lost data, when its shortest quarantine ends. */
+  private readonly quarantineEndsMs = new Map<RedisServer, number>()
 
   constructor(
     private readonly world: World,
@@ -39,6 +41,7 @@ export class RedisDeployment implements SimulatedStore {
     if (isNewQuorum && (eventFaults.length > 0 || Object.values(messageFaults).some(Boolean)))
       history.serverFaults.push({ fromMs: 0, untilMs: NEVER })
     for (const server of redis.isDurable ? [] : this.faulty) world.at(dice.between(0, faultsEndMs / 2), () => server.save())
+    for (const failure of redis.failures) world.at(failure.atMs, () => this.fail(failure))
     for (const [index, atMs] of redis.rollingRestartsMs.entries()) {
       world.at(atMs, () => this.servers[index]?.restart(dice.logUniform(60, 3_000), 'no data'))
     }
@@ -100,6 +103,15 @@ export class RedisDeployment implements SimulatedStore {
     }
   }
 
+  private fail({ index, atMs, kind, durationMs = NEVER }: PlannedFailure): void {
+    const server = this.servers[index] as RedisServer
+    this.history.failuresMs.push(atMs)
+    if (kind === 'stop') return server.stop()
+    if (kind !== 'hang') return server.restart(durationMs, kind)
+    this.world.log?.('', `FAULT ${server.name} hangs`)
+    server.hungUntilMs = atMs + durationMs
+  }
+
   private get faults(): Period[] {
     return this.faulty === this.servers ? this.history.serverFaults : this.history.minorityFaults
   }
@@ -117,11 +129,13 @@ export class RedisDeployment implements SimulatedStore {
     for (const server of servers) server.restart(durationMs, isDurable ? 'all data' : world.dice.pick(['a snapshot', 'no data'] as const))
     const isOutage = servers.length > this.servers.length - majoritySize(this.servers.length)
     if (isOutage) history.outages.push(period)
-    this.faults.push(isDurable || this.servers.length === 1 ? period : { ...period, untilMs: NEVER })
+    const fault = { ...period, isDown: true }
+    this.faults.push(isDurable || this.servers.length === 1 ? fault : { ...fault, untilMs: NEVER })
     if (isDurable) return
     history.partialLossesMs.push(world.nowMs)
-    // Several servers of a quorum count as having lost their data at the same time if one quarantine may not have ended.
-    if (isOutage || (this.faulty === this.servers && history.partialLossesMs.length >= majoritySize(this.servers.length)))
+    // Servers count as having lost their data at the same time if none of their quarantines has ended.
+    for (const server of servers) this.quarantineEndsMs.set(server, period.untilMs + QUARANTINE_MS)
+    if ([...this.quarantineEndsMs.values()].filter((endMs) => endMs > world.nowMs).length >= majoritySize(this.servers.length))
       history.deletionsMs.push(world.nowMs)
   }
 }

@@ -77,6 +77,14 @@ export class RedisServer {
     else if (data === 'no data') this.flush()
   }
 
+  /** The server refuses connections for the rest of the run. */
+  stop(): void {
+    this.world.log?.('', `FAULT ${this.name} stops`)
+    for (const socket of this.sockets) socket.reset()
+    this.newRun()
+    this.startedAtMs = Number.POSITIVE_INFINITY
+  }
+
   execute(socket: SimulatedSocket, [name = '', ...args]: string[]): void {
     const command = name.toUpperCase()
     if (command.endsWith('SUBSCRIBE')) {

@@ -23,6 +23,8 @@ export interface Deployment {
   disturb(application: Application): void
   /** Ends this application now, and starts another process. */
   replace(application: Application, how: 'kill' | 'close'): void
+  /** Starts a further process within a second, which closes its locksmith after this task. */
+  startWorker(task: (worker: Application) => Promise<unknown>): void
 }
 
 /** `close()` gives callbacks two seconds, and waits for an unreachable store for 1.5 seconds. */

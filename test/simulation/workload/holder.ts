@@ -117,7 +117,11 @@ export class Holder {
     const { extendedUntilMs = 0 } = this.hold
     this.hold.extendedUntilMs = NEVER
     this.hold.longestLeaseMs = Math.max(this.hold.longestLeaseMs, ttlMs)
-    await this.application.call('extend', this.lock.names, () => this.lock.extend(ttlMs))
+    await this.application.record(
+      { ...this.application.createCall('extend', this.lock.names), renews: this.hold },
+      () => this.lock.extend(ttlMs),
+      ` for ${ttlMs} ms`,
+    )
     this.hold.extendedUntilMs = Math.max(extendedUntilMs, this.application.process.nowMs + ttlMs)
     this.check()
   }

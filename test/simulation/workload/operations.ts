@@ -86,7 +86,9 @@ export const OPERATIONS: Record<Operation, (application: Application) => Promise
     const name = dice.pick(deployment.history.holds.slice(-3))?.request.names[0] ?? 'a'
     if (dice.chance(0.7)) return application.call('forceRelease', [name], () => locksmith.forceRelease(name))
     const holder = (await application.call('query', [name], () => locksmith.query({ name })))?.held[0]
-    return holder && application.call('forceReleaseHolder', [name], () => locksmith.forceRelease(name, holder))
+    if (holder === undefined) return undefined
+    const call = { ...application.createCall('forceReleaseHolder', [name]), removes: holder }
+    return application.record(call, () => locksmith.forceRelease(name, holder), ` for ${holder.label}`)
   },
 }
 
@@ -206,6 +208,7 @@ export async function transfer(application: Application, holder: Holder, doWork 
   receiver.spawn(process.nowMs + dice.logUniform(0.1, 1_000), async () => {
     let next = undefined as Holder | undefined
     await receiver.request('restore', names, share, { ...options, waitMs: 0, signal: undefined }, async (request) => {
+      request.renews = holder.hold
       next = new Holder(receiver, request, await receiver.locksmith.restore(serialized), holder.hold)
     })
     if (next !== undefined) await doWork(next)

@@ -1,11 +1,12 @@
 /** What each process does in the workloads of `scenario.ts`. */
 
 import { NEVER } from '../history.js'
-import type { Workload } from '../scenario.js'
+import { MAX_EXTENSION, type Workload } from '../scenario.js'
 import type { Application } from './application.js'
 import type { Holder } from './holder.js'
 import { callInBurst, callOnce, callTogether, countHolders, pause, readStatus, reset } from './limiter.js'
 import { hold, OPERATIONS, selectMutex, selectNames, selectReadWrite, selectSemaphore, type Target, transfer } from './operations.js'
+import { extendOnBareMajority, runDuringMaintenance } from './restarts.js'
 import { runForYears } from './year.js'
 
 /** Many small runs find more than a few large ones, and their traces are shorter. */
@@ -50,6 +51,9 @@ export const PROGRAMS: Record<Workload, Program> = {
   abandonedRequests: runRandomOperations,
   occasional: runRandomOperations,
   smallLimit: runRandomOperations,
+  minorityDown: runRandomOperations,
+  maintenance: (application) => [() => runDuringMaintenance(application)],
+  longExtension: (application) => [() => extendOnBareMajority(application)],
   year: (application) => [() => runForYears(application)],
 
   /** The first process hands a lock off locally, with tokens that the store has not seen. The other queues, and force-releases it. */
@@ -153,7 +157,12 @@ export const PROGRAMS: Record<Workload, Program> = {
   longWait(application) {
     const { dice, process, scenario } = application
     const [target, options] = [selectMutex(application, 'a'), { ttlMs: scenario.leasesMs[0] as number, waitMs: NEVER }]
-    const work = workFor(scenario.durationMs)
+    const work = async (holder: Holder) => {
+      for (let part = 0; part < 10 && holder.isWorking; part++) {
+        if (application.uses('extend', 0.7)) await holder.extend(Math.ceil(options.ttlMs * dice.between(1, MAX_EXTENSION)))
+        await workFor(scenario.durationMs / 10)(holder)
+      }
+    }
     const wait = () => holdFor(application, dice.chance(0.5) ? target : selectNames(application, ['a', 'b']), 100)
     if (!isFirst(application)) return [() => process.sleep(1_500).then(wait)]
     return [() => hold(application, target, dice.chance(0.3) ? (holder) => transfer(application, holder, work) : work, options)]

@@ -24,19 +24,27 @@ export class Workflow {
   private readonly timeoutMs: number
   private readonly attempts: { readonly worker: Application; isDone: boolean }[] = []
 
-  /** @param engine the process that schedules the steps. If it is killed, the run is abandoned */
-  constructor(private readonly engine: Application) {
+  /**
+   * @param engine the process that schedules the steps. If it is killed, the run is abandoned
+   * @param mutex replaces a random lock and lease, for a workload that schedules the steps itself
+   */
+  constructor(
+    private readonly engine: Application,
+    mutex?: { readonly name: string; readonly ttlMs: number },
+  ) {
     const { dice, scenario, deployment } = engine
     const { runs } = deployment.history
     const [permits, mode] = [dice.pick([1, 2, 3]), dice.pick(['read', 'read', 'write'] as const)]
-    const type = dice.pickWeighted({ mutex: 3, severalNames: 3, readWrite: 2, semaphore: scenario.store === 'quorum' ? 0 : 2 })
+    const type = mutex
+      ? 'mutex'
+      : dice.pickWeighted({ mutex: 3, severalNames: 3, readWrite: 2, semaphore: scenario.store === 'quorum' ? 0 : 2 })
     this.select = (worker, names) => {
       if (type === 'semaphore') return selectSemaphore(worker, permits)
       if (type === 'readWrite') return selectReadWrite(worker, mode, names[0])
       return names.length === 1 ? selectMutex(worker, names[0]) : selectNames(worker, [...names])
     }
-    const { names, share } = type === 'severalNames' ? selectNames(engine) : this.select(engine, [dice.pick(scenario.names)])
-    const ttlMs = dice.pick(scenario.leasesMs)
+    const { names, share } = type === 'severalNames' ? selectNames(engine) : this.select(engine, [mutex?.name ?? dice.pick(scenario.names)])
+    const ttlMs = mutex?.ttlMs ?? dice.pick(scenario.leasesMs)
     const longestLeaseMs = engine.uses('extend', 0.5) ? 2 * ttlMs : ttlMs
     const isIdempotent = deployment.halocksmith.hasIdempotent && dice.chance(0.8)
     this.run = {
@@ -108,7 +116,7 @@ export class Workflow {
   }
 
   /** Without `idempotent`, a repeated step can only try to restore the lock first. */
-  private async acquire(worker: Application, names: readonly string[], signal: AbortSignal | undefined): Promise<boolean> {
+  async acquire(worker: Application, names = this.run.names, signal?: AbortSignal): Promise<boolean> {
     const { owner, ttlMs, share, isIdempotent, requests } = this.run
     let holder = isIdempotent || requests.length === 0 ? undefined : await this.restore(worker, names[0] as string)
     if (holder === undefined) {
@@ -124,16 +132,17 @@ export class Workflow {
     return holder !== undefined
   }
 
-  private async resume(worker: Application): Promise<boolean> {
+  async resume(worker: Application): Promise<boolean> {
     const holder = await this.restore(worker, worker.dice.pick(this.run.names))
     if (holder !== undefined) await this.work(worker, holder)
     return holder !== undefined || worker.dice.chance(0.5)
   }
 
   /** The last step succeeds if the owner holds none of the names afterward. If `isRepeated`, it goes on until it finds none. */
-  private async release(worker: Application, isRepeated: boolean): Promise<boolean> {
+  async release(worker: Application, isRepeated: boolean): Promise<boolean> {
     const { names, releases } = this.run
     const startMs = worker.process.nowMs
+    this.run.lastStepAtMs = Math.min(this.run.lastStepAtMs, startMs)
     let isFound = false
     const releaseName = async (name: string) => {
       let error: LockRequest['error']

@@ -103,7 +103,7 @@ export class Link {
 
   private disturb(description: string, untilMs: number): Period {
     this.world.log?.('net', `FAULT ${this.process.name}: ${description}`)
-    const period = { fromMs: this.world.nowMs, untilMs }
+    const period = { fromMs: this.world.nowMs, untilMs, process: this.process }
     this.faults?.push(period)
     return period
   }
