@@ -5,13 +5,15 @@ import type { ConsistentReader, StoredRecord } from '../engine/records/backend.j
 import type { MysqlConnection } from './connection.js'
 import { isConnectionLimit } from './failures.js'
 
-/** Under a connection limit, another process may need the second connection's slot for its only one. */
 const MAX_IDLE_MS = 5_000
+/** If the user has a connection limit, another process may need the second connection's slot for its only one. */
+const LIMITED_IDLE_MS = 50
 const RECONNECT_DELAY_MS = 60_000
 
 export class ConsistentReads implements ConsistentReader {
   readonly label: string
   private refusedAtMs = Number.NEGATIVE_INFINITY
+  private maxIdleMs = MAX_IDLE_MS
   private idleTimer: Timer | undefined
   private isClosed = false
 
@@ -32,7 +34,7 @@ export class ConsistentReads implements ConsistentReader {
       return await this.select(await this.chooseConnection(), keys)
     } finally {
       this.idleTimer?.cancel()
-      if (!this.isClosed) this.idleTimer = systemClock.after(MAX_IDLE_MS, () => this.second.logOutIfIdle())
+      if (!this.isClosed) this.idleTimer = systemClock.after(this.maxIdleMs, () => this.second.logOutIfIdle())
     }
   }
 
@@ -50,7 +52,8 @@ export class ConsistentReads implements ConsistentReader {
   private async chooseConnection(): Promise<MysqlConnection> {
     if (systemClock.now() - this.refusedAtMs < RECONNECT_DELAY_MS) return this.main
     try {
-      await this.second.getFeatures()
+      const { hasUserLimit } = await this.second.getFeatures()
+      this.maxIdleMs = hasUserLimit ? LIMITED_IDLE_MS : MAX_IDLE_MS
       return this.second
     } catch (error) {
       // If an earlier read still waits on the server, this one would block the main connection.

@@ -10,6 +10,8 @@ export interface ServerFeatures {
   readonly isMultiPrimary: boolean
   /** With several primaries, the assignment that makes reads wait for the writes of the others, and its inverse. They need no privilege. */
   readonly consistency: { readonly enable: string; readonly restore: string } | undefined
+  /** The account or the server limits the connections of this user. */
+  readonly hasUserLimit: boolean
   /** MariaDB can set a variable for one statement. */
   readonly hasSetStatement: boolean
   /** With the other formats, including MIXED, a statement that reads a system variable is logged as rows. */
@@ -18,7 +20,7 @@ export interface ServerFeatures {
 
 /** The version in the greeting may be that of a proxy. */
 export const FEATURES_SQL =
-  "SHOW VARIABLES WHERE Variable_name IN ('version', 'binlog_format', 'wsrep_on', 'wsrep_sync_wait', 'group_replication_single_primary_mode', 'group_replication_consistency')"
+  "SHOW VARIABLES WHERE Variable_name IN ('version', 'binlog_format', 'wsrep_on', 'wsrep_sync_wait', 'group_replication_single_primary_mode', 'group_replication_consistency', 'max_user_connections')"
 
 export function parseFeatures(rows: readonly (readonly unknown[])[]): ServerFeatures {
   const variables = new Map(rows.map(([name, value]) => [`${name}`, `${value}`]))
@@ -40,6 +42,7 @@ export function parseFeatures(rows: readonly (readonly unknown[])[]): ServerFeat
     hasSkipLocked: isAtLeast(6),
     isMultiPrimary: isGalera || isGroup,
     consistency: isGalera ? galera : isGroup && level !== undefined ? group : undefined,
+    hasUserLimit: Number(variables.get('max_user_connections')) > 0,
     hasSetStatement: isMariadb,
     logsStatements: variables.get('binlog_format') === 'STATEMENT',
   }

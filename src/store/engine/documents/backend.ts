@@ -122,7 +122,7 @@ export interface DocumentBackend {
   update<Result>(name: string, apply: Apply<Result>, batch: OperationBatch): Promise<Result>
   /** A renewal has been submitted, so an update of this lock must not wait any longer before its retry. */
   expedite?(name: string): void
-  /** An update that writes nothing may have seen an outdated document. `list()` with a name still returns the latest. */
+  /** A listing, or an update that writes nothing, may have seen an outdated document. */
   readonly mayLag?: boolean
   /** Whether one value in an update caused the error, so that the other operations would succeed. */
   isValueError?(error: unknown): boolean
@@ -132,7 +132,7 @@ export interface DocumentBackend {
    *
    * @param cursor the `nextCursor` of the previous page
    */
-  list(filter: StoreFilter, marker: string, cursor?: string): Promise<DocumentPage>
+  list(filter: ListFilter, marker: string, cursor?: string): Promise<DocumentPage>
   /** Delivers the session's messages and registers it as listening for other processes. Resolves to a function that undoes both. */
   listen(session: string, listener: BackendListener): Promise<() => Promise<void>>
   /** Converts a backend time to this process's clock, never to a later time. Absent if the snapshots have an `interval`. */
@@ -152,3 +152,8 @@ export interface DocumentBackend {
 
 /** Called when the processes of these sessions have exited. If `isFirst`, no other process seems to know, so release their locks. */
 export type SessionExitHandler = (sessions: readonly string[], isFirst: boolean) => Promise<void>
+
+export interface ListFilter extends StoreFilter {
+  /** With `name`, waits until a server that lags has caught up. */
+  readonly needsLatest?: boolean
+}

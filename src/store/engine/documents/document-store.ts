@@ -111,8 +111,9 @@ export class DocumentStore implements LockStore {
     return this.backend.deliversMessages ? this.timings.checkEveryMs : Math.min(FALLBACK_POLL_MS, this.timings.checkEveryMs)
   }
 
-  get verifyEveryMs(): number {
-    return this.timings.checkEveryMs
+  /** Undefined where it equals `checkEveryMs`, which a wrapper may override. */
+  get verifyEveryMs(): number | undefined {
+    return this.backend.deliversMessages ? undefined : this.timings.checkEveryMs
   }
 
   get lastReplyAtMs(): number | undefined {
@@ -238,7 +239,7 @@ export class DocumentStore implements LockStore {
   async getResultTtlMs(name: string): Promise<number> {
     this.assertOpen()
     // The empty marker matches every document.
-    const { entries, nowMs } = await this.backend.list({ name }, '')
+    const { entries, nowMs } = await this.backend.list({ name, needsLatest: true }, '')
     return Math.max(0, (decodeState(entries[0]?.document, nowMs).cachedResult?.freshUntilMs ?? 0) - nowMs)
   }
 
@@ -298,7 +299,8 @@ export class DocumentStore implements LockStore {
     let cursor: string | undefined
     do {
       this.assertOpen()
-      const page = await this.backend.list(filter, HELD_MARKER, cursor)
+      // An owner would take a missing grant for a lost one. Other queries only inform, so they must not wait for a server that lags.
+      const page = await this.backend.list({ ...filter, needsLatest: filter.infoIncludes !== undefined }, HELD_MARKER, cursor)
       this.hasAnswered = true
       await forEachYielding(page.entries, (entry) => visit(entry, page))
       cursor = page.nextCursor
@@ -331,7 +333,7 @@ export class DocumentStore implements LockStore {
     for (let attempt = 0; attempt < 2; attempt += 1) {
       const result = await run()
       if (!this.backend.mayLag || !isMiss(result)) return result
-      const { entries, nowMs } = await this.backend.list({ name }, '')
+      const { entries, nowMs } = await this.backend.list({ name, needsLatest: true }, '')
       const snapshot = { document: entries[0]?.document, nowMs, isListening: () => true }
       const state = decodeState(snapshot.document, nowMs)
       if (isMiss(operate(new LockStateMachine(name, state, this.createContext([])), nowMs, state, snapshot))) return result

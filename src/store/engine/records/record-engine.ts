@@ -3,8 +3,8 @@
 import { coalesce } from '../../../util/async/coalesce.js'
 import { systemClock } from '../../../util/time/clock.js'
 import { ScanQueue } from '../../scan-queue.js'
-import { ContentionFailure, type GuardRow, type LockStore, StoreFailure, type StoreFilter } from '../../store.js'
-import type { Apply, BackendListener, DocumentBackend, DocumentPage, OperationBatch } from '../documents/backend.js'
+import { ContentionFailure, type GuardRow, type LockStore, StoreFailure } from '../../store.js'
+import type { Apply, BackendListener, DocumentBackend, DocumentPage, ListFilter, OperationBatch } from '../documents/backend.js'
 import { DocumentStore, type DocumentStoreTimings } from '../documents/document-store.js'
 import { fromKey, toKey } from '../documents/keys.js'
 import { isReservationActive, RESERVATION_HORIZON_MS, type ReservationRequest } from '../optimistic/contention.js'
@@ -120,13 +120,14 @@ class RecordEngine implements DocumentBackend, RowStorage {
     )
   }
 
-  async list({ name, prefix = '' }: StoreFilter, _marker: string, cursor?: string): Promise<DocumentPage> {
+  async list({ name, prefix = '', needsLatest }: ListFilter, _marker: string, cursor?: string): Promise<DocumentPage> {
     const start = toKey(this.prefix + (name ?? prefix))
     const { records, nowMs } = await this.readOne(start)
     const from = cursor ?? start
     // A shared scan uses the time of its first caller, which can only add expired records.
     const scan = () => this.caller.call(() => this.backend.scan(from, Math.floor(nowMs), PAGE_SIZE + 1))
-    const found = name === undefined ? await this.scans.run(from, scan) : this.mayLag ? await this.readConsistently(start) : records
+    const lookUp = () => (needsLatest && this.mayLag ? this.readConsistently(start) : records)
+    const found = await (name === undefined ? this.scans.run(from, scan) : lookUp())
     const page = found.filter(({ key }) => key.startsWith(start))
     const entries = page.slice(0, PAGE_SIZE).flatMap((record) => {
       const { document } = decodeRecord(record)
