@@ -106,7 +106,8 @@ export function adaptStore(store: LockStore): LockStore {
   return createView(store, 'store', {
     // A clock may be a class with static methods, which must not be bound.
     clock: store.clock,
-    ...(!poolingStores.has(store) && { hasPools: false }),
+    // A wrapper forwards these members of a built-in store, although it may change the requests or the replies.
+    ...(!poolingStores.has(store) && { hasPools: false, leaseWatchers: undefined }),
     acquire: (request) => Promise.resolve(store.acquire(withDeprecatedRequestFields(request))).then(normalizeReply),
     listen(session, listener) {
       const granted: SessionListener['granted'] = (id, grant) => listener.granted(id, normalizeReply(grant))
