@@ -1,6 +1,7 @@
 /** The permits of one call, from the first request until the correction of its weight. */
 
 import type { Refund } from '../limiter-contract.js'
+import { raceWithSignal } from '../util/async/abort.js'
 import { waitAtMost } from '../util/async/timeout.js'
 import type { Call } from './call.js'
 import type { Permit, Quota } from './quota.js'
@@ -9,6 +10,8 @@ import type { Permit, Quota } from './quota.js'
 const RELEASE_WAIT_MS = 1_000
 /** How long a call waits for an extension, even after its deadline. */
 const MIN_EXTENSION_WAIT_MS = 3_000
+/** A timer can fire early. */
+const TIMER_TOLERANCE_MS = 2
 
 export class CallPermits {
   /** The quotas that the call needs, in the order in which it takes them. */
@@ -41,6 +44,13 @@ export class CallPermits {
       this.held.push([quota, permit])
     }
     return true
+  }
+
+  /** Waits for a step, but only until the call's deadline or abort, or until a permit needs an extension. */
+  async waitWhileCovered(step: Promise<void>): Promise<void> {
+    const { call } = this
+    const spareMs = Math.min(call.remainingMs, ...this.held.map(([quota, permit]) => permit.remainingMs - quota.windowMs))
+    if (spareMs >= 0) await waitAtMost(spareMs + TIMER_TOLERANCE_MS, call.clock, raceWithSignal(step, call.signal))
   }
 
   /** Requests all permits at once, without waiting, and resolves to whether it got them. Never rejects: an error recurs in `takeMissing()`. */

@@ -12,13 +12,15 @@ import { createLateError, createTimeoutError, describeCall, toLimiterError } fro
 import { checkPauseMs, type RateLimiterOptions } from './options.js'
 import { Pauses } from './pauses.js'
 import { Quota } from './quota.js'
-import { TurnQueue } from './turn-queue.js'
+import { type Turn, TurnQueue } from './turn-queue.js'
 import { readEntries, SharedUsage } from './usage.js'
 
 /** Nothing tells when a running call will end. */
 const BUSY_RETRY_MS = 1_000
 /** How often a call extends its permits, or replaces a lost slot, even after its deadline. */
 const MAX_LATE_ATTEMPTS = 3
+/** After this many extensions, a call passes the previous one, which may need its permits. */
+const MAX_ORDERED_ATTEMPTS = 3
 /** How much longer than `waitMs` a call may take to describe its timeout. */
 const LOOKUP_TIMEOUT_MS = 100
 
@@ -109,21 +111,22 @@ export class Limiter {
   private async runInQuota<T>(call: Call<T>, slot: Slot | undefined): Promise<{ value: T } | Obstacle> {
     const { fn } = call
     let permits = new CallPermits(this.quotas, call)
-    let endTurn: (() => void) | undefined
+    let turn: Turn | undefined
     let running: T | Promise<T>
     try {
       if (this.turns !== undefined && permits.quotas.length > 1 && !call.isSingleAttempt) {
         const taken = await this.turns.tryWithoutTurn(permits)
-        if (taken === undefined) endTurn = await this.turns.takeTurn(permits)
+        if (taken === undefined) turn = await this.turns.takeTurn(permits)
         else permits = taken
       }
       for (let attempt = 0; ; attempt++) {
         if (!(await permits.takeMissing())) return 'quota'
+        if (turn?.previous !== undefined && attempt < MAX_ORDERED_ATTEMPTS) await permits.waitWhileCovered(turn.previous)
         call.signal?.throwIfAborted()
-        if (slot !== undefined && isLost(slot)) return 'lost slot'
+        if (isLost(slot)) return 'lost slot'
         // Nothing may be awaited between this check and the callback. A subscriber of the event takes time, so it precedes the check.
-        if (permits.coverWindow && this.isFresh(slot)) call.report('started', undefined, slot?.claimId)
-        if (permits.coverWindow && this.isFresh(slot)) break
+        if (this.mayStart(permits, slot)) call.report('started', undefined, slot?.claimId)
+        if (this.mayStart(permits, slot)) break
         if (isLate(call, attempt)) return 'late'
         await permits.extendOrRelease(this.isFresh(slot) ? undefined : slot?.extend())
       }
@@ -131,7 +134,7 @@ export class Limiter {
       running = invoke(fn)
     } finally {
       // After the start of the callback, because a release can block.
-      endTurn?.()
+      turn?.end()
       if (call.hasStarted) permits.spend()
       else await permits.release()
     }
@@ -142,6 +145,10 @@ export class Limiter {
     } finally {
       permits.keepWeight()
     }
+  }
+
+  private mayStart(permits: CallPermits, slot: Slot | undefined): boolean {
+    return permits.coverWindow && this.isFresh(slot)
   }
 
   /** Whether a slot can outlast a renewal that fails. Its call may have waited for quota through an outage. */
@@ -217,6 +224,6 @@ function invoke<T>(fn: () => T | Promise<T>): T | Promise<T> {
 const isLate = (call: Call, attempt: number): boolean => attempt >= MAX_LATE_ATTEMPTS && call.remainingMs <= 0
 
 /** Reading the signal of a lost lock tells the locksmith that no warning is needed. */
-const isLost = (slot: Slot): boolean => (slot.state === 'lost' || slot.state === 'released') && slot.signal.aborted
+const isLost = (slot: Slot | undefined): boolean => (slot?.state === 'lost' || slot?.state === 'released') && slot.signal.aborted
 
 const describeValue = (value: unknown): string => (typeof value === 'number' ? String(value) : `a value of the type ${typeof value}`)

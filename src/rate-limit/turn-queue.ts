@@ -25,6 +25,12 @@ interface Attempt {
   settle: ((hasPermits: boolean) => void) | undefined
 }
 
+export interface Turn {
+  /** Resolves when the previous call of this locksmith has started or given up. Undefined if this call need not wait for that. */
+  readonly previous: Promise<void> | undefined
+  end(): void
+}
+
 /** What the limiters of one locksmith share, because an application may create one for each call. */
 interface SharedTurns {
   readonly roundTrip: RoundTrip
@@ -68,7 +74,8 @@ export class TurnQueue extends LimiterSemaphore {
   /** Resolves to the call's permits if both quotas have room and no call is waiting. Otherwise, resolves to undefined. */
   async tryWithoutTurn({ quotas, call }: CallPermits): Promise<CallPermits | undefined> {
     this.meanWeight += (this.meanWeight === 0 ? 1 : SMOOTHING) * (call.weight - this.meanWeight)
-    if (this.queuedCount > 0) return undefined
+    // During a batch, the call would pass those that are about to be refused.
+    if (this.queuedCount > 0 && !this.isTrying) return undefined
     // Separate permits, because an attempt can outlast its call.
     const attempt: Attempt = { permits: new CallPermits(quotas, call), settle: undefined }
     let hasPermits = false
@@ -91,8 +98,7 @@ export class TurnQueue extends LimiterSemaphore {
     return hasPermits ? attempt.permits : undefined
   }
 
-  /** Waits for a turn, and resolves to the function that ends it. */
-  async takeTurn({ call }: CallPermits): Promise<() => void> {
+  async takeTurn({ call }: CallPermits): Promise<Turn> {
     const { shared } = this
     // The semaphore of a stub may have no name.
     const key = this.semaphore.name ?? this.lockName
@@ -111,7 +117,18 @@ export class TurnQueue extends LimiterSemaphore {
     }
     try {
       const turn = await requests.acquire(call)
-      return () => end(turn)
+      const { last } = requests
+      let onEnd: () => void
+      requests.last = { priority: call.priority, ended: new Promise((resolve) => (onEnd = resolve)) }
+      // The further turns for a distant store must not let calls pass each other.
+      const mustFollow = requests.limit > this.request.limit && last !== undefined && last.priority >= call.priority
+      return {
+        previous: mustFollow ? last.ended : undefined,
+        end() {
+          onEnd()
+          end(turn)
+        },
+      }
     } catch (error) {
       end()
       throw error

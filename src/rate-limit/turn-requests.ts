@@ -16,6 +16,8 @@ const LIMIT_RAISED = new Error('The rate limiter repeats this request with more 
 export class TurnRequests {
   /** The calls that have a turn or wait for one. */
   callCount = 0
+  /** The call that has got the latest turn. */
+  last: { readonly priority: number; readonly ended: Promise<void> } | undefined
   /** In order of arrival. */
   private readonly waiting = new Set<AbortController>()
 
@@ -24,6 +26,10 @@ export class TurnRequests {
     private turns: LimiterSemaphore,
     public checkedAtMs: number,
   ) {}
+
+  get limit(): number {
+    return this.turns.semaphore.limit
+  }
 
   async acquire(call: Call): Promise<HeldLock> {
     const { signal } = call
@@ -46,7 +52,7 @@ export class TurnRequests {
 
   /** The waiting calls repeat their requests with this semaphore if it has many more turns, or if another process has more than they do. */
   raiseLimit(turns: LimiterSemaphore, fleetTurnCount: number): void {
-    const { limit } = this.turns.semaphore
+    const { limit } = this
     if (!(turns.semaphore.limit >= MIN_GROWTH * limit || fleetTurnCount > limit)) return
     this.turns = turns
     for (const controller of this.waiting) controller.abort(LIMIT_RAISED)

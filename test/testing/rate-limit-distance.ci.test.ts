@@ -82,3 +82,28 @@ test('a distant store gets no further turns if the weight allows only a few call
   expect((await store.query({ name: 'api:queue' })).held).toHaveLength(1)
   await Promise.all([locksmith.close(), clock.advance(5_000)])
 })
+
+test.each([3, 5, 7])('the further turns for a distant store keep the order if one of %i replies is slow', async (period) => {
+  let [replyCount, replyAtMs] = [0, 0]
+  // As on one connection, a slow reply delays the next ones.
+  const getRoundTripMs = () => {
+    replyAtMs = Math.max(replyAtMs, clock.now() + (++replyCount % period === 0 ? 90 : 60))
+    return replyAtMs - clock.now()
+  }
+  const limiter = create(open(getRoundTripMs))
+  await limiter.pause(1_000)
+  const indexes = Array.from({ length: 40 }, (_, i) => i)
+  const started: number[] = []
+  for (const i of indexes) void limiter.using({ weight: 1 + (i % 7) }, () => started.push(i))
+  await clock.advance(15_000)
+  expect(started).toEqual(indexes)
+})
+
+test('a call does not pass those whose first attempt is about to be refused', async () => {
+  const limiter = createRateLimiter(openLocksmith({ store }), 'api', { windowMs: 1_000, maxCalls: 2, maxWeight: 10, concurrency: 3 })
+  const started: number[] = []
+  // The corrections of the first two calls free their slots a few ticks apart.
+  for (let i = 0; i < 5; i++) void limiter.using({ weight: 3, actualWeight: () => (i === 0 ? 5 : 1) }, () => started.push(i))
+  await clock.advance(4_000)
+  expect(started).toEqual([0, 1, 2, 3, 4])
+})
