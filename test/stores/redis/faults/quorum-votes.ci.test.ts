@@ -67,7 +67,7 @@ describe('a server that is down during a release', () => {
     await earlier.close()
     await servers[0].kill('SIGKILL')
     expect(await lock.release()).toMatchObject({ released: true })
-    await skipAhead(600_000)
+    for (let minutes = 0; minutes < 10; minutes++) await skipAhead(60_000)
     await servers[0].start()
     await untilNoVote(servers[0])
     await servers[1].kill('SIGKILL')
