@@ -159,6 +159,11 @@ export class RedisStore implements LockStore {
     return this.send(request.name, operations.encodeClaim(request, '1', '-'))
   }
 
+  /** Leaves the tombstone that makes `ops/acquire.lua` ignore the late yields of a claim. */
+  cancelYields(name: string, id: string): Promise<ReleaseReply> {
+    return this.release(name, `${id}.yield`, { withdraw: true })
+  }
+
   private claim(request: ClaimRequest, queue: operations.QueueMode): Promise<ClaimReply> {
     const session = getSessionId(request.id)
     const wake = this.subscriber.getWakeCode(session, request.name)

@@ -17,6 +17,10 @@ export class BoundedMap<K, V> {
     return this.map.get(key)
   }
 
+  values(): Iterable<V> {
+    return this.map.values()
+  }
+
   /** Overwriting an entry does not change its position in the eviction order. */
   set(key: K, value: V): void {
     this.weight += this.getWeight(value) - this.getEntryWeight(key)

@@ -46,6 +46,8 @@ export class QuorumNode {
     options: QuorumNodeOptions,
     /** Called if the node may have lost its grants. Resolves once its quarantine has been decided. */
     private readonly admit: (node: QuorumNode) => Promise<void>,
+    /** Called when the node is no longer {@link isFailing}. */
+    private readonly onRecovered: () => void = () => {},
   ) {
     const { client, label, voterKey, clock } = options
     this.label = label
@@ -64,6 +66,11 @@ export class QuorumNode {
     return this.client.isUp
   }
 
+  /** Whether the node is unreachable or quarantined. */
+  get isFailing(): boolean {
+    return this.lastFailure !== undefined
+  }
+
   /** Rejects immediately while the node is being skipped. `proposedUs` is the timestamp proposed to all nodes, for tickets and tokens. */
   request<T>(proposedUs: number, request: (store: RedisStore) => Promise<T>): Promise<T> {
     // Preserve the order of requests, or the nodes' queues would differ.
@@ -73,8 +80,7 @@ export class QuorumNode {
     this.proposedUs = proposedUs
     return request(this.store).then(
       (reply) => {
-        this.skipUntilMs = Number.NEGATIVE_INFINITY
-        this.lastFailure = undefined
+        this.recover()
         return reply
       },
       (error) => {
@@ -121,6 +127,13 @@ export class QuorumNode {
     return undefined
   }
 
+  private recover(): void {
+    if (!this.isFailing) return
+    this.lastFailure = undefined
+    this.skipUntilMs = Number.NEGATIVE_INFINITY
+    this.onRecovered()
+  }
+
   private recordAndThrow(cause: StoreFailure): never {
     const failure = withQuarantineEnd(cause)
     if (failure.kind === 'unreachable' && (failure.replyCode === '' || failure.replyCode === 'NOVOTE')) {
@@ -144,8 +157,7 @@ export class QuorumNode {
   private onUp(): void {
     // The node may have lost its data. This process may hold locks there, so check now, before other processes mistake the node for new.
     if (this.lastFailure !== undefined) this.admit(this).catch(() => undefined)
-    this.lastFailure = undefined
-    this.skipUntilMs = Number.NEGATIVE_INFINITY
+    this.recover()
     // Retry failed subscriptions. One that fails again is retried on the next reconnect.
     for (const [session, { listener, unsubscribe }] of this.sessions) {
       if (unsubscribe === undefined) this.listen(session, listener).catch(() => undefined)

@@ -6,7 +6,7 @@
  *
  * - `quorum-acquirer.ts` sends a claim to all nodes, and `vote-tally.ts` counts their votes
  * - `voter-admission.ts` decides which nodes may vote
- * - `vote-restorer.ts` copies held locks to a node that lacks them, and `vote-remover.ts` repeats the releases that it has missed
+ * - `vote-restorer.ts` and `vote-copier.ts` give a node the held locks that it lacks, and `vote-remover.ts` the releases that it has missed
  * - `quorum-node.ts` talks to one node, and `poll.ts` sends one request to all nodes
  */
 
@@ -28,6 +28,7 @@ import {
   type RenewReply,
   rejectMinReplicas,
   type SessionListener,
+  StoreFailure,
   type StoreFilter,
   type StoreSnapshot,
   VERIFY_TTL_MS,
@@ -39,8 +40,9 @@ import { describeSilentNodes, pollQuorum } from './poll.js'
 import { areHoldersDecided, areRecordsDecided, mergeSnapshots, needsWaiters } from './query.js'
 import { PUSH_WINDOW_MS, QuorumAcquirer, type QuorumAttempt } from './quorum-acquirer.js'
 import { QuorumNode, type QuorumNodeOptions } from './quorum-node.js'
+import type { MissingVote, VotedLock } from './vote-copier.js'
 import { VoteRemover } from './vote-remover.js'
-import { getExpiryMs, VoteRestorer } from './vote-restorer.js'
+import { getExpiryMs, type NodeRenewal, VoteRestorer } from './vote-restorer.js'
 import { VoterAdmission } from './voter-admission.js'
 
 export interface QuorumStoreOptions extends Omit<QuorumNodeOptions, 'client' | 'label' | 'voterKey' | 'clock'> {
@@ -85,7 +87,8 @@ export class QuorumStore implements LockStore {
     this.clock = clock
     this.admission = new VoterAdmission(recordKey, clock, () => this.acquirer.isHolding)
     const admit = (node: QuorumNode) => this.admission.admit(node)
-    this.nodes = nodes.map((node) => new QuorumNode({ ...options, ...node, clock, voterKey: recordKey }, admit))
+    const onRecovered = () => this.restorer.onRecovered()
+    this.nodes = nodes.map((node) => new QuorumNode({ ...options, ...node, clock, voterKey: recordKey }, admit, onRecovered))
     this.admission.nodes = this.nodes
     this.majority = majoritySize(nodes.length)
     const [{ store }] = this.nodes as [QuorumNode]
@@ -107,7 +110,7 @@ export class QuorumStore implements LockStore {
       nodes: this.nodes,
       clock,
       queryHolders: (name) => this.query({ name, holdersOnly: true }),
-      cancel: (index, { name, id }, leaseMs) => void this.releaseOnNode(index, name, id, leaseMs, { withdraw: true }),
+      cancel: (vote) => this.cancelCopy(vote),
     })
     this.removers = this.nodes.map((node) => new VoteRemover(node, clock, this.hybridClock))
     this.unwatch = nodes.map(({ client }) => client.watch({ up: () => this.onUp(), down: (error) => this.onDown(error) }))
@@ -162,38 +165,31 @@ export class QuorumStore implements LockStore {
     const isVerification = ttlMs <= VERIFY_TTL_MS
     // A process that restores a lock may renew it only once, and then exit.
     const lock = { name, id, attempt, isVerification, isLastChance: attempt === undefined && !isVerification }
-    const nodeReplies: (RenewReply | undefined)[] = []
+    const nodeReplies: NodeRenewal[] = []
     let decision: RenewReply['status'] | undefined
     const compareVote = (index: number) => this.restorer.onRenewed(lock, index, nodeReplies, this.clock.now() - sentAtMs)
     attempt?.hints.clear()
     attempt?.recordLease(sentAtMs + ttlMs)
-    const renewOn = async (node: QuorumNode, index: number) => {
-      const reply = await node.request(proposedUs, (store) => {
-        const token = attempt?.tally.getYieldedToken(index) ?? 0
-        // Release a yielded grant first, in the same script call. Otherwise it would be renewed.
-        if (attempt !== undefined && token > 0) store.releaseGrant(attempt.tally.request, token).catch(() => undefined)
-        return store.renew(name, id, ttlMs, holder)
-      })
-      nodeReplies[index] = reply
-      if (reply.status === 'held') {
-        attempt?.tally.recordRenewal(index, holder?.fencingToken ?? 0, reply.validUntilMs)
-        attempt?.recordLease(getExpiryMs(reply))
-      } else {
-        attempt?.tally.clearVote(index)
+    const renewOn = async (index: number) => {
+      let reply: NodeRenewal = { status: 'unknown' }
+      try {
+        reply = await this.renewOnNode(index, proposedUs, lock, ttlMs, holder)
+        return reply
+      } finally {
+        nodeReplies[index] = reply
+        if (decision === 'held') compareVote(index)
       }
-      if (decision === 'held') compareVote(index)
-      return reply
     }
     const reply = await pollQuorum<QuorumNode, RenewReply, RenewReply>(
       this.nodes,
-      async (node, index) => {
+      async (_, index) => {
         const isGrantDue = attempt !== undefined && this.acquirer.isGrantDue(attempt, index)
-        const renewing = renewOn(node, index)
+        const renewing = renewOn(index)
         const reply = await (lock.isLastChance ? this.restorer.track(renewing) : renewing)
         if (reply.status === 'held' || !isGrantDue || decision !== undefined) return reply
         // The renewal may have overtaken the release that frees this node. Its vote is needed if one of the first has failed since.
         await sleep(this.clock, PUSH_WINDOW_MS)
-        return decision === undefined ? renewOn(node, index) : reply
+        return decision === undefined ? renewOn(index) : reply
       },
       (replies) => {
         const held = replies.values.filter((value) => value?.status === 'held')
@@ -203,7 +199,10 @@ export class QuorumStore implements LockStore {
       },
     )
     decision = reply.status
-    if (decision === 'lost') this.end(id)
+    if (decision === 'lost') {
+      this.acquirer.end(id)
+      for (const vote of this.restorer.onEnded(id)) this.cancelCopy(vote)
+    }
     for (const index of this.nodes.keys()) {
       const status = nodeReplies[index]?.status
       if (decision === 'held' && status !== undefined) compareVote(index)
@@ -217,7 +216,8 @@ export class QuorumStore implements LockStore {
     // A claim that is only waiting holds nothing.
     const attempt = this.acquirer.get(id)
     if (attempt !== undefined && attempt.reportedGrant === undefined && options.withdraw !== true) return { status: 'absent' }
-    const tally = this.end(id)?.tally
+    const tally = this.acquirer.end(id)?.tally
+    this.restorer.onEnded(id)
     const proposedUs = this.hybridClock.next()
     const ttlMs = tally?.request.ttlMs ?? this.claimWindowMs
     // Until a majority has confirmed the release, another process can restore the lock. A much later release would take it away.
@@ -321,9 +321,24 @@ export class QuorumStore implements LockStore {
     await Promise.all(this.nodes.map((node) => node.close()))
   }
 
-  private end(id: string): QuorumAttempt | undefined {
-    this.restorer.onEnded(id)
-    return this.acquirer.end(id)
+  /** A vote must not count while a late yield can still take it back. */
+  private async renewOnNode(index: number, proposedUs: number, lock: VotedLock, ttlMs: number, holder?: HolderUpdate): Promise<RenewReply> {
+    const { name, id, attempt } = lock
+    const reply = await (this.nodes[index] as QuorumNode).request(proposedUs, (store) =>
+      // Only the acquiring locksmith knows what it has yielded, so any other one cancels all yields.
+      Promise.all([lock.isLastChance && store.cancelYields(name, id), store.renew(name, id, ttlMs, holder)]).then(([, renewed]) => renewed),
+    )
+    if (attempt === undefined) return reply
+    attempt.recordLease(getExpiryMs(reply))
+    if (reply.status === 'lost') attempt.tally.clearVote(index)
+    // Another process may rely on that vote, so it is not released. A copy raises its token instead.
+    else if (attempt.tally.isYielded(index, reply.fencingToken)) throw new StoreFailure('unreachable', 'its vote is being yielded')
+    else attempt.tally.recordRenewal(index, holder?.fencingToken ?? 0, reply.validUntilMs)
+    return reply
+  }
+
+  private cancelCopy({ index, lock, untilMs }: MissingVote): void {
+    void this.releaseOnNode(index, lock.name, lock.id, untilMs - this.clock.now(), { withdraw: true })
   }
 
   /** For how long a node may keep a claim's vote. If another locksmith has acquired the lock, its lease can have any length. */

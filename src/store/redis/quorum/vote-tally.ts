@@ -86,11 +86,16 @@ export class VoteTally {
   }
 
   /**
-   * Returns the token up to which grants were yielded, or 0. The node may not know of the yield if it did not reply, so every request must
+   * Returns the token up to which grants were yielded, or 0. The node may not know of the yield if it did not reply, so a waiting claim must
    * repeat this token until the node issues a new grant. Otherwise the node would keep a grant that the claim does not count.
    */
   getYieldedToken(index: number): number {
     return this.isGrantedBy(index) ? 0 : (this.yieldedTokens[index] as number)
+  }
+
+  /** Whether the node's grant with this token is one that the claim has yielded. */
+  isYielded(index: number, fencingToken = Number.POSITIVE_INFINITY): boolean {
+    return fencingToken <= this.getYieldedToken(index)
   }
 
   /** Records that a node has confirmed the lease and knows this token or a larger one. */

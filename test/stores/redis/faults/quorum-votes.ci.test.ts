@@ -4,6 +4,7 @@ import { describe, expect, test } from 'vitest'
 import type { RedisServer } from '../../../../scripts/redis-server.mjs'
 import type { HeldLock, Locksmith } from '../../../../src/index.js'
 import { skipAhead } from '../../../support/real-clocks.js'
+import type { ProxiedCommand, RedisProxy } from '../../../support/servers/proxy.js'
 import { startQuorumServers } from '../../../support/servers/quorum.js'
 import { until } from '../../../support/util/until.js'
 
@@ -128,14 +129,14 @@ describe('a lock that a bare majority has granted', () => {
   })
 
   test.for(['acquire', 'extend'])('is copied to a server that was down during %s(), and released there', async (method, { skip }) => {
-    const { servers, open, readVote, untilLongVote, untilNoVote, verifyUntil } = await setUp(skip)
+    const { servers, open, readVote, untilLongVote, untilNoVote } = await setUp(skip)
     const locksmith = await open()
     if (method === 'acquire') await servers[0].kill('SIGKILL')
     const lock = await locksmith.acquire('cart', { ...SHORT, ttlMs: 600_000 })
     if (method === 'extend') await until(() => readVote(servers[0])).then(() => servers[0].kill('SIGKILL'))
     await lock.extend(HOUR_MS)
     await servers[0].start()
-    await verifyUntil(untilLongVote(servers[0]))
+    await untilLongVote(servers[0])
     expect((await readVote(servers[0]))?.expiresInMs).toBeLessThan(HOUR_MS + 5_000)
     await servers[1].kill('SIGKILL')
     const restored = await (await open()).restore(CART)
@@ -143,4 +144,76 @@ describe('a lock that a bare majority has granted', () => {
     expect(await lock.release()).toMatchObject({ released: true })
     await untilNoVote(servers[0])
   })
+
+  test('is copied to a server that returns, although nothing renews or verifies it', async ({ skip }) => {
+    const { servers, open, untilLongVote } = await setUp(skip)
+    const locksmith = await open()
+    await servers[0].kill('SIGKILL')
+    await locksmith.acquire('cart', { ttlMs: HOUR_MS })
+    await skipAhead(1_000)
+    await servers[0].start()
+    await untilLongVote(servers[0])
+  })
+
+  test('is copied by a verification', async ({ skip }) => {
+    const { servers, open, untilLongVote, verifyUntil } = await setUp(skip)
+    const lock = await (await open()).acquire('cart', LONG)
+    await untilLongVote(servers[0])
+    await skipAhead(1_000)
+    await servers[0].command('DEL', '__halocksmith:{cart}')
+    await verifyUntil(untilLongVote(servers[0]))
+    expect(lock.state).toBe('held')
+  })
+
+  test('is copied with the lease of an extension that overtakes the copy', async ({ skip }) => {
+    const { servers, open, untilLongVote } = await setUp(skip)
+    const earlier = await open()
+    await servers[0].kill('SIGKILL')
+    const serialized = (await earlier.acquire('cart')).serialize()
+    await earlier.close()
+    await servers[0].start()
+    await extended((await open()).restore(serialized))
+    await untilLongVote(servers[0])
+  })
+
+  test.for([30, 300])('costs a constant number of bytes for each of %i readers', async (count, { skip }) => {
+    const { servers, open, openServer } = await setUp(skip)
+    const { read } = (await open()).readWriteLock('cart')
+    await servers[0].kill('SIGKILL')
+    await Promise.all(Array.from({ length: count }, () => read.acquire({ ttlMs: HOUR_MS })))
+    await skipAhead(1_000)
+    await servers[1].command('CONFIG', 'RESETSTAT')
+    await servers[0].start()
+    const returned = openServer(servers[0])
+    await until(async () => (await returned.query({ name: 'cart' })).held.length === count, { intervalMs: 50 })
+    const [, bytes] = /total_net_output_bytes:(\d+)/.exec(String(await servers[1].command('INFO', 'stats'))) ?? []
+    expect(Number(bytes) / count).toBeLessThan(1_000)
+  })
+})
+
+test('a yielded vote that another process has extended is taken back neither by the late yield nor by its sender', async ({ skip }) => {
+  const { quorum, servers, open, openServer, readVote, untilLongVote } = await setUp(skip)
+  const { proxies, nodes } = await quorum.startProxies()
+  const [first, proxy] = [await open(nodes), proxies[0] as RedisProxy]
+  const blockers = await Promise.all(servers.slice(1).map((server) => openServer(server).acquire('cart')))
+  const droppedYield = proxy.onCommand(/ A (\S+ ){7}[23]:\d+ /, 'cut before')
+  const acquiring = first.acquire('cart')
+  const late: ProxiedCommand = await droppedYield.hit()
+  proxy.close()
+  droppedYield.off()
+  await Promise.all(blockers.map((blocker) => blocker.release()))
+  const lock = await acquiring
+  const serialized = lock.serialize()
+  await servers[2].kill('SIGKILL')
+  await extended((await open()).restore(serialized))
+  await untilLongVote(servers[0])
+
+  await servers[0].command(late.name, ...late.args)
+  expect(await readVote(servers[0])).toBeDefined()
+  // The tombstone expires.
+  await servers[0].command('HDEL', '__halocksmith:{cart}', `${/ A (\S+) /.exec(late.args.join(' '))?.[1]}.yield`)
+  await proxy.accept()
+  await until(() => first.restore(serialized).catch(() => undefined), { intervalMs: 50 })
+  await servers[0].command(late.name, ...late.args)
+  expect((await readVote(servers[0]))?.expiresInMs).toBeGreaterThan(HOUR_MS / 2)
 })

@@ -1,6 +1,6 @@
 -- Defines acquire. Fields: id mode permits limit ttl priority ticket queue(0|1|2:token|3:token) wake info
 --   queue: 0 try once; 1 wait; 2:token yield a grant with at most this token to the head of the queue, then wait; 3:token only yield. The
---          token prevents a delayed request from yielding a later grant
+--          token prevents a delayed request from yielding a later grant, and the tombstone <id>.yield one that another process has renewed
 --   wake: p PUBLISH, c PUBLISH on a Cluster, s SPUBLISH, - none
 -- Reply: 1 token lease has-waiters(0|1): granted | 0 ticket ms-until-next-expiry waiter-count: queued | 2: busy | 3 limit: the lock is used
 --        both by readers and as a semaphore | 4: the id was already canceled
@@ -47,7 +47,9 @@ local function acquire(key, fields, after_ticket)
   local has_room = state.limit == claim.limit and fits(state, claim.mode, claim.permits, claim.limit)
   if not (has_room and can_defer_scan(state)) then remove_expired(state) end
   if state.holder and state.holder.mode == 'w' then return '4' end
-  if state.holder and claim.max_token and state.holder.token <= claim.max_token then return yield_grant(state, id, claim, queue == '2') end
+  if state.holder and claim.max_token and state.holder.token <= claim.max_token and not redis.call('HGET', key, id .. '.yield') then
+    return yield_grant(state, id, claim, queue == '2')
+  end
   if queue == '3' then return '2' end
   if state.holder then
     -- The claim already holds the lock, but the reply or notification was lost.
