@@ -66,8 +66,6 @@ async function compile() {
       exports: 'named',
       strict: true,
       keepNames: true,
-      // By default, rolldown removes code that it takes to have no effect.
-      minify: false,
       dynamicImportInCjs: false,
       preserveModules: true,
       preserveModulesRoot: SRC,

@@ -101,8 +101,8 @@ function encodePassword(password: string): string {
 
 function isDecodable(text: string): boolean {
   try {
-    decodeURIComponent(text)
-    return true
+    // Uses the result, because a bundler may otherwise remove the call.
+    return decodeURIComponent(text).length <= text.length
   } catch {
     return false
   }
