@@ -85,7 +85,7 @@ export class RedisStore implements LockStore {
     this.scannedKeyspaces = keyPrefix ? [this.keys, new Keyspace(keyPrefix + options.prefix)] : [this.keys]
     this.claimWindowMs = options.claimWindowMs ?? 5_000
     this.checkEveryMs = options.checkEveryMs ?? (hasNotifications ? 2_000 : 200)
-    this.verifyEveryMs = Math.max(this.checkEveryMs, 2_000)
+    this.verifyEveryMs = options.checkEveryMs ?? 2_000
     const script = scriptFor({
       inboxPrefix: this.keys.inboxPrefix,
       claimWindowMs: this.claimWindowMs,

@@ -228,7 +228,7 @@ describe('the connection', () => {
     expect(store.checkEveryMs).toBe(2_000)
     client.wake = 'none'
     expect(createStore()).toMatchObject({ checkEveryMs: 200, verifyEveryMs: 2_000 })
-    expect(createStore({ checkEveryMs: 70, claimWindowMs: 300 })).toMatchObject({ checkEveryMs: 70, claimWindowMs: 300 })
+    expect(createStore({ checkEveryMs: 70, claimWindowMs: 300 })).toMatchObject({ checkEveryMs: 70, verifyEveryMs: 70, claimWindowMs: 300 })
   })
 
   test('sets hasAnswered after the first reply', async () => {
