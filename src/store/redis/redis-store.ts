@@ -146,12 +146,12 @@ export class RedisStore implements LockStore {
 
   /** Like a queuing `acquire`, but first yields the claim's grant to the head of the queue if its token is at most `fencingToken`. */
   yieldGrant(request: ClaimRequest, fencingToken: number): Promise<ClaimReply> {
-    return this.claim(request, `2:${fencingToken}`)
+    return this.claim(request, `2:${fencingToken}:${this.pipeline.knownServerMs}`)
   }
 
   /** Releases the claim's grant if its token is at most `fencingToken`, without queuing the claim again. */
   releaseGrant(request: ClaimRequest, fencingToken: number): Promise<ClaimReply> {
-    return this.claim(request, `3:${fencingToken}`)
+    return this.claim(request, `3:${fencingToken}:${this.pipeline.knownServerMs}`)
   }
 
   /** Like a queuing `acquire`, for a caller that polls. */

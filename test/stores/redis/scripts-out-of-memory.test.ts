@@ -118,7 +118,7 @@ const CASES: Record<string, [before: string[], then: string[], replies: RegExp[]
   'a steal from the holder': [held, [acquireOperation('s.1', { queue: '0' }).replace('A ', 'S ')], [/^1 /]],
   'yielding a minority grant': [
     contended,
-    [acquireOperation('h.1', { queue: `2:${1e16}` }), acquireOperation('h.1', { queue: `3:${1e16}` })],
+    [acquireOperation('h.1', { queue: `2:${1e16}:${1e15}` }), acquireOperation('h.1', { queue: `3:${1e16}:${1e15}` })],
     [/^0|^1/, /^2$/],
   ],
 }

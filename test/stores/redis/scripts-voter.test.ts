@@ -248,20 +248,26 @@ describe('a claim that yields a minority grant', () => {
 
   test('is queued behind earlier waiters', async () => {
     const token = await createSplitVote()
-    const [reply] = await call(proposing(PROPOSED_US + 9, acquireOperation('h.1', { queue: `2:${token}` })))
+    const [reply] = await call(proposing(PROPOSED_US + 9, acquireOperation('h.1', { queue: `2:${token}:${Date.now()}` })))
     expect(reply).toMatch(new RegExp(`^0 ${PROPOSED_US + 9} `))
     expect([await redis.command('HEXISTS', STATE_KEY, 'w.1'), await redis.command('HEXISTS', STATE_KEY, 'h.1')]).toEqual([1, 0])
   })
 
   test('is not queued if it does not wait', async () => {
     const token = await createSplitVote()
-    expect(await call(proposing(PROPOSED_US + 9, acquireOperation('h.1', { queue: `3:${token}` })))).toEqual(['2'])
+    expect(await call(proposing(PROPOSED_US + 9, acquireOperation('h.1', { queue: `3:${token}:${Date.now()}` })))).toEqual(['2'])
     expect([await redis.command('HEXISTS', STATE_KEY, 'w.1'), await redis.command('EXISTS', `${STATE_KEY}:queue`)]).toEqual([1, 0])
+  })
+
+  test('keeps its grant if the request is older than a tombstone lasts', async () => {
+    const token = await createSplitVote()
+    await call(proposing(PROPOSED_US + 9, acquireOperation('h.1', { queue: `3:${token}:${Date.now() - 30_000}` })))
+    expect(await redis.command('HEXISTS', STATE_KEY, 'h.1')).toBe(1)
   })
 
   test('keeps a newer grant than the one that the request yields', async () => {
     const token = await createSplitVote()
-    expect(await call(proposing(PROPOSED_US + 9, acquireOperation('h.1', { queue: `2:${token - 1}` })))).toEqual([
+    expect(await call(proposing(PROPOSED_US + 9, acquireOperation('h.1', { queue: `2:${token - 1}:${Date.now()}` })))).toEqual([
       expect.stringMatching(`^1 ${token} `),
     ])
   })

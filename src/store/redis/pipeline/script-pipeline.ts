@@ -52,6 +52,8 @@ function isScriptMissing([command]: readonly string[], error: unknown): boolean 
 const ROLLBACK_TOLERANCE_MS = 10
 
 export class ScriptPipeline {
+  /** The server time of the last reply on any connection. */
+  knownServerMs = 0
   /** For the last reply on this connection: the local time of its request, and the server time that it reported. NaN before the first. */
   private lastSentAtMs = Number.NaN
   private lastServerNowMs = Number.NaN
@@ -306,6 +308,7 @@ export class ScriptPipeline {
       this.lastSentAtMs = batch.sentAtMs
       this.lastServerNowMs = serverNowMs
     }
+    this.knownServerMs = Math.floor(serverNowMs)
     this.lastError = undefined
     this.lastReplyAtMs = receivedAtMs
     if (batch === this.inFlight.first) this.queuedUntilMs = receivedAtMs

@@ -38,8 +38,8 @@ export function mustNotRepeat({ kind, retryable }: Operation<unknown>): boolean 
   return !retryable && (kind === 'forceRelease' || kind === 'forget' || kind === 'steal')
 }
 
-/** `0`: do not queue; `1`: queue; `2:<token>`: yield a grant up to that token, then queue; `3:<token>`: only release such a grant. */
-export type QueueMode = '0' | '1' | `${2 | 3}:${number}`
+/** `0`: do not queue; `1`: queue; `2:…`: yield a grant, then queue; `3:…`: only yield it. See `lua/ops/acquire.lua`. */
+export type QueueMode = '0' | '1' | `${2 | 3}:${number}:${number}`
 
 export function encodeClaim(request: ClaimRequest, queue: QueueMode, wake: string): Operation<ClaimReply> {
   const { id, permits, limit, ttlMs, priority, ticket } = request

@@ -11,7 +11,7 @@ import { until } from '../../../support/util/until.js'
  */
 
 /** Matches the request that `yield` in store/redis/redis-store.ts sends. */
-const YIELD_REQUEST = / 2:\d+ /
+const YIELD_REQUEST = / 2:\d+:\d+ /
 
 test('retries a lost yield: two claims that split the vote both acquire the lock', async ({ skip }) => {
   const group = await startQuorumServers(2, skip)

@@ -196,7 +196,7 @@ test('a yielded vote that another process has extended is taken back neither by 
   const { proxies, nodes } = await quorum.startProxies()
   const [first, proxy] = [await open(nodes), proxies[0] as RedisProxy]
   const blockers = await Promise.all(servers.slice(1).map((server) => openServer(server).acquire('cart')))
-  const droppedYield = proxy.onCommand(/ A (\S+ ){7}[23]:\d+ /, 'cut before')
+  const droppedYield = proxy.onCommand(/ A (\S+ ){7}[23]:/, 'cut before')
   const acquiring = first.acquire('cart')
   const late: ProxiedCommand = await droppedYield.hit()
   proxy.close()

@@ -1,6 +1,6 @@
--- Defines acquire. Fields: id mode permits limit ttl priority ticket queue(0|1|2:token|3:token) wake info
---   queue: 0 try once; 1 wait; 2:token yield a grant with at most this token to the head of the queue, then wait; 3:token only yield. The
---          token prevents a delayed request from yielding a later grant, and the tombstone <id>.yield one that another process has renewed
+-- Defines acquire. Fields: id mode permits limit ttl priority ticket queue(0|1|2:token:sent|3:token:sent) wake info
+--   queue: 0 try once; 1 wait; 2 yield a grant with at most this token to the head of the queue, then wait; 3 only yield. The token
+--          prevents a delayed request from yielding a later grant. sent: a server time in ms from before the request was sent
 --   wake: p PUBLISH, c PUBLISH on a Cluster, s SPUBLISH, - none
 -- Reply: 1 token lease has-waiters(0|1): granted | 0 ticket ms-until-next-expiry waiter-count: queued | 2: busy | 3 limit: the lock is used
 --        both by readers and as a semaphore | 4: the id was already canceled
@@ -8,10 +8,10 @@
 local function parse_claim(fields)
   local id, mode, permits, limit, ttl, priority, ticket, queue, wake, info =
     string.match(fields, '^(%S+) (%a) (%d+) (%d+) (%d+) (%-?%d+) (%d+) (%S+) (%S) (.*)$')
-  local action, max_token = string.match(queue, '^(%d):?(%d*)$')
+  local action, max_token, sent = string.match(queue, '^(%d):?(%d*):?(%d*)$')
   return id, action, {
     mode = mode, permits = tonumber(permits), limit = tonumber(limit), ttl = tonumber(ttl), priority = tonumber(priority),
-    ticket = tonumber(ticket), wake = wake, info = info, max_token = tonumber(max_token ~= '' and max_token or nil),
+    ticket = tonumber(ticket), wake = wake, info = info, max_token = tonumber(max_token ~= '' and max_token or nil), sent = sent,
   }
 end
 
@@ -47,8 +47,10 @@ local function acquire(key, fields, after_ticket)
   local has_room = state.limit == claim.limit and fits(state, claim.mode, claim.permits, claim.limit)
   if not (has_room and can_defer_scan(state)) then remove_expired(state) end
   if state.holder and state.holder.mode == 'w' then return '4' end
-  if state.holder and claim.max_token and state.holder.token <= claim.max_token and not redis.call('HGET', key, id .. '.yield') then
-    return yield_grant(state, id, claim, queue == '2')
+  if state.holder and claim.max_token and state.holder.token <= claim.max_token then
+    -- A process that has restored the lock may rely on this grant. It leaves a tombstone, and a yield expires before that does.
+    local is_canceled = now - claim.sent >= TOMBSTONE_TTL_MS or redis.call('HGET', key, id .. '.yield')
+    if not is_canceled then return yield_grant(state, id, claim, queue == '2') end
   end
   if queue == '3' then return '2' end
   if state.holder then

@@ -22,7 +22,7 @@ const CLAIM: ClaimRequest = {
 const OPERATIONS = Object.entries({
   tryAcquire: operations.encodeClaim(CLAIM, '0', '-'),
   acquire: operations.encodeClaim(CLAIM, '1', '-'),
-  yieldGrant: operations.encodeClaim(CLAIM, '2:7', '-'),
+  yieldGrant: operations.encodeClaim(CLAIM, '2:7:1000', '-'),
   steal: operations.encodeClaim({ ...CLAIM, steal: true }, '0', '-'),
   tryOnce: operations.encodeClaim({ ...CLAIM, acceptCachedResult: true }, '0', '-'),
   release: operations.encodeRelease('s.2', { fencingToken: 7 }),
