@@ -59,7 +59,8 @@ export const LIMITER_PROGRESS: Record<string, Invariant> = {
       const waiting = limitedCalls.filter((call) => call.calledAtMs < untilMs && getWaitEndMs(call) >= untilMs)
       const first = waiting.find(({ calledAtMs }) => calledAtMs < fromMs)
       const others = limitedCalls.filter((call) => getWaitEndMs(call) < untilMs)
-      if (first === undefined || !tally.checks(getLeftovers(history, fromMs, untilMs))) continue
+      if (first === undefined || !tally.checks(getLeftovers(history, fromMs, untilMs), { pause: mayBePaused(history, fromMs, untilMs) }))
+        continue
       if (hasRoom(history, others, Math.max(...waiting.map(({ weight }) => weight)), fromMs, untilMs))
         yield [untilMs, `${first.label} waits for more than ${formatMs(limitMs)} while there is room`]
     }
@@ -69,7 +70,7 @@ export const LIMITER_PROGRESS: Record<string, Invariant> = {
     for (const call of history.limitedCalls) {
       const { waitMs, startMs, error, calledAtMs, settledAtMs, weight, label } = call
       if (waitMs > 0 || startMs < NEVER || settledAtMs === NEVER || (error !== undefined && error.code !== 'LOCK_TIMEOUT')) continue
-      if (!tally.checks(getLeftovers(history, calledAtMs, settledAtMs))) continue
+      if (!tally.checks(getLeftovers(history, calledAtMs, settledAtMs), { pause: mayBePaused(history, calledAtMs, settledAtMs) })) continue
       const others = history.limitedCalls.filter((other) => other !== call && other.calledAtMs < settledAtMs)
       if (hasRoom(history, others, weight, calledAtMs, settledAtMs)) yield [settledAtMs, `${label} is refused while there is room`]
     }
@@ -107,7 +108,7 @@ export const LIMITER_PROGRESS: Record<string, Invariant> = {
     const later = history.limitedCalls.filter(({ calledAtMs }) => calledAtMs > fromMs)
     const slowCount = later.filter(({ calledAtMs, startMs }) => startMs - calledAtMs > limitMs).length
     // A backlog delays most calls, and contention for a row only some.
-    if (slowCount > later.length / 2)
+    if (tally.allow({ 'slow calls': slowCount }) > later.length / 2)
       yield [fromMs, `${slowCount} of ${later.length} calls wait for more than ${formatMs(limitMs)}, long after ${pause.label} has ended`]
   },
 }

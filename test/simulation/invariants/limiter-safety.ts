@@ -12,6 +12,7 @@ import {
   getMinUsage,
   getResults,
   getStartedCalls,
+  isCorrected,
   mayBeCleared,
   needsQuota,
 } from './limiter-usage.js'
@@ -25,6 +26,7 @@ export const LIMITER_SAFETY: Record<string, Invariant> = {
       if (!tally.checks({ 'paused at its start': call.isPreempted, 'reset or lost data': mayBeCleared(history, calledAtMs, startMs) }))
         continue
       tally.allow({ 'reset or lost data in the window': Number(mayBeCleared(history, startMs - windowMs, startMs)) })
+      tally.allow({ 'failed correction': Number((call.actualWeight ?? 0) > call.weight && !isCorrected(history, call)) })
       const { calls, weight } = getMinUsage(history, getFirstGrantMs(history, call), startMs, startMs)
       if (calls > maxCalls || (call.weight > 0 && weight > maxWeight))
         yield [startMs, `${label} starts as one of ${calls} calls with the weight ${weight} within ${windowMs} ms`]

@@ -60,7 +60,7 @@ export function getMinUsage(history: History, fromMs: number, untilMs: number, s
 }
 
 /** A closed locksmith makes no corrections. The warning about a failed one is not repeated. */
-function isCorrected(history: History, { caller, calledAtMs, settledAtMs }: LimitedCall): boolean {
+export function isCorrected(history: History, { caller, calledAtMs, settledAtMs }: LimitedCall): boolean {
   const hasWarning = caller.warnings.some(({ code, atMs }) => code === 'CORRECTION' && atMs <= settledAtMs)
   return caller.closedAtMs > settledAtMs && (!hasWarning || isOrderly(history, calledAtMs, settledAtMs))
 }

@@ -47,15 +47,20 @@ export const OWNERS: Record<string, Invariant> = {
     yield* findExcess(history, (hold, atMs) => (hold.request.run !== undefined && getLastingMs(hold) > atMs) || isRelying(hold, atMs))
     for (const request of history.runs.flatMap(({ requests }) => requests)) {
       const { method, options, holds, error, calledAtMs, settledAtMs, label } = request
-      const [hold] = findLastingHolds(history, request, calledAtMs, settledAtMs)
+      const lasting = findLastingHolds(request, calledAtMs, settledAtMs)
+      const hold = lasting.find((one) => !mayBeRevoked(history, one, settledAtMs)) ?? lasting[0]
       if (hold === undefined) continue
       const isRefused = holds.length === 0 && options.idempotent && error === undefined
       const isLost = holds.length === 0 && error?.code === 'LOCK_LOST'
-      const isChecked = lookups.checks(isRefused ? getDisorder(history, calledAtMs, settledAtMs) : {}, {
-        'rival attempt': !isRefused && method !== 'restore' && hasRival(request),
-        'bare majority': mayLoseVotes(history, request, settledAtMs),
-        'clock set back during a lookup': mayMissHolder(history, request),
-      })
+      const isChecked = lookups.checks(
+        getRevocations(history, hold, settledAtMs),
+        isRefused ? getDisorder(history, calledAtMs, settledAtMs) : {},
+        {
+          'rival attempt': !isRefused && method !== 'restore' && hasRival(request),
+          'bare majority': mayLoseVotes(history, request, settledAtMs),
+          'clock set back during a lookup': mayMissHolder(history, request),
+        },
+      )
       if (isChecked && (isRefused || isLost)) yield [settledAtMs, `${label} does not find the lock of ${hold.request.label}`]
     }
   },
@@ -91,12 +96,12 @@ export const OWNERS: Record<string, Invariant> = {
     for (const run of history.runs.filter(({ isIdempotent }) => isIdempotent)) {
       for (const later of getHolds(run).filter(hasWorked)) {
         const { request, startMs, token } = later
-        for (const earlier of findLastingHolds(history, request, startMs, startMs)) {
+        for (const earlier of findLastingHolds(request, startMs, startMs)) {
           // An attempt with further names raises the token.
           const mayBeRaised = run.requests.some(
             (other) => other.options.idempotent && other.calledAtMs < startMs && !covers(earlier.request, other),
           )
-          const isChecked = tally.checks(getRevocations(history, later, startMs), {
+          const isChecked = tally.checks(getRevocations(history, earlier, startMs), getRevocations(history, later, startMs), {
             // A request that overlaps such an attempt may get the token from before.
             'token being raised': token < earlier.token && request.calledAtMs <= earlier.startMs && !covers(request, earlier.request),
             'earlier token on a quorum': token < earlier.token && history.scenario.store === 'quorum' && mayUndoRaise(run, earlier),
@@ -208,15 +213,10 @@ function getLastingMs(hold: Hold): number {
   return Math.min(hold.guaranteedUntilMs, getReleaseCallMs(hold))
 }
 
-/** Returns the holds that guarantee the owner all names of the request throughout this period. */
-function findLastingHolds(history: History, request: LockRequest, fromMs: number, untilMs: number): Hold[] {
+/** Returns the holds that guarantee the owner all names of the request throughout this period, unless they are revoked. */
+function findLastingHolds(request: LockRequest, fromMs: number, untilMs: number): Hold[] {
   return getHolds(request.run as Run).filter(
-    (hold) =>
-      hold.request !== request &&
-      hold.startMs <= fromMs &&
-      getLastingMs(hold) > untilMs &&
-      covers(hold.request, request) &&
-      !mayBeRevoked(history, hold, untilMs),
+    (hold) => hold.request !== request && hold.startMs <= fromMs && getLastingMs(hold) > untilMs && covers(hold.request, request),
   )
 }
 

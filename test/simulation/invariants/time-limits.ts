@@ -52,7 +52,11 @@ export const TIME_LIMITS: Record<string, Invariant> = {
       const minMs = error?.code === 'LOCK_TIMEOUT' ? options.waitMs : isUnanswered && !Object(error.cause).code ? FIRST_RESPONSE_MS : 0
       const isEarly = endMs - calledAtMs < MIN_RATE * minMs - TOLERANCE_MS * caller.process.stalls.length
       tally.checks()
-      tally.allow({ 'early failure on a slow quorum': Number(isSlowQuorum) })
+      tally.allow({
+        'early failure on a slow quorum': Number(isSlowQuorum),
+        'early failure after a fault': Number(error?.code === 'LOCK_UNAVAILABLE' && !isSlowQuorum && !isUnanswered),
+        'stalled process': getOverlapMs(caller.process.stalls, calledAtMs, endMs),
+      })
       if (isLate || isEarly) yield [endMs, `${label} waits ${formatMs(endMs - calledAtMs)} with a waitMs of ${options.waitMs}`]
     }
   },
