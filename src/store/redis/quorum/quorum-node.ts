@@ -66,7 +66,7 @@ export class QuorumNode {
     return this.client.isUp
   }
 
-  /** Whether the node is unreachable or quarantined. */
+  /** Whether the node is unreachable, loading its data or quarantined. */
   get isFailing(): boolean {
     return this.lastFailure !== undefined
   }
@@ -136,7 +136,7 @@ export class QuorumNode {
 
   private recordAndThrow(cause: StoreFailure): never {
     const failure = withQuarantineEnd(cause)
-    if (failure.kind === 'unreachable' && (failure.replyCode === '' || failure.replyCode === 'NOVOTE')) {
+    if (failure.kind === 'unreachable' && ['', 'LOADING', 'NOVOTE'].includes(failure.replyCode)) {
       this.lastFailure = failure
       this.skipUntilMs = this.clock.now() + SKIP_MS
     }

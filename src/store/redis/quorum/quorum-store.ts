@@ -40,7 +40,7 @@ import { describeSilentNodes, pollQuorum } from './poll.js'
 import { areHoldersDecided, areRecordsDecided, mergeSnapshots, needsWaiters } from './query.js'
 import { PUSH_WINDOW_MS, QuorumAcquirer, type QuorumAttempt } from './quorum-acquirer.js'
 import { QuorumNode, type QuorumNodeOptions } from './quorum-node.js'
-import type { MissingVote, VotedLock } from './vote-copier.js'
+import { hasTokenBelow, type MissingVote, type VotedLock } from './vote-copier.js'
 import { VoteRemover } from './vote-remover.js'
 import { getExpiryMs, type NodeRenewal, VoteRestorer } from './vote-restorer.js'
 import { VoterAdmission } from './voter-admission.js'
@@ -332,7 +332,7 @@ export class QuorumStore implements LockStore {
     attempt.recordLease(getExpiryMs(reply))
     if (reply.status === 'lost') attempt.tally.clearVote(index)
     // Another process may rely on that vote, so it is not released. A copy raises its token instead.
-    else if (attempt.tally.isYielded(index, reply.fencingToken)) throw new StoreFailure('unreachable', 'its vote is being yielded')
+    else if (hasTokenBelow(reply, attempt.tally.getSafeToken(index))) throw new StoreFailure('unreachable', 'its vote is being yielded')
     else attempt.tally.recordRenewal(index, holder?.fencingToken ?? 0, reply.validUntilMs)
     return reply
   }

@@ -9,7 +9,7 @@ import { backoff } from '../../../util/async/backoff.js'
 import { coalesce } from '../../../util/async/coalesce.js'
 import { sleep } from '../../../util/async/timeout.js'
 import type { Clock } from '../../../util/time/clock.js'
-import { type ClaimReply, type HolderRecord, type StoreSnapshot, VERIFY_TTL_MS } from '../../store.js'
+import { type ClaimReply, type HolderRecord, type RenewReply, type StoreSnapshot, VERIFY_TTL_MS } from '../../store.js'
 import type { QuorumAttempt } from './quorum-acquirer.js'
 import type { QuorumNode } from './quorum-node.js'
 
@@ -87,15 +87,24 @@ export class VoteCopier {
     const ttlMs = Math.max(1, Math.floor(untilMs - this.context.clock.now()))
     // A late yield takes back a vote with at most its token. Only the acquiring locksmith knows that token, so no other one lowers a
     // reader's. The token of an exclusive vote can only rise.
-    const fencingToken = Math.max(holder.fencingToken, (attempt?.tally.getYieldedToken(index) ?? 0) + 1)
+    const safeToken = attempt?.tally.getSafeToken(index) ?? 0
+    const fencingToken = Math.max(holder.fencingToken, safeToken)
     const canSetToken = attempt !== undefined || mode === 'exclusive'
-    const [reply] = await (this.context.nodes[index] as QuorumNode).request(fencingToken, (store) =>
+    const node = this.context.nodes[index] as QuorumNode
+    const [reply, renewed] = await node.request(fencingToken, (store) =>
       Promise.all([
         store.acquireWithoutNotification({ name, id, ttlMs, mode, permits, limit, info, ...HEAD_OF_QUEUE }),
         // `restore()` could take an outdated token or info for the lock's.
         canSetToken && store.renew(name, id, VERIFY_TTL_MS, { fencingToken, info }),
       ]),
     )
+    // The node refuses a token that it may have given to another reader. This one is in the vote's reserved range.
+    if (renewed && hasTokenBelow(renewed, safeToken))
+      await node.request(fencingToken, (store) => store.renew(name, id, VERIFY_TTL_MS, { fencingToken: safeToken, info }))
     return reply
   }
+}
+
+export function hasTokenBelow(reply: RenewReply, token: number): boolean {
+  return reply.status === 'held' && (reply.fencingToken ?? token) < token
 }

@@ -27,6 +27,7 @@ export class VoteRestorer {
   private grantTimer: Timer | undefined
   /** The work that {@link drain} waits for. */
   private readonly pending = new Set<Promise<unknown>>()
+  private isClosed = false
 
   constructor(private readonly context: CopierContext) {
     this.copier = new VoteCopier(context)
@@ -49,7 +50,7 @@ export class VoteRestorer {
 
   close(): void {
     this.grantTimer?.cancel()
-    this.postponed.clear()
+    this.isClosed = true
     this.copying.clear()
   }
 
@@ -118,7 +119,7 @@ export class VoteRestorer {
     const known = this.copying.get(key) ?? this.postponed.get(key)
     const vote = known ?? { index, lock, untilMs }
     vote.untilMs = Math.max(vote.untilMs, untilMs)
-    if (known !== undefined || lock.attempt?.hasEnded || untilMs <= this.context.clock.now()) return
+    if (known !== undefined || this.isClosed || lock.attempt?.hasEnded || untilMs <= this.context.clock.now()) return
     if (node.isFailing) return this.postponed.set(key, vote)
     this.copying.set(key, vote)
     const copying = this.copier.copy(vote, () => this.copying.has(key))

@@ -93,9 +93,9 @@ export class VoteTally {
     return this.isGrantedBy(index) ? 0 : (this.yieldedTokens[index] as number)
   }
 
-  /** Whether the node's grant with this token is one that the claim has yielded. */
-  isYielded(index: number, fencingToken = Number.POSITIVE_INFINITY): boolean {
-    return fencingToken <= this.getYieldedToken(index)
+  /** The smallest token with which the node's grant is safe from a late yield. */
+  getSafeToken(index: number): number {
+    return (this.yieldedTokens[index] as number) + 1
   }
 
   /** Records that a node has confirmed the lease and knows this token or a larger one. */

@@ -13,6 +13,7 @@ const CART = { name: 'cart', owner: 'run-1' }
 const LONG = { owner: CART.owner, ttlMs: HOUR_MS }
 const SHORT = { owner: CART.owner, ttlMs: 20_000 }
 const DURABLE = ['--appendonly', 'yes', '--appendfsync', 'always']
+const YIELD_REQUEST = / A (\S+ ){7}[23]:/
 
 type Three<T> = [T, T, T]
 
@@ -155,6 +156,19 @@ describe('a lock that a bare majority has granted', () => {
     await untilLongVote(servers[0])
   })
 
+  test('is copied to a server that was still loading its data when it returned', async ({ skip }) => {
+    const { servers, open, untilLongVote } = await setUp(skip)
+    const locksmith = await open()
+    await servers[0].command('EVAL', "for i = 1, 6000 do redis.call('SET', i, 1) end", '0')
+    await servers[0].kill('SIGKILL')
+    await locksmith.acquire('cart', { ttlMs: HOUR_MS })
+    await skipAhead(1_000)
+    await servers[0].restart({ keepData: true, args: [...DURABLE, '--key-load-delay', '300'] })
+    const hasVote = () => servers[0].command('HEXISTS', '__halocksmith:{cart}', 'used').catch(() => 0)
+    await until(() => locksmith.query({ name: 'other' }).then(hasVote), { intervalMs: 50, timeoutMs: 15_000 })
+    await untilLongVote(servers[0])
+  })
+
   test('is copied by a verification', async ({ skip }) => {
     const { servers, open, untilLongVote, verifyUntil } = await setUp(skip)
     const lock = await (await open()).acquire('cart', LONG)
@@ -196,7 +210,7 @@ test('a yielded vote that another process has extended is taken back neither by 
   const { proxies, nodes } = await quorum.startProxies()
   const [first, proxy] = [await open(nodes), proxies[0] as RedisProxy]
   const blockers = await Promise.all(servers.slice(1).map((server) => openServer(server).acquire('cart')))
-  const droppedYield = proxy.onCommand(/ A (\S+ ){7}[23]:/, 'cut before')
+  const droppedYield = proxy.onCommand(YIELD_REQUEST, 'cut before')
   const acquiring = first.acquire('cart')
   const late: ProxiedCommand = await droppedYield.hit()
   proxy.close()
@@ -216,4 +230,27 @@ test('a yielded vote that another process has extended is taken back neither by 
   await until(() => first.restore(serialized).catch(() => undefined), { intervalMs: 50 })
   await servers[0].command(late.name, ...late.args)
   expect((await readVote(servers[0]))?.expiresInMs).toBeGreaterThan(HOUR_MS / 2)
+})
+
+test("a reader's yielded vote counts again, although a later reader has a larger token on that server", async ({ skip }) => {
+  const { quorum, servers, open, openServer, readVote } = await setUp(skip)
+  const { proxies, nodes } = await quorum.startProxies()
+  const [first, proxy] = [await open(nodes), proxies[0] as RedisProxy]
+  const blockers = await Promise.all(servers.slice(1).map((server) => openServer(server).acquire('cart')))
+  const droppedYield = proxy.onCommand(YIELD_REQUEST, 'cut before')
+  const acquiring = first.readWriteLock('cart').read.acquire()
+  await droppedYield.hit()
+  proxy.close()
+  await Promise.all(blockers.map((blocker) => blocker.release()))
+  const lock = await acquiring
+  await openServer(servers[0])
+    .readWriteLock('cart')
+    .read.using(() => {})
+  const readToken = async () => (await readVote(servers[0]))?.fencingToken
+  const yieldedToken = await readToken()
+  await proxy.accept()
+  await until(async () => (await lock.extend().then(readToken)) !== yieldedToken, { intervalMs: 50 })
+  await servers[2].kill('SIGKILL')
+  await lock.extend(HOUR_MS)
+  expect(lock.remainingMs).toBeGreaterThan(HOUR_MS / 2)
 })
