@@ -1,6 +1,6 @@
 -- Defines acquire. Fields: id mode permits limit ttl priority ticket queue(0|1|2:token:sent|3:token:sent) wake info
 --   queue: 0 try once; 1 wait; 2 yield a grant with at most this token to the head of the queue, then wait; 3 only yield. The token
---          prevents a delayed request from yielding a later grant. sent: a server time in ms from before the request was sent
+--          prevents a delayed request from yielding a later grant. sent (optional): a server time in ms from before the request was sent
 --   wake: p PUBLISH, c PUBLISH on a Cluster, s SPUBLISH, - none
 -- Reply: 1 token lease has-waiters(0|1): granted | 0 ticket ms-until-next-expiry waiter-count: queued | 2: busy | 3 limit: the lock is used
 --        both by readers and as a semaphore | 4: the id was already canceled
@@ -11,7 +11,7 @@ local function parse_claim(fields)
   local action, max_token, sent = string.match(queue, '^(%d):?(%d*):?(%d*)$')
   return id, action, {
     mode = mode, permits = tonumber(permits), limit = tonumber(limit), ttl = tonumber(ttl), priority = tonumber(priority),
-    ticket = tonumber(ticket), wake = wake, info = info, max_token = tonumber(max_token ~= '' and max_token or nil), sent = sent,
+    ticket = tonumber(ticket), wake = wake, info = info, max_token = tonumber(max_token ~= '' and max_token or nil), sent = sent ~= '' and sent or now,
   }
 end
 
