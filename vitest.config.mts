@@ -63,11 +63,11 @@ export default defineConfig({
   test: {
     projects: [
       nativeProject('unit', 'unit/**/*', FAST),
-      nativeProject('integration', '**/*', { ...FAST, exclude: [...FAST.exclude, 'test/unit/**'], ...on('memory|records|sqlite|redis') }),
+      nativeProject('integration', '**/*', { ...FAST, exclude: [...FAST.exclude, 'test/unit/**'], ...on('memory|sqlite|redis') }),
       project('mocking', MOCKING, FAST),
       project('tidy', 'tidy/*', { exclude: [] }),
       nativeProject('ci', '**/*.ci', ON_CI_STORES),
-      nativeProject('ci-api', 'api/**/*', { ...FAST, ...on('postgres') }),
+      nativeProject('ci-api', 'api/**/*', { ...FAST, ...on('records|postgres') }),
       project('ci-mocking', CI_MOCKING, QUIET),
       project('matrix', '**/*.matrix', { ...ON_CI_STORES, exclude: [...OTHER_DIRECTORIES, 'test/{lockfile,sdks,site,temporal}/**'] }),
       project('matrix-lockfile', 'lockfile/**/*.matrix', { testTimeout: 1_200_000 }),
