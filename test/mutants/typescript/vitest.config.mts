@@ -21,10 +21,10 @@ export default defineConfig({
     include: [
       'test/unit/{acquire,fence,lease,locks,locksmith,options,util}/**/*.test.ts',
       'test/unit/store/**/*.test.ts',
-      'test/stores/{documents,memory}/conformance.test.ts',
+      'test/stores/{documents/conformance.ci,memory/conformance}.test.ts',
       'test/stores/records/{conformance.ci,engine,server-clock}.test.ts',
       'test/stores/sqlite/event-loop.test.ts',
-      'test/testing/{abandoned-stores,owners,rate-limit,rate-limit-control.ci,test-store}.test.ts',
+      'test/testing/{abandoned-stores,owners.ci,rate-limit,rate-limit-control.ci,test-store}.test.ts',
       'test/api/locksmith/{api,lead,on-warning,once,once-keep-time,once-scheduled-results,operators,printing,reentrant,using,web-locks/requests}.test.ts',
       'test/api/{locks/{downgrade,idempotent,multiple-names,owners,shared-modes},options/validation,rate-limit/{control,rate-limiter}}.test.ts',
       'test/api/locksmith/{once-results,reentrant-concurrent,web-locks/*}.ci.test.ts',
