@@ -126,8 +126,8 @@ class RecordEngine implements DocumentBackend, RowStorage {
     const from = cursor ?? start
     // A shared scan uses the time of its first caller, which can only add expired records.
     const scan = () => this.caller.call(() => this.backend.scan(from, Math.floor(nowMs), PAGE_SIZE + 1))
-    const lookUp = () => (needsLatest && this.mayLag ? this.readConsistently(start) : records)
-    const found = await (name === undefined ? this.scans.run(from, scan) : lookUp())
+    const readNamed = () => (needsLatest && this.mayLag ? this.readConsistently(start) : records)
+    const found = await (name === undefined ? this.scans.run(from, scan) : readNamed())
     const page = found.filter(({ key }) => key.startsWith(start))
     const entries = page.slice(0, PAGE_SIZE).flatMap((record) => {
       const { document } = decodeRecord(record)
