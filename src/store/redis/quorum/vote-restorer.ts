@@ -25,17 +25,17 @@ export class VoteRestorer {
   /** The granted claims whose votes have yet to be compared, by id. */
   private readonly grants = new Map<string, QuorumAttempt>()
   private grantTimer: Timer | undefined
-  /** The work that {@link drain} waits for. */
-  private readonly pending = new Set<Promise<unknown>>()
+  /** The work that {@link drain} waits for. A copy has the key of its vote. */
+  private readonly pending = new Map<unknown, Promise<unknown>>()
   private isClosed = false
 
   constructor(private readonly context: CopierContext) {
     this.copier = new VoteCopier(context)
   }
 
-  track<T>(work: Promise<T>): Promise<T> {
-    const settled: Promise<unknown> = Promise.allSettled([work]).then(() => this.pending.delete(settled))
-    this.pending.add(settled)
+  track<T>(work: Promise<T>, key: unknown = work): Promise<T> {
+    const settled = Promise.allSettled([work]).then(() => this.pending.delete(key))
+    this.pending.set(key, settled)
     return work
   }
 
@@ -43,7 +43,7 @@ export class VoteRestorer {
   drain(limitMs: number): Promise<void> | undefined {
     this.checkGrants(0)
     const settle = async () => {
-      while (this.pending.size > 0) await Promise.all(this.pending)
+      while (this.pending.size > 0) await Promise.all(this.pending.values())
     }
     return this.pending.size === 0 ? undefined : withProcessAlive(() => waitAtMost(limitMs, this.context.clock, settle(), 0))
   }
@@ -68,7 +68,7 @@ export class VoteRestorer {
     return this.context.nodes.flatMap((_, index) => {
       const key = `${index} ${id}`
       const vote = this.copying.get(key)
-      for (const votes of [this.missed, this.postponed, this.copying]) votes.delete(key)
+      for (const votes of [this.missed, this.postponed, this.copying, this.pending]) votes.delete(key)
       return vote ?? []
     })
   }
@@ -123,7 +123,7 @@ export class VoteRestorer {
     if (node.isFailing) return this.postponed.set(key, vote)
     this.copying.set(key, vote)
     const copying = this.copier.copy(vote, () => this.copying.has(key))
-    void (lock.isLastChance ? this.track(copying) : copying).then(
+    void (lock.isLastChance ? this.track(copying, key) : copying).then(
       () => this.copying.delete(key),
       () => {
         // The request may still arrive, so the release must leave a tombstone.

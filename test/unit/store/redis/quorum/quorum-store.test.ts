@@ -83,3 +83,15 @@ test('a release is not repeated for a whole lease on a quarantined server', asyn
   await clock.advance(50_000)
   expect(clock.pending).toBe(0)
 })
+
+test('close() does not wait for the copy of a lock that was released', async () => {
+  const granted = { status: 'granted', fencingToken: 7_000, validUntilMs: Number.MAX_SAFE_INTEGER }
+  const { clock, store } = open({ a: [granted], b: [granted], c: [{ status: 'busy' }] })
+  await store.acquire(createRequest('s.1'))
+  await clock.advance(500)
+  void store.release('k', 's.1')
+  const onClosed = vi.fn()
+  void store.close().then(onClosed)
+  await clock.advance(100)
+  expect(onClosed).toHaveBeenCalled()
+})
