@@ -122,8 +122,8 @@ export class QuorumNode {
     }
     const nowMs = this.clock.now()
     if (nowMs < this.skipUntilMs) return this.lastFailure
-    // Let this one request through, to test whether the node has recovered. A quarantined node responds, so it gets all requests.
-    if (this.lastFailure.replyCode !== 'NOVOTE') this.skipUntilMs = nowMs + SKIP_MS
+    // Let this one request through, to test whether the node has recovered. A node that responds gets all requests.
+    if (this.lastFailure.replyCode === '') this.skipUntilMs = nowMs + SKIP_MS
     return undefined
   }
 
@@ -138,7 +138,8 @@ export class QuorumNode {
     const failure = withQuarantineEnd(cause)
     if (failure.kind === 'unreachable' && ['', 'LOADING', 'NOVOTE'].includes(failure.replyCode)) {
       this.lastFailure = failure
-      this.skipUntilMs = this.clock.now() + SKIP_MS
+      // In a rolling restart, the next server stops as soon as this one has loaded its data.
+      this.skipUntilMs = this.clock.now() + (failure.replyCode === 'LOADING' ? 0 : SKIP_MS)
     }
     throw failure
   }

@@ -49,3 +49,10 @@ test('a server whose quarantine has ended during a quiet period receives all of 
   await clock.advance(60_000)
   expect(await Promise.all([1, 2].map((count) => node.request(1, async () => count)))).toEqual([1, 2])
 })
+
+test('a server that has finished loading its data receives all requests at once', async () => {
+  const refuse = () => Promise.reject(new StoreFailure('unreachable', 'LOADING', undefined, 'LOADING'))
+  await expect(node.request(1, refuse)).rejects.toThrow('LOADING')
+  expect(node.isFailing).toBe(true)
+  expect(await Promise.all([1, 2].map((count) => node.request(1, async () => count)))).toEqual([1, 2])
+})
