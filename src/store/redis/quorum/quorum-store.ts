@@ -28,7 +28,6 @@ import {
   type RenewReply,
   rejectMinReplicas,
   type SessionListener,
-  StoreFailure,
   type StoreFilter,
   type StoreSnapshot,
   VERIFY_TTL_MS,
@@ -324,15 +323,16 @@ export class QuorumStore implements LockStore {
   /** A vote must not count while a late yield can still take it back. */
   private async renewOnNode(index: number, proposedUs: number, lock: VotedLock, ttlMs: number, holder?: HolderUpdate): Promise<RenewReply> {
     const { name, id, attempt } = lock
-    const reply = await (this.nodes[index] as QuorumNode).request(proposedUs, (store) =>
-      // Only the acquiring locksmith knows what it has yielded, so any other one cancels all yields.
-      Promise.all([lock.isLastChance && store.cancelYields(name, id), store.renew(name, id, ttlMs, holder)]).then(([, renewed]) => renewed),
-    )
+    const send = (cancelsYields: boolean, update?: HolderUpdate) =>
+      (this.nodes[index] as QuorumNode).request(proposedUs, (store) =>
+        Promise.all([cancelsYields && store.cancelYields(name, id), store.renew(name, id, ttlMs, update)]).then(([, renewed]) => renewed),
+      )
+    // Only the acquiring locksmith knows what it has yielded, so any other one cancels all yields.
+    let reply = await send(lock.isLastChance, holder)
     if (attempt === undefined) return reply
+    if (hasTokenBelow(reply, attempt.tally.getSafeToken(index))) reply = await send(true)
     attempt.recordLease(getExpiryMs(reply))
     if (reply.status === 'lost') attempt.tally.clearVote(index)
-    // Another process may rely on that vote, so it is not released. A copy raises its token instead.
-    else if (hasTokenBelow(reply, attempt.tally.getSafeToken(index))) throw new StoreFailure('unreachable', 'its vote is being yielded')
     else attempt.tally.recordRenewal(index, holder?.fencingToken ?? 0, reply.validUntilMs)
     return reply
   }

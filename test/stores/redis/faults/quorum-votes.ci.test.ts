@@ -239,18 +239,38 @@ test("a reader's yielded vote counts again, although a later reader has a larger
   const blockers = await Promise.all(servers.slice(1).map((server) => openServer(server).acquire('cart')))
   const droppedYield = proxy.onCommand(YIELD_REQUEST, 'cut before')
   const acquiring = first.readWriteLock('cart').read.acquire()
-  await droppedYield.hit()
+  const late: ProxiedCommand = await droppedYield.hit()
   proxy.close()
   await Promise.all(blockers.map((blocker) => blocker.release()))
   const lock = await acquiring
   await openServer(servers[0])
     .readWriteLock('cart')
     .read.using(() => {})
-  const readToken = async () => (await readVote(servers[0]))?.fencingToken
-  const yieldedToken = await readToken()
-  await proxy.accept()
-  await until(async () => (await lock.extend().then(readToken)) !== yieldedToken, { intervalMs: 50 })
+  // Without a majority of other servers, no copy can repair the vote.
   await servers[2].kill('SIGKILL')
+  await proxy.accept()
+  await until(() => first.query().catch(() => false), { intervalMs: 50 })
   await lock.extend(HOUR_MS)
+  await servers[0].command(late.name, ...late.args)
+  expect((await readVote(servers[0]))?.expiresInMs).toBeGreaterThan(HOUR_MS / 2)
   expect(lock.remainingMs).toBeGreaterThan(HOUR_MS / 2)
+})
+
+test('a vote that was once yielded with a larger token counts for restore() while another server is down', async ({ skip }) => {
+  const { quorum, servers, open, openServer, untilLongVote } = await setUp(skip)
+  const { proxies, nodes } = await quorum.startProxies()
+  const [first, proxy] = [await open(nodes), proxies[0] as RedisProxy]
+  await openServer(servers[0]).using('cart', () => {})
+  await servers[0].command('HSET', '__halocksmith:{cart}', 'token', (Date.now() + HOUR_MS) * 1_000)
+  const blockers = await Promise.all(servers.slice(1).map((server) => openServer(server).acquire('cart')))
+  const droppedYield = proxy.onCommand(YIELD_REQUEST, 'cut before')
+  const acquiring = first.acquire('cart', { ...LONG, idempotent: true })
+  await droppedYield.hit()
+  proxy.close()
+  await Promise.all(blockers.map((blocker) => blocker.release()))
+  const { fencingToken } = await acquiring
+  await proxy.accept()
+  await untilLongVote(servers[0])
+  await servers[2].kill('SIGKILL')
+  expect(await first.restore(CART)).toMatchObject({ state: 'held', fencingToken })
 })
