@@ -36,7 +36,8 @@ describe('installed from a git URL', () => {
     const yarn = join(await locatePackage('yarn'), 'bin/yarn.js')
     const registry = (await run(project, 'npm', 'config', 'get', 'registry')).trim()
     const env = { ...downloadEnv(), YARN_REGISTRY: registry, YARN_CACHE_FOLDER: join(dir, 'cache'), YARN_DISABLE_SELF_UPDATE_CHECK: 'true' }
-    await runWithEnv(env, project, process.execPath, yarn, 'add', url)
+    // Yarn's network timeout of 30 s also expires while it is unpacking other packages.
+    await runWithEnv({ ...env, YARN_NETWORK_TIMEOUT: '600000' }, project, process.execPath, yarn, 'add', url)
     expect(await runNode(project, 'exports.mjs')).toBe('done\n')
   })
 })

@@ -154,13 +154,14 @@ export function testEntryPoint(store: Store, getUrl: () => string, tiers: readon
   })
 
   if (!tiers.includes('slow')) return
+  // The thread must start within the lease. With MongoDB's driver, that takes seconds on a busy machine.
   test('shares a lock with the main entry point, and renews it in a thread while the event loop is blocked', async ({ expect }) => {
     const code = `import * as main from 'halocksmith'
       import { createLocksmith } from 'halocksmith/${store}'
       const url = ${JSON.stringify(getUrl())}
-      const [holder, other] = [createLocksmith({ url, ttlMs: 4_000, renewInThread: true }), main.createLocksmith({ url })]
+      const [holder, other] = [createLocksmith({ url, ttlMs: 8_000, renewInThread: true }), main.createLocksmith({ url })]
       const lock = await holder.acquire('busy')
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 6_000)
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 12_000)
       console.log(lock.state, await other.tryAcquire('busy'))
       await Promise.all([holder.close(), other.close()])`
     expect(await runFile(await createStoreProject(), 'Node.js 24', 'main.mjs', code)).toBe('held null\n')
