@@ -20,7 +20,8 @@ export async function getLeaseManager(locksmith) {
   const { objectId } = privateProperties.find((/** @type {{ name: string }} */ { name }) => name === '#manager').value
   await session.post('Runtime.callFunctionOn', { objectId, functionDeclaration: 'function () { inspected = this }' })
   session.disconnect()
-  const { leaseManager } = scope.inspected.session
+  // Versions before 3.5.0 have no session object.
+  const { leaseManager } = scope.inspected.session ?? scope.inspected
   delete scope.inspected
   return leaseManager
 }
@@ -29,14 +30,14 @@ export class GrantTracker {
   /** @type {Map<string, { claims: number, idleAtNs: bigint, grants: { id: string, fencingToken: number }[] }>} */
   #names = new Map()
 
-  /** @param {import('../../../../src/lease/lease-manager.js').LeaseManager} leaseManager */
+  /** @param {{ track(lease: import('../../../../src/lease/lease.js').Lease): void }} leaseManager of this or a released version */
   constructor(leaseManager) {
-    const open = leaseManager.open.bind(leaseManager)
-    leaseManager.open = (terms, grant) => {
-      const { sharedGrant, fencingToken } = grant
+    const track = leaseManager.track.bind(leaseManager)
+    leaseManager.track = (lease) => {
+      const { terms, sharedGrant, fencingToken } = lease
       const grants = this.#names.get(terms.name)?.grants ?? []
       if (grants.push({ id: `${sharedGrant.id}:${sharedGrant.firstToken}`, fencingToken }) > MAX_RECENT_GRANTS) grants.shift()
-      return open(terms, grant)
+      track(lease)
     }
   }
 
