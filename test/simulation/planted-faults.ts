@@ -26,6 +26,12 @@ const MERGED_REFUNDS: SeedFilter = {
   workloads: ['largeLimit'],
   accepts: ({ hasPools, features, rateLimit }) => !hasPools && features.includes('actualWeight') && rateLimit.maxWeight !== undefined,
 }
+/** The estimate of a server's clock lags by up to a round trip. */
+const SLOW_JOBS: SeedFilter = {
+  ...DATABASES,
+  workloads: ['mixed'],
+  accepts: ({ operations, maxLatencyMs }) => operations.includes('once') && operations.length <= 3 && maxLatencyMs >= 60,
+}
 const REFUNDS = { workloads: ['refunds'] }
 /** Without faults of messages no request is repeated, so only this feature can show the planted fault. */
 const hasOnly = (feature: Feature) => (scenario: Scenario) => scenario.features.includes(feature) && scenario.messageFaults.delay === 0
@@ -57,7 +63,7 @@ const FAULTS: Record<string, Fault> = {
   'a write in doubt counts as written': [DATABASES, 'else if (wasWritten) resolveEntry', 'else resolveEntry'],
   'guard() does not mark the lock': [DATABASES, 'this.state.guardMark = ++this.state.lastToken', ''],
   'a failed request is not retried': [DATABASES, 'queue.pollTimer.scheduleRetry(', 'void ('],
-  'a cached result ignores the lag of the clock': [DATABASES, 'keepMs + (this.context.clockLagMs ?? 0)', 'keepMs'],
+  'a cached result ignores the lag of the clock': [SLOW_JOBS, 'keepMs + (this.context.clockLagMs ?? 0)', 'keepMs'],
   'a canceled request stays in the queue': [DATABASES, 'withdraw && !this.dequeue(id)', 'withdraw'],
   'the newest waiter goes first': [DATABASES, 'a.ticket < b.ticket', 'a.ticket > b.ticket'],
   'waiters of once() do not get its result': [DATABASES, 'effectiveTicket <= cachedResult.maxTicket', 'false'],
