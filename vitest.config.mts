@@ -85,6 +85,8 @@ export default defineConfig({
       // The command line runs in child processes, which are not instrumented.
       exclude: ['src/**/*.generated.ts', 'src/cli/**'],
       reporter: ['text-summary', 'html'],
+      // Otherwise one failed test discards the coverage of an hour's run.
+      reportOnFailure: true,
       thresholds: { lines: 95, branches: 90 },
     },
   },
