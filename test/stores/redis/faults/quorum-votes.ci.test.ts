@@ -44,7 +44,21 @@ async function setUp(skip: (reason: string) => never) {
       until(() => skipAhead(500).then(() => isDone), { intervalMs: 50, timeoutMs: 10_000 }),
     ])
   }
-  return { quorum, servers, open, openServer, readVote, untilLongVote, untilNoVote, verifyUntil }
+
+  /** The first server votes for the request, and is disconnected before it receives the yield. The other two then grant the lock. */
+  async function acquireWithDroppedYield(acquire: (locksmith: Locksmith) => Promise<HeldLock>) {
+    const { proxies, nodes } = await quorum.startProxies()
+    const [first, proxy] = [await open(nodes), proxies[0] as RedisProxy]
+    const blockers = await Promise.all(servers.slice(1).map((server) => openServer(server).acquire('cart')))
+    const droppedYield = proxy.onCommand(YIELD_REQUEST, 'cut before')
+    const acquiring = acquire(first)
+    const late: ProxiedCommand = await droppedYield.hit()
+    proxy.close()
+    droppedYield.off()
+    await Promise.all(blockers.map((blocker) => blocker.release()))
+    return { first, proxy, late, lock: await acquiring }
+  }
+  return { quorum, servers, open, openServer, readVote, untilLongVote, untilNoVote, verifyUntil, acquireWithDroppedYield }
 }
 
 async function extended(acquiring: Promise<HeldLock>): Promise<HeldLock> {
@@ -206,17 +220,8 @@ describe('a lock that a bare majority has granted', () => {
 })
 
 test('a yielded vote that another process has extended is taken back neither by the late yield nor by its sender', async ({ skip }) => {
-  const { quorum, servers, open, openServer, readVote, untilLongVote } = await setUp(skip)
-  const { proxies, nodes } = await quorum.startProxies()
-  const [first, proxy] = [await open(nodes), proxies[0] as RedisProxy]
-  const blockers = await Promise.all(servers.slice(1).map((server) => openServer(server).acquire('cart')))
-  const droppedYield = proxy.onCommand(YIELD_REQUEST, 'cut before')
-  const acquiring = first.acquire('cart')
-  const late: ProxiedCommand = await droppedYield.hit()
-  proxy.close()
-  droppedYield.off()
-  await Promise.all(blockers.map((blocker) => blocker.release()))
-  const lock = await acquiring
+  const { servers, open, readVote, untilLongVote, acquireWithDroppedYield } = await setUp(skip)
+  const { first, proxy, late, lock } = await acquireWithDroppedYield((locksmith) => locksmith.acquire('cart'))
   const serialized = lock.serialize()
   await servers[2].kill('SIGKILL')
   await extended((await open()).restore(serialized))
@@ -233,16 +238,8 @@ test('a yielded vote that another process has extended is taken back neither by 
 })
 
 test("a reader's yielded vote counts again, although a later reader has a larger token on that server", async ({ skip }) => {
-  const { quorum, servers, open, openServer, readVote } = await setUp(skip)
-  const { proxies, nodes } = await quorum.startProxies()
-  const [first, proxy] = [await open(nodes), proxies[0] as RedisProxy]
-  const blockers = await Promise.all(servers.slice(1).map((server) => openServer(server).acquire('cart')))
-  const droppedYield = proxy.onCommand(YIELD_REQUEST, 'cut before')
-  const acquiring = first.readWriteLock('cart').read.acquire()
-  const late: ProxiedCommand = await droppedYield.hit()
-  proxy.close()
-  await Promise.all(blockers.map((blocker) => blocker.release()))
-  const lock = await acquiring
+  const { servers, openServer, readVote, acquireWithDroppedYield } = await setUp(skip)
+  const { first, proxy, late, lock } = await acquireWithDroppedYield((locksmith) => locksmith.readWriteLock('cart').read.acquire())
   await openServer(servers[0])
     .readWriteLock('cart')
     .read.using(() => {})
@@ -256,21 +253,30 @@ test("a reader's yielded vote counts again, although a later reader has a larger
   expect(lock.remainingMs).toBeGreaterThan(HOUR_MS / 2)
 })
 
-test('a vote that was once yielded with a larger token counts for restore() while another server is down', async ({ skip }) => {
-  const { quorum, servers, open, openServer, untilLongVote } = await setUp(skip)
-  const { proxies, nodes } = await quorum.startProxies()
-  const [first, proxy] = [await open(nodes), proxies[0] as RedisProxy]
-  await openServer(servers[0]).using('cart', () => {})
-  await servers[0].command('HSET', '__halocksmith:{cart}', 'token', (Date.now() + HOUR_MS) * 1_000)
-  const blockers = await Promise.all(servers.slice(1).map((server) => openServer(server).acquire('cart')))
-  const droppedYield = proxy.onCommand(YIELD_REQUEST, 'cut before')
-  const acquiring = first.acquire('cart', { ...LONG, idempotent: true })
-  await droppedYield.hit()
-  proxy.close()
-  await Promise.all(blockers.map((blocker) => blocker.release()))
-  const { fencingToken } = await acquiring
-  await proxy.accept()
-  await untilLongVote(servers[0])
-  await servers[2].kill('SIGKILL')
-  expect(await first.restore(CART)).toMatchObject({ state: 'held', fencingToken })
+describe('a vote that was once yielded with a larger token counts while another server is down', () => {
+  async function acquireAndStopServer(skip: (reason: string) => never, acquire: (locksmith: Locksmith) => Promise<HeldLock>) {
+    const { servers, openServer, untilLongVote, acquireWithDroppedYield } = await setUp(skip)
+    await openServer(servers[0]).using('cart', () => {})
+    await servers[0].command('HSET', '__halocksmith:{cart}', 'token', (Date.now() + HOUR_MS) * 1_000)
+    const { first, proxy, lock } = await acquireWithDroppedYield(acquire)
+    await proxy.accept()
+    await untilLongVote(servers[0])
+    await servers[2].kill('SIGKILL')
+    return { first, lock }
+  }
+
+  test('for restore()', async ({ skip }) => {
+    const { first, lock } = await acquireAndStopServer(skip, (locksmith) => locksmith.acquire('cart', { ...LONG, idempotent: true }))
+    expect(await first.restore(CART)).toMatchObject({ state: 'held', fencingToken: lock.fencingToken })
+  })
+
+  test('after a local handoff', async ({ skip }) => {
+    const acquire = (locksmith: Locksmith) => locksmith.acquire('cart', { ttlMs: HOUR_MS })
+    const { first, lock } = await acquireAndStopServer(skip, acquire)
+    const waiting = acquire(first)
+    await lock.release()
+    const next = await waiting
+    await next.extend(2 * HOUR_MS)
+    expect([next.fencingToken, next.remainingMs > HOUR_MS]).toEqual([lock.fencingToken + 1, true])
+  })
 })
