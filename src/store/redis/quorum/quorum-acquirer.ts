@@ -68,6 +68,8 @@ export class QuorumAttempt {
   leaseEndMs = 0
   /** The hints received since the last request, as `<node index> <hint>`. */
   readonly hints = new Set<string>()
+  /** The indexes of the nodes on which the lock's token is low enough for a late yield. Each renewal cancels the yields there. */
+  readonly yieldableVotes = new Set<number>()
 
   constructor(readonly tally: VoteTally) {}
 

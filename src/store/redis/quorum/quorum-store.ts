@@ -323,14 +323,18 @@ export class QuorumStore implements LockStore {
   /** A vote must not count while a late yield can still take it back. */
   private async renewOnNode(index: number, proposedUs: number, lock: VotedLock, ttlMs: number, holder?: HolderUpdate): Promise<RenewReply> {
     const { name, id, attempt } = lock
-    const send = (cancelsYields: boolean, update?: HolderUpdate) =>
-      (this.nodes[index] as QuorumNode).request(proposedUs, (store) =>
-        Promise.all([cancelsYields && store.cancelYields(name, id), store.renew(name, id, ttlMs, update)]).then(([, renewed]) => renewed),
-      )
+    if (attempt && holder && holder.fencingToken < attempt.tally.getSafeToken(index)) attempt.yieldableVotes.add(index)
     // Only the acquiring locksmith knows what it has yielded, so any other one cancels all yields.
-    let reply = await send(lock.isLastChance, holder)
+    const cancelsYields = lock.isLastChance || attempt?.yieldableVotes.has(index)
+    const reply = await (this.nodes[index] as QuorumNode).request(proposedUs, (store) =>
+      Promise.all([cancelsYields && store.cancelYields(name, id), store.renew(name, id, ttlMs, holder)]).then(([, renewed]) => renewed),
+    )
     if (attempt === undefined) return reply
-    if (hasTokenBelow(reply, attempt.tally.getSafeToken(index))) reply = await send(true)
+    if (!cancelsYields && hasTokenBelow(reply, attempt.tally.getSafeToken(index))) {
+      attempt.yieldableVotes.add(index)
+      // Without `holder`, because a later handoff may have replaced it.
+      return this.renewOnNode(index, proposedUs, lock, ttlMs)
+    }
     attempt.recordLease(getExpiryMs(reply))
     if (reply.status === 'lost') attempt.tally.clearVote(index)
     else attempt.tally.recordRenewal(index, holder?.fencingToken ?? 0, reply.validUntilMs)

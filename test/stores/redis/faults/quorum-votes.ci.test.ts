@@ -253,26 +253,53 @@ test("a reader's yielded vote counts again, although a later reader has a larger
   expect(lock.remainingMs).toBeGreaterThan(HOUR_MS / 2)
 })
 
-describe('a vote that was once yielded with a larger token counts while another server is down', () => {
-  async function acquireAndStopServer(skip: (reason: string) => never, acquire: (locksmith: Locksmith) => Promise<HeldLock>) {
-    const { servers, openServer, untilLongVote, acquireWithDroppedYield } = await setUp(skip)
-    await openServer(servers[0]).using('cart', () => {})
-    await servers[0].command('HSET', '__halocksmith:{cart}', 'token', (Date.now() + HOUR_MS) * 1_000)
-    const { first, proxy, lock } = await acquireWithDroppedYield(acquire)
+describe('a vote that was once yielded with a larger token', () => {
+  async function acquireAndReconnect(skip: (reason: string) => never, acquire: (locksmith: Locksmith) => Promise<HeldLock>) {
+    const { servers, openServer, readVote, untilLongVote, acquireWithDroppedYield } = await setUp(skip)
+    // The other two servers issue the same token, or a reader would choose a new one.
+    const nowMs = Date.now()
+    for (const server of servers) {
+      await openServer(server).using('cart', () => {})
+      await server.command('HSET', '__halocksmith:{cart}', 'token', (nowMs + (server === servers[0] ? HOUR_MS : HOUR_MS / 2)) * 1_000)
+    }
+    const { first, proxy, late, lock } = await acquireWithDroppedYield(acquire)
     await proxy.accept()
     await untilLongVote(servers[0])
-    await servers[2].kill('SIGKILL')
-    return { first, lock }
+    const stopOtherServer = () => servers[2].kill('SIGKILL').then(() => until(() => first.query().catch(() => false), { intervalMs: 50 }))
+    return { servers, readVote, first, proxy, late, lock, stopOtherServer }
   }
 
-  test('for restore()', async ({ skip }) => {
-    const { first, lock } = await acquireAndStopServer(skip, (locksmith) => locksmith.acquire('cart', { ...LONG, idempotent: true }))
+  test("survives the late yield as soon as restore() lowers a reader's token, and is extended with one request", async ({ skip }) => {
+    const acquire = (locksmith: Locksmith) => locksmith.readWriteLock('cart').read.acquire(LONG)
+    const { servers, readVote, first, proxy, late, lock, stopOtherServer } = await acquireAndReconnect(skip, acquire)
+    // The copy raises the token.
+    const yieldedToken = Number(/ [23]:(\d+)/.exec(late.args.join(' '))?.[1])
+    await until(async () => ((await readVote(servers[0]))?.fencingToken ?? 0) > yieldedToken, { intervalMs: 20 })
+    proxy.holdReplies()
+    await first.restore(CART)
+    await until(async () => (await readVote(servers[0]))?.fencingToken === lock.fencingToken)
+    await servers[0].command(late.name, ...late.args)
+    expect(await readVote(servers[0])).toMatchObject({ fencingToken: lock.fencingToken })
+
+    proxy.releaseReplies()
+    await stopOtherServer()
+    const extensions = proxy.onCommand(new RegExp(` R \\S+ ${2 * HOUR_MS}\\b`), 'pass')
+    await lock.extend(2 * HOUR_MS)
+    expect(extensions.hits).toBe(1)
+  })
+
+  test('counts for restore() while another server is down', async ({ skip }) => {
+    const { first, lock, stopOtherServer } = await acquireAndReconnect(skip, (locksmith) =>
+      locksmith.acquire('cart', { ...LONG, idempotent: true }),
+    )
+    await stopOtherServer()
     expect(await first.restore(CART)).toMatchObject({ state: 'held', fencingToken: lock.fencingToken })
   })
 
-  test('after a local handoff', async ({ skip }) => {
+  test('counts after a local handoff while another server is down', async ({ skip }) => {
     const acquire = (locksmith: Locksmith) => locksmith.acquire('cart', { ttlMs: HOUR_MS })
-    const { first, lock } = await acquireAndStopServer(skip, acquire)
+    const { first, lock, stopOtherServer } = await acquireAndReconnect(skip, acquire)
+    await stopOtherServer()
     const waiting = acquire(first)
     await lock.release()
     const next = await waiting
