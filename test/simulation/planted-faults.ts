@@ -221,10 +221,11 @@ const FAULTS: Record<string, Fault> = {
     'this.yieldedTokens[index] = vote.fencingToken;',
     'return vote.fencingToken;',
   ],
+  // Not in the tally, where the fault would repair itself: the lease that the tally counts is copied to the other servers.
   'a quorum counts the longest lease of any server': [
-    { ...QUORUM, ...LATE },
-    'validUntilMs: expiries[majority - 1],',
-    'validUntilMs: expiries[0],',
+    { ...QUORUM, ...LATE, accepts: ({ messageFaults }) => messageFaults.loss > 0 },
+    'attempt.reportedGrant = grant;',
+    '$& grant.validUntilMs = Math.max(...tally.getValidGrants(0).map((vote) => vote.validUntilMs));',
   ],
   'a token is used before a majority has it': [QUORUM, 'isTokenConfirmed: confirmedToken !== void 0', 'isTokenConfirmed: true'],
   'a server that has lost its data votes at once': [
