@@ -221,7 +221,7 @@ const FAULTS: Record<string, Fault> = {
     'this.yieldedTokens[index] = vote.fencingToken;',
     'return vote.fencingToken;',
   ],
-  // Not in the tally, where the fault would repair itself: the lease that the tally counts is copied to the other servers.
+  // Not in the tally, where the fault would usually repair itself: the lease that the tally counts is copied to the other servers.
   'a quorum counts the longest lease of any server': [
     { ...QUORUM, ...LATE, accepts: ({ messageFaults }) => messageFaults.loss > 0 },
     'attempt.reportedGrant = grant;',
