@@ -45,7 +45,8 @@ describeEachStore((store) => {
     expect(held.reduce((sum, { permits }) => sum + permits, 0)).toBe(70 * count)
   })
 
-  test.each([4, 40])('%i short-lived locksmiths leave a few holders', async (count) => {
+  // On MongoDB, each locksmith loads the driver in a new worker thread.
+  test.each([4, 40])('%i short-lived locksmiths leave a few holders', { timeout: 180_000 }, async (count) => {
     for (let id = 0; id < count; id++) {
       await using locksmith = store.create()
       await createRateLimiter(locksmith, 'api', { windowMs: DAY_MS, maxCalls: 100 }).using(() => {})
