@@ -1,7 +1,7 @@
 /** The recipes of the manual: how each example becomes a program of a fleet, and what its page promises. */
 
 import { read } from '../tidy/project-files.js'
-import type { Checks } from './checks.js'
+import { type Checks, getEndMs } from './checks.js'
 import type { Fleet } from './fleet.js'
 import type { Entry } from './journal.js'
 import { sendRequests } from './load-balancer.js'
@@ -54,6 +54,13 @@ function checkExclusive(checks: Checks): void {
 }
 
 const isOversizedResult = ({ code, text }: Entry) => code === 'ONCE_RESULT' || (code === 'LOCK_ONCE_FAILED' && /its result/.test(`${text}`))
+
+/** The manual run has a longer interval than the crontab. A tick that receives its result before `forget` reports that, and nothing else. */
+function reportsManualRun({ atMs, text }: Entry, checks: Checks): boolean {
+  const tickAtMs = atMs - (atMs % CRON_INTERVAL_MS)
+  const isDuringRun = checks.select('manual').some((run) => run.atMs < tickAtMs && tickAtMs < getEndMs(run))
+  return isDuringRun && /^halocksmith: skipped "nightly": its last run had a longer interval.*\n$/.test(`${text}`)
+}
 
 function createHttpRecipe(name: string, heading: string, pinned: string): Recipe {
   const work = 'async (lock) => (await fleet.work(lock.name, { locksmith }), `report ${params.id}`)'
@@ -108,7 +115,8 @@ export const RECIPES: readonly Recipe[] = [
       const manualIds = checks.select('manual').map(({ id }) => id)
       // A process that waits through an outage reports it.
       for (const exit of checks.select('exit').filter(({ id }) => !manualIds.includes(id))) {
-        if (exit.code === 0 && exit.text !== '' && !checks.wasDisturbedSince(exit, 70_000)) checks.fail('cron would send mail', exit)
+        const hasReason = checks.wasDisturbedSince(exit, 70_000) || reportsManualRun(exit, checks)
+        if (exit.code === 0 && exit.text !== '' && !hasReason) checks.fail('cron would send mail', exit)
       }
     },
     // 69: SQLite was blocked after the grant, before the lock had its lease. The command is not started then.
