@@ -65,7 +65,6 @@ async function deployMongodb(dir: string, name: RecordServerName, recipes: reado
   }
 }
 
-/** Two run at a time, in this order, which pairs MongoDB with the variants that need little CPU time. */
 export const DEPLOYMENTS: Readonly<Record<string, (dir: string) => Promise<Deployment>>> = {
   mongodb: (dir) =>
     deployMongodb(dir, 'mongodb-replica-set', ['scheduled', 'token', 'leader', 'semaphore', 'migration', 'fastify', 'nestjs', 'workflow']),

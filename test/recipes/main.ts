@@ -10,8 +10,6 @@ import { createProjects } from './project.js'
 import { RECIPES } from './recipes.js'
 import { runFleets } from './run.js'
 
-/** The fleets mostly wait. */
-const CONCURRENT_STORES = 2
 /** Further violations of a store are only in its journals. */
 const MAX_SHOWN = 20
 
@@ -43,7 +41,7 @@ function select(option: 'stores' | 'recipes', known: readonly string[]): readonl
 }
 
 const seed = parseSeed(values.seed)
-const stores = [...select('stores', Object.keys(DEPLOYMENTS))]
+const stores = select('stores', Object.keys(DEPLOYMENTS))
 const recipeNames = select(
   'recipes',
   RECIPES.map(({ name }) => name),
@@ -64,15 +62,13 @@ const projects = await createProjects(
 )
 const reports: string[] = []
 
-async function runRemainingStores(): Promise<void> {
-  for (let store = stores.shift(); store !== undefined; store = stores.shift()) {
-    const { summary, violations } = await runFleets(store, projects, { ...times, dir, seed, isSelected, isMixed: values.mixed })
-    const verdict = violations.length === 0 ? 'no violations' : `FAILED with ${violations.length} violations:`
-    reports.push([`${summary}: ${verdict}`, ...violations.slice(0, MAX_SHOWN)].join('\n  '))
-    if (violations.length > 0) process.exitCode = 1
-  }
+// The fleets of two stores can overload two cores. The server then responds after seconds, which is an outage that no journal records.
+for (const store of stores) {
+  const { summary, violations } = await runFleets(store, projects, { ...times, dir, seed, isSelected, isMixed: values.mixed })
+  const verdict = violations.length === 0 ? 'no violations' : `FAILED with ${violations.length} violations:`
+  reports.push([`${summary}: ${verdict}`, ...violations.slice(0, MAX_SHOWN)].join('\n  '))
+  if (violations.length > 0) process.exitCode = 1
 }
 
-await Promise.all(Array.from({ length: CONCURRENT_STORES }, runRemainingStores))
 console.log(`\n${reports.join('\n')}\nseed ${seed}${process.exitCode ? `; the journals and the output are in ${dir}` : ''}`)
 if (!process.exitCode) rmSync(dir, { recursive: true })
