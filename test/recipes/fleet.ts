@@ -228,7 +228,11 @@ export class Fleet {
       await delay(tickMs - (Date.now() % tickMs) + 5, undefined, { signal }).catch(() => {})
       if (signal.aborted) return
       // In an outage, the scripts of two ticks wait.
-      for (let i = 0; i < FLEET_SIZE && this.instances.size < 2 * FLEET_SIZE; i++) await this.spawn(this.recipe.command)
+      for (let i = 0; i < FLEET_SIZE && this.instances.size < 2 * FLEET_SIZE; i++) {
+        const atMs = Date.now()
+        const { id } = await this.spawn(this.recipe.command)
+        this.journal.write('tick', { id, atMs })
+      }
     }
   }
 }

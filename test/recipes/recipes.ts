@@ -62,6 +62,11 @@ function reportsManualRun({ atMs, text }: Entry, checks: Checks): boolean {
   return isDuringRun && /^halocksmith: skipped "nightly": its last run had a longer interval.*\n$/.test(`${text}`)
 }
 
+/** BullMQ fails a job whose worker was killed twice. It notices that up to a minute later. */
+function hasStalledTwice({ atMs, text }: Entry, checks: Checks): boolean {
+  return text === 'job stalled more than allowable limit' && checks.select('kill').filter((kill) => kill.atMs < atMs).length >= 2
+}
+
 function createHttpRecipe(name: string, heading: string, pinned: string): Recipe {
   const work = 'async (lock) => (await fleet.work(lock.name, { locksmith }), `report ${params.id}`)'
   return {
@@ -305,7 +310,7 @@ export const RECIPES: readonly Recipe[] = [
       for (const entry of checks.select('failed')) if (!started.has(entry.note)) checks.fail('a job failed without having run', entry)
     },
     // BullMQ has its own lock on a job, which a pause can outlast.
-    isExpected: (entry, checks) => entry.type === 'error' && checks.isDisturbed(entry),
+    isExpected: (entry, checks) => entry.type === 'error' && (checks.isDisturbed(entry) || hasStalledTwice(entry, checks)),
   },
   {
     name: 'workflow',
