@@ -19,6 +19,11 @@ const FLEET_SIZE = 3
 /** What docs/graceful-shutdown.md tells users to configure in their process manager. */
 const KILL_TIMEOUT_MS = 15_000
 const PRELOAD = new URL('instance.mjs', import.meta.url).href
+/**
+ * Linux shares the CPU equally between sessions (see "autogroup" in sched(7)), and each process of a fleet has its own. All threads of MariaDB or
+ * MongoDB together would get as much as one of their 50 clients. This raises the nice value of a client's session, where the system allows it.
+ */
+const LOWER_PRIORITY = 'echo 10 2>/dev/null >/proc/self/autogroup'
 
 /** Dozens of processes that start together would starve those that hold locks. */
 const startSlots = createLocksmith({ store: new MemoryStore(), onWarning() {} }).semaphore('start', 2)
@@ -110,7 +115,7 @@ export class Fleet {
     const { dir, random, store, env } = this.settings
     const [id, port] = [`${this.recipe.name}-${++this.instanceCount}`, await freePort()]
     const options = { ...store, prefix: this.prefix, ttlMs: TTL_MS }
-    const child = spawn('sh', ['-c', command], {
+    const child = spawn('sh', ['-c', `${LOWER_PRIORITY}\n${command}`], {
       cwd: join(project, this.recipe.name),
       detached: true,
       env: {
