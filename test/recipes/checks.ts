@@ -84,7 +84,7 @@ export class Checks {
       const [tick, ready] = ['tick', 'ready'].map((type) => this.select(type).find(({ id }) => id === start.id))
       // A script can take seconds to start. It runs for its own tick, unless it has then waited for whole intervals.
       if (tick !== undefined && ready !== undefined)
-        return tick.atMs + (Math.floor(Math.max(0, start.atMs - ready.atMs) / everyMs) + 0.9) * everyMs
+        return tick.atMs + (Math.floor(Math.max(0, start.atMs - ready.atMs - LATENCY_MS) / everyMs) + 0.9) * everyMs
       // A run belongs to the tick of its call, which may have waited for the lease of a killed process and then for a run that failed.
       const hasWaited = this.select('warning').some(
         ({ id, code, atMs }) => id === start.id && code === 'WAITING' && atMs < start.atMs && atMs > start.atMs - everyMs,

@@ -21,7 +21,8 @@ const KILL_TIMEOUT_MS = 15_000
 const PRELOAD = new URL('instance.mjs', import.meta.url).href
 /**
  * Linux shares the CPU equally between sessions (see "autogroup" in sched(7)), and each process of a fleet has its own. All threads of MariaDB or
- * MongoDB together would get as much as one of their 50 clients. This raises the nice value of a client's session, where the system allows it.
+ * MongoDB together would get as much as one of their 50 clients. This raises the nice value of a client's session.
+ * Without root, that can fail for processes that start together, and they keep their priority.
  */
 const LOWER_PRIORITY = 'echo 10 2>/dev/null >/proc/self/autogroup'
 

@@ -56,13 +56,13 @@ function checkExclusive(checks: Checks): void {
 const isOversizedResult = ({ code, text }: Entry) => code === 'ONCE_RESULT' || (code === 'LOCK_ONCE_FAILED' && /its result/.test(`${text}`))
 
 /** The manual run has a longer interval than the crontab. A tick that receives its result before `forget` reports that, and nothing else. */
-function reportsManualRun({ atMs, text }: Entry, checks: Checks): boolean {
-  const tickAtMs = atMs - (atMs % CRON_INTERVAL_MS)
+function reportsManualRun({ id, text }: Entry, checks: Checks): boolean {
+  const tickAtMs = checks.select('tick').find((tick) => tick.id === id)?.atMs ?? 0
   const isDuringRun = checks.select('manual').some((run) => run.atMs < tickAtMs && tickAtMs < getEndMs(run))
   return isDuringRun && /^halocksmith: skipped "nightly": its last run had a longer interval.*\n$/.test(`${text}`)
 }
 
-/** BullMQ fails a job whose worker was killed twice. It notices that up to a minute later. */
+/** BullMQ fails a job whose worker was killed twice. It reports that when a worker next takes the job from the queue. */
 function hasStalledTwice({ atMs, text }: Entry, checks: Checks): boolean {
   return text === 'job stalled more than allowable limit' && checks.select('kill').filter((kill) => kill.atMs < atMs).length >= 2
 }
