@@ -60,15 +60,16 @@ const projects = await createProjects(
   RECIPES.filter(({ name }) => recipeNames.includes(name)),
   values.release,
 )
-const reports: string[] = []
+const verdicts: string[] = []
 
 // The fleets of two stores can overload two cores. The server then responds after seconds, which is an outage that no journal records.
 for (const store of stores) {
   const { summary, violations } = await runFleets(store, projects, { ...times, dir, seed, isSelected, isMixed: values.mixed })
-  const verdict = violations.length === 0 ? 'no violations' : `FAILED with ${violations.length} violations:`
-  reports.push([`${summary}: ${verdict}`, ...violations.slice(0, MAX_SHOWN)].join('\n  '))
+  const verdict = violations.length === 0 ? 'no violations' : `FAILED with ${violations.length} violations`
+  console.log([`${summary}: ${verdict}`, ...violations.slice(0, MAX_SHOWN)].join('\n  '))
+  verdicts.push(`${store}: ${verdict}`)
   if (violations.length > 0) process.exitCode = 1
 }
 
-console.log(`\n${reports.join('\n')}\nseed ${seed}${process.exitCode ? `; the journals and the output are in ${dir}` : ''}`)
+console.log(`\n${verdicts.join('\n')}\nseed ${seed}${process.exitCode ? `; the journals and the output are in ${dir}` : ''}`)
 if (!process.exitCode) rmSync(dir, { recursive: true })
