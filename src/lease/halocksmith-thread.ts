@@ -3,9 +3,10 @@
  * this file: `renewal-worker-client.ts` looks it up by name, and applications bundle it by path.
  */
 
-import { type MessagePort, workerData } from 'node:worker_threads'
+import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import { ALL_STORES } from '../store/all-stores.js'
 import { openWorkerStore, type WorkerStoreConfig } from '../store/factory.js'
+import { optionalRequire } from '../util/process/optional-require.js'
 import { systemClock } from '../util/time/clock.js'
 import { elapsedSinceMs, type Timestamp } from '../util/time/native-timers.js'
 import { WORKER_VERSION } from '../version.js'
@@ -22,6 +23,9 @@ export interface RenewalWorkerData {
   readonly startedAtMs: number
   readonly version: string
 }
+
+/** A lease to renew, the ids of released locks, or the request to load the driver. */
+export type RenewalWorkerMessage = TrackedLease | readonly string[] | 'load'
 
 const { source, session, port, startedAt, startedAtMs, version } = workerData as RenewalWorkerData
 // A worker script from an earlier build may have been left next to a bundle.
@@ -40,8 +44,17 @@ const worker = new RenewalWorker(store, session, systemClock, (report) => {
   port.postMessage(adjusted)
 })
 
-port.on('message', (message: TrackedLease | readonly string[]) => {
-  if ('id' in message) {
+/** Loads the driver without connecting. The reply bypasses `port`, which the main thread only reads synchronously. */
+async function loadDriver(): Promise<void> {
+  if (source.driver !== undefined) optionalRequire(source.driver)
+  await store.load?.()
+  parentPort?.postMessage('loaded')
+}
+
+port.on('message', (message: RenewalWorkerMessage) => {
+  if (message === 'load') {
+    void loadDriver()
+  } else if ('id' in message) {
     worker.track({ ...message, validUntilMs: message.validUntilMs - clockOffsetMs, endsMs: message.endsMs - clockOffsetMs })
   } else {
     for (const id of message) worker.untrack(id)

@@ -9,17 +9,19 @@ import { dirname, join, resolve } from 'node:path'
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads'
 import type { WorkerStoreConfig } from '../store/factory.js'
 import { runOutsideContext } from '../util/async/context.js'
+import { waitAtMost } from '../util/async/timeout.js'
 import { CompactingMap, CompactingSet } from '../util/collections/compacting-map.js'
+import { withProcessAlive } from '../util/process/keep-alive.js'
 import type { Clock, Timer } from '../util/time/clock.js'
 import { timestamp } from '../util/time/native-timers.js'
 import { LIBRARY, WORKER_VERSION } from '../version.js'
 import type { Warnings } from '../warnings.js'
-import type { RenewalWorkerData } from './halocksmith-thread.js'
+import type { RenewalWorkerData, RenewalWorkerMessage } from './halocksmith-thread.js'
 import type { Lease } from './lease.js'
 import type { RenewalReport, TrackedLease } from './renewal-worker.js'
 
 const WORKER_NAME = 'halocksmith-thread'
-/** The worker is stopped after this long without a lock. The next lock starts a new one. */
+/** The worker is stopped after this long without a lock or a pending claim. The next lock starts a new one. */
 const IDLE_MS = 60_000
 /** Releases within this time are sent to the worker in one message. */
 const BATCH_MS = 100
@@ -27,6 +29,10 @@ const BATCH_MS = 100
 const MAX_RESTARTS = 3
 /** A worker that has run this long resets the count of consecutive failures. */
 const STABLE_MS = 60_000
+/** Starting the worker and loading its driver takes up to this many times as long as `setUpMs`: about 7 on Redis, and 25 on MongoDB. */
+const START_FACTOR = 25
+/** Claims wait for the worker for at most this many times the expected duration. */
+const MAX_WAIT_FACTOR = 5
 
 /** The Node.js options that affect connections. */
 const CONNECTION_OPTIONS = /^--(dns-result-order=|(no-)?network-family-autoselection|tls-(min|max)-)/
@@ -35,6 +41,16 @@ interface RunningWorker {
   readonly worker: Worker
   readonly port: MessagePort
   readonly startedAtMs: number
+  /** Whether claims have already waited for the driver. */
+  wasAwaited: boolean
+  /** Resolves when the worker has loaded the driver on request, or has exited. */
+  readonly loaded: Promise<unknown>
+}
+
+export interface RenewalWorkerHost {
+  /** How long it took to open a store, mostly to load its code. This shows how much CPU time the process gets. */
+  readonly setUpMs: number
+  hasPendingClaims(): boolean
 }
 
 export class RenewalWorkerClient {
@@ -47,13 +63,43 @@ export class RenewalWorkerClient {
   private wasNeeded = false
   private idleTimer: Timer | undefined
   private releaseTimer: Timer | undefined
+  private expectedStartMs: number
+  private loading: Promise<void> | undefined
 
   constructor(
     private readonly source: WorkerStoreConfig,
     private readonly session: string,
     private readonly clock: Clock,
     private readonly warnings: Warnings,
-  ) {}
+    private readonly host: RenewalWorkerHost,
+  ) {
+    this.expectedStartMs = START_FACTOR * host.setUpMs
+  }
+
+  /** Whether claims are waiting for the worker. */
+  get isLoading(): boolean {
+    return this.loading !== undefined
+  }
+
+  /**
+   * Called before a request. The worker normally starts with the first lock, and loads its driver later. If that could take half of the
+   * lease, a holder that blocks the event loop at once would lose the lock, so the request must wait for the returned promise. Later requests
+   * wait too, to keep their order. Never rejects.
+   *
+   * @param ttlMs the lease that the worker would have to renew, or Infinity if it would not
+   */
+  prepare(ttlMs: number): Promise<void> | undefined {
+    if (this.isDisabled || this.running?.wasAwaited || this.expectedStartMs < ttlMs / 2) return this.loading
+    if (this.running === undefined) this.start()
+    const { running, clock } = this
+    if (running === undefined) return undefined
+    running.wasAwaited = true
+    running.port.postMessage('load' satisfies RenewalWorkerMessage)
+    this.loading = withProcessAlive(() => waitAtMost(MAX_WAIT_FACTOR * this.expectedStartMs, clock, running.loaded)).then(() => {
+      this.loading = undefined
+    })
+    return this.loading
+  }
 
   /** Called when a lock was acquired or renewed. Removes the lock from the worker if it is no longer to be renewed. */
   track({ id, terms, sharedGrant, outlastsStall, belongsTo, grantedAtMs }: Lease): void {
@@ -124,6 +170,14 @@ export class RenewalWorkerClient {
       version: WORKER_VERSION,
     }
     const worker = new Worker(findWorkerScript(), { workerData, transferList: [port2], name: WORKER_NAME, ...getNodeOptions() })
+    const loaded = new Promise((resolve) => {
+      worker.on('exit', resolve).on('message', () => {
+        // The machine may have been busy only while the process started.
+        this.expectedStartMs = Math.min(this.expectedStartMs, this.clock.now() - nowMs)
+        resolve(undefined)
+      })
+    })
+    // Must follow the listener for messages, which references the worker.
     worker.unref()
     let reason = 'it exited unexpectedly'
     worker.on('error', (error) => {
@@ -132,7 +186,7 @@ export class RenewalWorkerClient {
     worker.on('exit', () => {
       if (this.running?.worker === worker) this.restart(reason)
     })
-    return { worker, port: port1, startedAtMs: nowMs }
+    return { worker, port: port1, startedAtMs: nowMs, wasAwaited: false, loaded }
   }
 
   private restart(reason: string): void {
@@ -155,7 +209,8 @@ export class RenewalWorkerClient {
 
   private stopIfIdle(): void {
     this.idleTimer = undefined
-    if (!this.wasNeeded && this.tracked.size === 0) return void this.stop()
+    const isNeeded = this.wasNeeded || this.tracked.size > 0 || this.isLoading || this.host.hasPendingClaims()
+    if (!isNeeded) return void this.stop()
     this.wasNeeded = false
     this.idleTimer = this.clock.after(IDLE_MS, () => this.stopIfIdle())
   }

@@ -7,6 +7,7 @@ import { type HeldLock, type ManagedLock, SingleHeldLock } from '../locks/held-l
 import type { LockMode } from '../locks/lock-definition.js'
 import { encodeClaimInfo } from '../locks/lock-info.js'
 import type { ResolvedAcquireOptions } from '../options/acquire.js'
+import { addAbortListener, getAbortReason } from '../util/async/abort.js'
 import { nextSequenceNumber } from '../util/sequence.js'
 import type { Clock } from '../util/time/clock.js'
 import { acquireAll } from './acquire-all.js'
@@ -59,10 +60,21 @@ export class Claimer {
     })
   }
 
-  /** Loading the client library does not count toward `waitMs`. With strict ordering, every claim waits for it. */
-  private whenLoaded<T>({ strictOrder }: LockMode, { waitMs }: WaitOptions, claim: () => Promise<T>): Promise<T> {
-    const loading = waitMs < Number.POSITIVE_INFINITY || strictOrder ? this.session.services.store.load?.() : undefined
-    return loading === undefined ? claim() : loading.then(claim)
+  /**
+   * Loading the client library does not count toward `waitMs`. With strict ordering, every claim waits for it. A claim may also have to wait
+   * until the renewal worker has loaded its own copy.
+   */
+  private whenLoaded<T>({ strictOrder }: LockMode, options: ResolvedAcquireOptions, claim: () => Promise<T>): Promise<T> {
+    const { waitMs, signal } = options
+    const { worker, services } = this.session
+    const workerLoading = signal?.aborted ? undefined : worker?.prepare(getWorkerLeaseMs(options))
+    const loading = waitMs < Number.POSITIVE_INFINITY || strictOrder || workerLoading !== undefined ? services.store.load?.() : undefined
+    if (workerLoading === undefined) return loading === undefined ? claim() : loading.then(claim)
+    // Not raceWithSignal(), whose further microtasks would let a claim without a signal overtake.
+    return new Promise((resolve, reject) => {
+      const removeAbortListener = signal && addAbortListener(signal, () => reject(getAbortReason(signal)))
+      Promise.all([loading, workerLoading]).then(removeAbortListener).then(claim).then(resolve, reject)
+    })
   }
 
   /** Shares the names that an enclosing section holds first, so that a claim waiting for one holds no lock that others wait for. */
@@ -158,6 +170,11 @@ export class Claimer {
       throw createClosedError(lock.name)
     })
   }
+}
+
+/** Returns the lease that the renewal worker would keep for a claim, or Infinity if it would never renew it. */
+function getWorkerLeaseMs({ autoExtend, owner, role, ttlMs, maxHoldMs }: ResolvedAcquireOptions): number {
+  return autoExtend && owner === undefined && !role?.expiresIfStalled && ttlMs < maxHoldMs ? ttlMs : Number.POSITIVE_INFINITY
 }
 
 /** A reentrant handle has no ID: its enclosing section lists the lock. */

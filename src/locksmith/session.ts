@@ -31,7 +31,7 @@ export interface SessionOptions extends Pick<LockServices, 'assertSameRequest'> 
   readonly handoffLimits: HandoffLimits
   /** Whether claims know which locks their enclosing sections hold. */
   readonly detectDeadlocks: boolean
-  readonly createWorker?: ((session: string) => RenewalWorkerClient) | undefined
+  readonly createWorker?: ((session: string, hasPendingClaims: () => boolean) => RenewalWorkerClient) | undefined
   /** Appended to errors, to suggest enabling the worker. */
   readonly stallHint?: string | undefined
   /** Undefined if the application has created the store. */
@@ -40,6 +40,7 @@ export interface SessionOptions extends Pick<LockServices, 'assertSameRequest'> 
 
 export class Session {
   readonly services: LockServices
+  readonly worker: RenewalWorkerClient | undefined
   readonly leaseManager: LeaseManager
   readonly coordinator: AcquireCoordinator
   readonly subscription: Subscription
@@ -62,7 +63,8 @@ export class Session {
     const releaser = new Releaser(store, clock, silenceMonitor, warnings)
     const context = { store, clock, session, silenceMonitor, releaser, warnings, isRaisedByOwner: isRaisedByOwner.bind(undefined, store) }
     this.defaultInfo = encodeClaimInfo(identity)
-    this.leaseManager = new LeaseManager(context, { worker: createWorker?.(session), stallHint })
+    this.worker = createWorker?.(session, () => !this.coordinator.isIdle)
+    this.leaseManager = new LeaseManager(context, { worker: this.worker, stallHint })
     this.subscription = new Subscription(context, this.leaseManager, () => this.coordinator, onRestored)
     const query = (filter: StoreFilter) => this.query(filter)
     this.holderLookup = new HolderLookup(query, clock, identity)
@@ -76,7 +78,7 @@ export class Session {
 
   /** Whether there are no pending claims, held locks or releases in flight. */
   get isIdle(): boolean {
-    return this.coordinator.isIdle && this.leaseManager.isEmpty && this.services.releaser.releases.size === 0
+    return this.coordinator.isIdle && !this.worker?.isLoading && this.leaseManager.isEmpty && this.services.releaser.releases.size === 0
   }
 
   createId(): string {

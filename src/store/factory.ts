@@ -21,7 +21,10 @@ export interface StoreConfig {
   readonly ownsStore: boolean
 }
 
-export type WorkerStoreConfig = { readonly name: string } & ({ readonly options: StoreOptions } | { readonly settings: unknown })
+export type WorkerStoreConfig = { readonly name: string; readonly driver?: string } & (
+  | { readonly options: StoreOptions }
+  | { readonly settings: unknown }
+)
 
 /** @throws {LockOptionError} if an option is invalid or conflicts with another */
 export function resolveStoreOptions(stores: StoreSet, options: StoreOptions, warnings: Warnings): StoreConfig {

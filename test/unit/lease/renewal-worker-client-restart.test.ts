@@ -27,7 +27,9 @@ vi.mock('node:worker_threads', async (importOriginal) => {
 
     unref(): void {}
 
-    async terminate(): Promise<void> {}
+    async terminate(): Promise<void> {
+      this.emit('exit', 1)
+    }
   }
   return { ...(await importOriginal<object>()), Worker: FakeWorker }
 })
@@ -43,7 +45,7 @@ let client: RenewalWorkerClient
 beforeEach(() => {
   vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   clock = new FakeClock()
-  client = new RenewalWorkerClient(source!, 's', clock, processWarnings)
+  client = new RenewalWorkerClient(source!, 's', clock, processWarnings, { setUpMs: 0, hasPendingClaims: () => false })
   const terms = { name: 'a', claimId: 's.1', info: '', ttlMs: 1e6, autoExtend: true, maxHoldMs: Number.POSITIVE_INFINITY, minHoldMs: 0 }
   client.track(new Lease(terms, { sharedGrant: createSharedGrant(clock.now(), { id: 's.1', ttlMs: 1e6 }), fencingToken: 7 }, clock))
 })
@@ -52,6 +54,13 @@ afterEach(async () => {
   workers.length = 0
   vi.restoreAllMocks()
 })
+
+/** Replaces the client with one that expects its worker to need ten seconds. */
+async function slowDown(hasPendingClaims = () => false): Promise<void> {
+  await client.close()
+  workers.length = 0
+  client = new RenewalWorkerClient(source!, 's', clock, processWarnings, { setUpMs: 400, hasPendingClaims })
+}
 
 function crashWorker(times: number): void {
   for (let i = 0; i < times; i++) workers.at(-1)?.emit('exit', 1)
@@ -74,4 +83,49 @@ test.each([
   await clock.advance(uptimeMs)
   crashWorker(5)
   expect(workers).toHaveLength(4 + restartCount)
+})
+
+test('starts the worker before a request only if it could need half of the lease', async () => {
+  await slowDown()
+  expect(client.prepare(20_001)).toBeUndefined()
+  expect(workers).toHaveLength(0)
+  const loading = client.prepare(20_000)
+  expect(loading).toBeInstanceOf(Promise)
+  expect(client.prepare(Number.POSITIVE_INFINITY)).toBe(loading)
+  workers[0]!.emit('message', 'loaded')
+  await loading
+  expect(client.prepare(1)).toBeUndefined()
+  expect(workers).toHaveLength(1)
+})
+
+test.each([
+  ['the worker exits', () => crashWorker(1)],
+  ['the client is closed', () => client.close()],
+  ['five times the expected duration has passed', () => clock.advance(50_100)],
+])('ends the wait for the worker when %s', async (_, end) => {
+  await slowDown()
+  const loading = client.prepare(1_000)
+  await clock.advance(49_900)
+  expect(client.isLoading).toBe(true)
+  await end()
+  await loading
+  expect(client.isLoading).toBe(false)
+})
+
+test('keeps the worker while a claim is pending, and expects the next one to start as fast as the last', async () => {
+  let hasPendingClaims = true
+  await slowDown(() => hasPendingClaims)
+  const onExit = vi.fn()
+  const loading = client.prepare(1_000)
+  workers[0]!.on('exit', onExit)
+  await clock.advance(300)
+  workers[0]!.emit('message', 'loaded')
+  await loading
+  await clock.advance(600_000)
+  expect(onExit).not.toHaveBeenCalled()
+  hasPendingClaims = false
+  await clock.advance(60_000)
+  expect(onExit).toHaveBeenCalledOnce()
+  expect(client.prepare(601)).toBeUndefined()
+  expect(client.prepare(600)).toBeInstanceOf(Promise)
 })

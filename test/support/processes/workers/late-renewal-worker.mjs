@@ -10,7 +10,12 @@ const gate = new Int32Array(new SharedArrayBuffer(4))
 
 threads.Worker = class extends threads.Worker {
   constructor(file, options) {
-    const code = `Atomics.wait(require('node:worker_threads').workerData.gate, 0, 0); require(${JSON.stringify(file)})`
+    // On a slow machine, the request waits for this message.
+    const code = `
+      const { parentPort, workerData } = require('node:worker_threads')
+      parentPort.postMessage('loaded')
+      Atomics.wait(workerData.gate, 0, 0)
+      require(${JSON.stringify(file)})`
     super(code, { ...options, eval: true, workerData: { ...options.workerData, gate } })
   }
 }

@@ -1,0 +1,28 @@
+import { expect, test } from 'vitest'
+import { useWorkers } from '../../support/processes/processes.js'
+import { describeEachStore } from '../../support/stores.js'
+
+/** `renewInThread` in a process that is so slow that its thread would start after the first lease has expired. */
+
+const spawnWorker = useWorkers('file')
+
+describeEachStore(
+  (store) => {
+    const run = async (scenario: string) => (await spawnWorker('slow-start-worker.mjs', { url: store.url, scenario }).next('result')).result
+
+    test('keeps the first lock if its holder blocks the event loop at once', async () => {
+      expect(await run('block')).toBe('held')
+    })
+
+    if (store.redis)
+      test('keeps the order of the requests that wait for the thread, and aborts one at once', async () => {
+        expect(await run('order')).toEqual(['rejected', 'loaded', 'with a signal', 'plain', 'long lease'])
+      })
+
+    if (store.redis)
+      test('close() rejects a request that waits for the thread', async () => {
+        expect(await run('close')).toBe('LOCK_CLOSED')
+      })
+  },
+  ['network'],
+)

@@ -1,0 +1,71 @@
+// A process that gets little CPU time while it starts: `createLocksmith()` is slow, and the thread of `renewInThread` takes longer than a
+// lease to load its driver. It runs one scenario, and sends the result.
+
+import { createRequire } from 'node:module'
+import threads from 'node:worker_threads'
+import { args, send } from './channel.mjs'
+
+const TTL_MS = 3_000
+const SET_UP_MS = 200
+const block = (durationMs) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, durationMs)
+
+/** Runs in the thread. MongoDB's driver is loaded by a further thread, and the client for Redis is part of the script. */
+const DELAY_DRIVER = `
+  const delay = () => (${block})(${TTL_MS + 500})
+  const [Module, threads] = [require('node:module'), require('node:worker_threads')]
+  const load = Module._load
+  let delayCount = 0
+  Module._load = (name, ...rest) => (/^(pg|mysql2)$/.test(name) && delayCount++ === 0 && delay(), load(name, ...rest))
+  threads.Worker = new Proxy(threads.Worker, { construct: (target, args) => (delay(), new target(...args)) })
+  if (threads.workerData.source.name === 'Redis') delay()`
+
+threads.Worker = new Proxy(threads.Worker, {
+  construct: (Worker, [file, options]) =>
+    options.name === 'halocksmith-thread'
+      ? new Worker(`${DELAY_DRIVER}; require(${JSON.stringify(file)})`, { ...options, eval: true })
+      : new Worker(file, options),
+})
+
+const { createLocksmith } = createRequire(import.meta.url)('halocksmith')
+const locksmith = createLocksmith({
+  url: args.url,
+  renewInThread: true,
+  get ttlMs() {
+    block(SET_UP_MS)
+    return TTL_MS
+  },
+})
+
+const SCENARIOS = {
+  /** The wait for the thread is longer than `waitMs`. */
+  block: () =>
+    locksmith.using('slow-start', { waitMs: TTL_MS }, (lock) => {
+      block(TTL_MS + 200)
+      return lock.state
+    }),
+
+  async order() {
+    const [order, aborting] = [[], new AbortController()]
+    process.on('worker', (worker) => worker.on('message', (message) => order.push(message)))
+    const request = (label, options) => locksmith.using('slow-order', options, () => order.push(label))
+    const requests = [
+      request('with a signal', { signal: new AbortController().signal }),
+      request('aborted', { signal: aborting.signal }).catch((reason) => order.push(reason)),
+      request('plain'),
+      request('long lease', { ttlMs: 600_000 }),
+    ]
+    aborting.abort('rejected')
+    await Promise.all(requests)
+    return order
+  },
+
+  async close() {
+    const acquiring = locksmith.acquire('slow-close').catch((error) => error.code)
+    await locksmith.close()
+    return acquiring
+  },
+}
+
+const result = await SCENARIOS[args.scenario]().catch((error) => error.message)
+await locksmith.close()
+send({ type: 'result', result })
