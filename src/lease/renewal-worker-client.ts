@@ -11,7 +11,6 @@ import type { WorkerStoreConfig } from '../store/factory.js'
 import { runOutsideContext } from '../util/async/context.js'
 import { waitAtMost } from '../util/async/timeout.js'
 import { CompactingMap, CompactingSet } from '../util/collections/compacting-map.js'
-import { withProcessAlive } from '../util/process/keep-alive.js'
 import type { Clock, Timer } from '../util/time/clock.js'
 import { timestamp } from '../util/time/native-timers.js'
 import { LIBRARY, WORKER_VERSION } from '../version.js'
@@ -29,8 +28,6 @@ const BATCH_MS = 100
 const MAX_RESTARTS = 3
 /** A worker that has run this long resets the count of consecutive failures. */
 const STABLE_MS = 60_000
-/** Starting the worker and loading its driver takes up to this many times as long as `setUpMs`: about 7 on Redis, and 25 on MongoDB. */
-const START_FACTOR = 25
 /** Claims wait for the worker for at most this many times the expected duration. */
 const MAX_WAIT_FACTOR = 5
 
@@ -41,10 +38,11 @@ interface RunningWorker {
   readonly worker: Worker
   readonly port: MessagePort
   readonly startedAtMs: number
-  /** Whether claims have already waited for the driver. */
-  wasAwaited: boolean
   /** Resolves when the worker has loaded the driver on request, or has exited. */
   readonly loaded: Promise<unknown>
+  /** The wait for `loaded`, and whether it has ended. */
+  preparing?: Promise<void>
+  isPrepared?: true
 }
 
 export interface RenewalWorkerHost {
@@ -64,7 +62,6 @@ export class RenewalWorkerClient {
   private idleTimer: Timer | undefined
   private releaseTimer: Timer | undefined
   private expectedStartMs: number
-  private loading: Promise<void> | undefined
 
   constructor(
     private readonly source: WorkerStoreConfig,
@@ -73,32 +70,24 @@ export class RenewalWorkerClient {
     private readonly warnings: Warnings,
     private readonly host: RenewalWorkerHost,
   ) {
-    this.expectedStartMs = START_FACTOR * host.setUpMs
-  }
-
-  /** Whether claims are waiting for the worker. */
-  get isLoading(): boolean {
-    return this.loading !== undefined
+    this.expectedStartMs = source.startFactor * host.setUpMs
   }
 
   /**
-   * Called before a request. The worker normally starts with the first lock, and loads its driver later. If that could take half of the
-   * lease, a holder that blocks the event loop at once would lose the lock, so the request must wait for the returned promise. Later requests
-   * wait too, to keep their order. Never rejects.
-   *
-   * @param ttlMs the lease that the worker would have to renew, or Infinity if it would not
+   * Called before a request whose lease the worker must renew. The worker normally starts with the first lock, and loads its driver later.
+   * If that could take half of the lease, a holder that blocks the event loop at once would lose the lock, so the request must wait for the
+   * returned promise. It never rejects.
    */
   prepare(ttlMs: number): Promise<void> | undefined {
-    if (this.isDisabled || this.running?.wasAwaited || this.expectedStartMs < ttlMs / 2) return this.loading
+    if (this.isDisabled || this.expectedStartMs < ttlMs / 2) return undefined
     if (this.running === undefined) this.start()
-    const { running, clock } = this
-    if (running === undefined) return undefined
-    running.wasAwaited = true
-    running.port.postMessage('load' satisfies RenewalWorkerMessage)
-    this.loading = withProcessAlive(() => waitAtMost(MAX_WAIT_FACTOR * this.expectedStartMs, clock, running.loaded)).then(() => {
-      this.loading = undefined
+    const { running } = this
+    if (running === undefined || running.isPrepared) return undefined
+    if (running.preparing === undefined) running.port.postMessage('load' satisfies RenewalWorkerMessage)
+    running.preparing ??= waitAtMost(MAX_WAIT_FACTOR * this.expectedStartMs, this.clock, running.loaded).then(() => {
+      running.isPrepared = true
     })
-    return this.loading
+    return running.preparing
   }
 
   /** Called when a lock was acquired or renewed. Removes the lock from the worker if it is no longer to be renewed. */
@@ -186,7 +175,7 @@ export class RenewalWorkerClient {
     worker.on('exit', () => {
       if (this.running?.worker === worker) this.restart(reason)
     })
-    return { worker, port: port1, startedAtMs: nowMs, wasAwaited: false, loaded }
+    return { worker, port: port1, startedAtMs: nowMs, loaded }
   }
 
   private restart(reason: string): void {
@@ -209,8 +198,7 @@ export class RenewalWorkerClient {
 
   private stopIfIdle(): void {
     this.idleTimer = undefined
-    const isNeeded = this.wasNeeded || this.tracked.size > 0 || this.isLoading || this.host.hasPendingClaims()
-    if (!isNeeded) return void this.stop()
+    if (!this.wasNeeded && this.tracked.size === 0 && !this.host.hasPendingClaims()) return void this.stop()
     this.wasNeeded = false
     this.idleTimer = this.clock.after(IDLE_MS, () => this.stopIfIdle())
   }

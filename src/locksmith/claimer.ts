@@ -7,7 +7,6 @@ import { type HeldLock, type ManagedLock, SingleHeldLock } from '../locks/held-l
 import type { LockMode } from '../locks/lock-definition.js'
 import { encodeClaimInfo } from '../locks/lock-info.js'
 import type { ResolvedAcquireOptions } from '../options/acquire.js'
-import { addAbortListener, getAbortReason } from '../util/async/abort.js'
 import { nextSequenceNumber } from '../util/sequence.js'
 import type { Clock } from '../util/time/clock.js'
 import { acquireAll } from './acquire-all.js'
@@ -46,6 +45,12 @@ export class Claimer {
 
   claim(names: Names, lockMode: LockMode, options: ResolvedAcquireOptions, onBusy: BusyHandler): Promise<ManagedLock | null> {
     if (options.reentrant) return this.claimNested([names].flat(), lockMode, options, onBusy)
+    const { workerGate } = this.session
+    if (workerGate === undefined) return this.claimAll(names, lockMode, options, onBusy)
+    return workerGate.pass([names].flat(), options, () => this.claimAll(names, lockMode, options, onBusy))
+  }
+
+  private claimAll(names: Names, lockMode: LockMode, options: ResolvedAcquireOptions, onBusy: BusyHandler): Promise<ManagedLock | null> {
     return this.whenLoaded(lockMode, options, (): Promise<ManagedLock | null> => {
       if (typeof names === 'string') return this.claimOne(names, lockMode, options, options, onBusy)
       if (names.length === 1) return this.claimOne(names[0] as string, lockMode, options, options, onBusy)
@@ -60,21 +65,10 @@ export class Claimer {
     })
   }
 
-  /**
-   * Loading the client library does not count toward `waitMs`. With strict ordering, every claim waits for it. A claim may also have to wait
-   * until the renewal worker has loaded its own copy.
-   */
-  private whenLoaded<T>({ strictOrder }: LockMode, options: ResolvedAcquireOptions, claim: () => Promise<T>): Promise<T> {
-    const { waitMs, signal } = options
-    const { worker, services } = this.session
-    const workerLoading = signal?.aborted ? undefined : worker?.prepare(getWorkerLeaseMs(options))
-    const loading = waitMs < Number.POSITIVE_INFINITY || strictOrder || workerLoading !== undefined ? services.store.load?.() : undefined
-    if (workerLoading === undefined) return loading === undefined ? claim() : loading.then(claim)
-    // Not raceWithSignal(), whose further microtasks would let a claim without a signal overtake.
-    return new Promise((resolve, reject) => {
-      const removeAbortListener = signal && addAbortListener(signal, () => reject(getAbortReason(signal)))
-      Promise.all([loading, workerLoading]).then(removeAbortListener).then(claim).then(resolve, reject)
-    })
+  /** Loading the client library does not count toward `waitMs`. With strict ordering, every claim waits for it. */
+  private whenLoaded<T>({ strictOrder }: LockMode, { waitMs }: WaitOptions, claim: () => Promise<T>): Promise<T> {
+    const loading = waitMs < Number.POSITIVE_INFINITY || strictOrder ? this.session.services.store.load?.() : undefined
+    return loading === undefined ? claim() : loading.then(claim)
   }
 
   /** Shares the names that an enclosing section holds first, so that a claim waiting for one holds no lock that others wait for. */
@@ -170,11 +164,6 @@ export class Claimer {
       throw createClosedError(lock.name)
     })
   }
-}
-
-/** Returns the lease that the renewal worker would keep for a claim, or Infinity if it would never renew it. */
-function getWorkerLeaseMs({ autoExtend, owner, role, ttlMs, maxHoldMs }: ResolvedAcquireOptions): number {
-  return autoExtend && owner === undefined && !role?.expiresIfStalled && ttlMs < maxHoldMs ? ttlMs : Number.POSITIVE_INFINITY
 }
 
 /** A reentrant handle has no ID: its enclosing section lists the lock. */

@@ -22,6 +22,7 @@ import { isRaisedByOwner } from './owner-holds.js'
 import { queryLocks } from './query.js'
 import { shutDown } from './shutdown.js'
 import { Subscription } from './subscription.js'
+import { WorkerGate } from './worker-gate.js'
 
 export interface SessionOptions extends Pick<LockServices, 'assertSameRequest'> {
   readonly store: LockStore
@@ -40,7 +41,7 @@ export interface SessionOptions extends Pick<LockServices, 'assertSameRequest'> 
 
 export class Session {
   readonly services: LockServices
-  readonly worker: RenewalWorkerClient | undefined
+  readonly workerGate: WorkerGate | undefined
   readonly leaseManager: LeaseManager
   readonly coordinator: AcquireCoordinator
   readonly subscription: Subscription
@@ -63,8 +64,9 @@ export class Session {
     const releaser = new Releaser(store, clock, silenceMonitor, warnings)
     const context = { store, clock, session, silenceMonitor, releaser, warnings, isRaisedByOwner: isRaisedByOwner.bind(undefined, store) }
     this.defaultInfo = encodeClaimInfo(identity)
-    this.worker = createWorker?.(session, () => !this.coordinator.isIdle)
-    this.leaseManager = new LeaseManager(context, { worker: this.worker, stallHint })
+    const worker = createWorker?.(session, () => this.hasPendingClaims)
+    this.workerGate = worker && new WorkerGate(worker, store)
+    this.leaseManager = new LeaseManager(context, { worker, stallHint })
     this.subscription = new Subscription(context, this.leaseManager, () => this.coordinator, onRestored)
     const query = (filter: StoreFilter) => this.query(filter)
     this.holderLookup = new HolderLookup(query, clock, identity)
@@ -78,7 +80,11 @@ export class Session {
 
   /** Whether there are no pending claims, held locks or releases in flight. */
   get isIdle(): boolean {
-    return this.coordinator.isIdle && !this.worker?.isLoading && this.leaseManager.isEmpty && this.services.releaser.releases.size === 0
+    return !this.hasPendingClaims && this.leaseManager.isEmpty && this.services.releaser.releases.size === 0
+  }
+
+  private get hasPendingClaims(): boolean {
+    return !this.coordinator.isIdle || this.workerGate?.isEmpty === false
   }
 
   createId(): string {
@@ -92,6 +98,8 @@ export class Session {
   /** @param requests are awaited like releases */
   close(drainMs: number, requests: Iterable<Promise<unknown>>): Promise<void> {
     this.isClosed = true
-    return withProcessAlive(() => shutDown(drainMs, this.services, this.coordinator, this.subscription, requests))
+    const closing = withProcessAlive(() => shutDown(drainMs, this.services, this.coordinator, this.subscription, requests))
+    this.workerGate?.close()
+    return closing
   }
 }

@@ -5,7 +5,7 @@ import { LockOptionError, REDACTED } from '../errors.js'
 import type { Warnings } from '../warnings.js'
 import { adaptStore } from './deprecated-names.js'
 import { findMissingStoreMethod } from './misplaced-options.js'
-import type { StoreProvider } from './provider.js'
+import type { StoreProvider, WorkerStart } from './provider.js'
 import type { LockStore } from './store.js'
 import type { StoreOptions } from './store-options.js'
 import { findUrlProvider, type StoreSet } from './store-set.js'
@@ -21,10 +21,10 @@ export interface StoreConfig {
   readonly ownsStore: boolean
 }
 
-export type WorkerStoreConfig = { readonly name: string; readonly driver?: string } & (
-  | { readonly options: StoreOptions }
-  | { readonly settings: unknown }
-)
+export type WorkerStoreConfig = WorkerStart & { readonly name: string } & (
+    | { readonly options: StoreOptions }
+    | { readonly settings: unknown }
+  )
 
 /** @throws {LockOptionError} if an option is invalid or conflicts with another */
 export function resolveStoreOptions(stores: StoreSet, options: StoreOptions, warnings: Warnings): StoreConfig {

@@ -52,13 +52,18 @@ export interface StoreProvider<Options = object, Settings = unknown, Name extend
   open(settings: Settings): LockStore
   /** Describes the store for `console.log()` and JSON, without a URL or client, because these may contain a password. */
   describe(settings: Settings): object
-  /**
-   * Returns a configuration that can be cloned to the thread of `renewInThread`. Absent if locks survive a blocked event loop. `driver` is
-   * the package that the store loads when it first connects.
-   */
-  toWorkerConfig?(settings: Settings, options: CommonStoreOptions & Options): { options: object; driver?: string } | { settings: Settings }
+  /** Returns a configuration that can be cloned to the thread of `renewInThread`. Absent if locks survive a blocked event loop. */
+  toWorkerConfig?(settings: Settings, options: CommonStoreOptions & Options): WorkerStart & ({ options: object } | { settings: Settings })
   /** Says what is missing if the store does not exist. Commands that only inspect locks do not create it. */
   describeMissing?(settings: Settings): string | undefined
   /** If locks end with their process: returns the URL with which a process in any working directory can take one over. */
   getTransferUrl?(settings: Settings): string
+}
+
+/** What the thread of `renewInThread` loads before it can renew. */
+export interface WorkerStart {
+  /** The package that the store loads when it first connects. */
+  readonly driver?: string
+  /** Starting the thread and loading the driver takes about this many times as long as opening the first store in the main thread. */
+  readonly startFactor: number
 }

@@ -15,13 +15,13 @@ describeEachStore(
     })
 
     if (store.redis)
-      test('keeps the order of the requests that wait for the thread, and aborts one at once', async () => {
-        expect(await run('order')).toEqual(['rejected', 'loaded', 'with a signal', 'plain', 'long lease'])
+      test('keeps the order and the context of delayed requests, aborts one at once, and does not delay a long lease of another name', async () => {
+        expect(await run('order')).toEqual(['rejected', 'another name', 'loaded', 'with a signal', 'plain', 'long lease'])
       })
 
     if (store.redis)
-      test('close() rejects a request that waits for the thread', async () => {
-        expect(await run('close')).toBe('LOCK_CLOSED')
+      test('close() rejects delayed and new requests at once', async () => {
+        expect(await run('close')).toEqual(['LOCK_CLOSED', 'LOCK_CLOSED', 'held'])
       })
   },
   ['network'],

@@ -59,7 +59,7 @@ afterEach(async () => {
 async function slowDown(hasPendingClaims = () => false): Promise<void> {
   await client.close()
   workers.length = 0
-  client = new RenewalWorkerClient(source!, 's', clock, processWarnings, { setUpMs: 400, hasPendingClaims })
+  client = new RenewalWorkerClient(source!, 's', clock, processWarnings, { setUpMs: 10_000 / source!.startFactor, hasPendingClaims })
 }
 
 function crashWorker(times: number): void {
@@ -91,7 +91,8 @@ test('starts the worker before a request only if it could need half of the lease
   expect(workers).toHaveLength(0)
   const loading = client.prepare(20_000)
   expect(loading).toBeInstanceOf(Promise)
-  expect(client.prepare(Number.POSITIVE_INFINITY)).toBe(loading)
+  expect(client.prepare(1)).toBe(loading)
+  expect(client.prepare(20_001)).toBeUndefined()
   workers[0]!.emit('message', 'loaded')
   await loading
   expect(client.prepare(1)).toBeUndefined()
@@ -106,10 +107,9 @@ test.each([
   await slowDown()
   const loading = client.prepare(1_000)
   await clock.advance(49_900)
-  expect(client.isLoading).toBe(true)
+  expect(client.prepare(1_000)).toBe(loading)
   await end()
-  await loading
-  expect(client.isLoading).toBe(false)
+  await expect(loading).resolves.toBeUndefined()
 })
 
 test('keeps the worker while a claim is pending, and expects the next one to start as fast as the last', async () => {

@@ -1,12 +1,13 @@
 // A process that gets little CPU time while it starts: `createLocksmith()` is slow, and the thread of `renewInThread` takes longer than a
 // lease to load its driver. It runs one scenario, and sends the result.
 
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { createRequire } from 'node:module'
 import threads from 'node:worker_threads'
 import { args, send } from './channel.mjs'
 
 const TTL_MS = 3_000
-const SET_UP_MS = 200
+const SET_UP_MS = 400
 const block = (durationMs) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, durationMs)
 
 /** Runs in the thread. MongoDB's driver is loaded by a further thread, and the client for Redis is part of the script. */
@@ -26,7 +27,7 @@ threads.Worker = new Proxy(threads.Worker, {
       : new Worker(file, options),
 })
 
-const { createLocksmith } = createRequire(import.meta.url)('halocksmith')
+const { createLocksmith, onLockEvent } = createRequire(import.meta.url)('halocksmith')
 const locksmith = createLocksmith({
   url: args.url,
   renewInThread: true,
@@ -46,24 +47,30 @@ const SCENARIOS = {
 
   async order() {
     const [order, aborting] = [[], new AbortController()]
+    const labels = new AsyncLocalStorage()
     process.on('worker', (worker) => worker.on('message', (message) => order.push(message)))
-    const request = (label, options) => locksmith.using('slow-order', options, () => order.push(label))
+    onLockEvent('halocksmith:granted', () => order.push(labels.getStore()))
+    const request = (label, options, name = 'slow-order') => labels.run(label, () => locksmith.using(name, options, () => {}))
     const requests = [
       request('with a signal', { signal: new AbortController().signal }),
       request('aborted', { signal: aborting.signal }).catch((reason) => order.push(reason)),
       request('plain'),
       request('long lease', { ttlMs: 600_000 }),
+      request('another name', { ttlMs: 600_000 }, 'slow-other'),
     ]
     aborting.abort('rejected')
     await Promise.all(requests)
     return order
   },
 
-  async close() {
-    const acquiring = locksmith.acquire('slow-close').catch((error) => error.code)
-    await locksmith.close()
-    return acquiring
-  },
+  /** The callback would outlast the grace period if its requests waited for the thread. */
+  close: () =>
+    locksmith.using('slow-outer', { ttlMs: 600_000 }, async (lock) => {
+      const request = () => locksmith.acquire('slow-inner').catch((error) => error.code)
+      const before = request()
+      void locksmith.close()
+      return [await before, await request(), lock.state]
+    }),
 }
 
 const result = await SCENARIOS[args.scenario]().catch((error) => error.message)
