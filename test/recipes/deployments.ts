@@ -48,7 +48,7 @@ async function restart(server: { stop(): Promise<void>; start(): Promise<void> }
   await server.start()
 }
 
-/** The driver needs so much CPU time that two cores can run only half of the recipes at once. */
+/** The driver needs so much CPU time that two cores can run fewer than half of the recipes at once. */
 async function deployMongodb(dir: string, name: RecordServerName, recipes: readonly string[]): Promise<Deployment> {
   const [server, tools] = await Promise.all([MongodbServer.startNew(name), installConda('mongo-tools=100.11.0')])
   const elect = () => server.command({ replSetStepDown: 2, force: true }).then(() => waitForPrimary([server]))
@@ -67,7 +67,7 @@ async function deployMongodb(dir: string, name: RecordServerName, recipes: reado
 
 export const DEPLOYMENTS: Readonly<Record<string, (dir: string) => Promise<Deployment>>> = {
   mongodb: (dir) =>
-    deployMongodb(dir, 'mongodb-replica-set', ['scheduled', 'token', 'leader', 'semaphore', 'migration', 'fastify', 'nestjs', 'workflow']),
+    deployMongodb(dir, 'mongodb-replica-set', ['scheduled', 'token', 'leader', 'semaphore', 'migration', 'fastify', 'nestjs']),
 
   async 'redis-quorum'() {
     const servers = await Promise.all([1, 2, 3].map(() => startRedisServer()))
@@ -231,4 +231,7 @@ export const DEPLOYMENTS: Readonly<Record<string, (dir: string) => Promise<Deplo
       close: async () => {},
     }
   },
+
+  // Beside seven other fleets, a worker that starts gets so little CPU time that BullMQ misses the renewals of its own locks.
+  'mongodb-workflow': (dir) => deployMongodb(dir, 'mongodb-replica-set', ['workflow']),
 }
