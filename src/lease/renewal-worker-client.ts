@@ -160,7 +160,8 @@ export class RenewalWorkerClient {
     }
     const worker = new Worker(findWorkerScript(), { workerData, transferList: [port2], name: WORKER_NAME, ...getNodeOptions() })
     const loaded = new Promise((resolve) => {
-      worker.on('exit', resolve).on('message', () => {
+      worker.on('exit', resolve).on('message', (message) => {
+        if (message !== 'loaded') return
         // The machine may have been busy only while the process started.
         this.expectedStartMs = Math.min(this.expectedStartMs, this.clock.now() - nowMs)
         resolve(undefined)

@@ -65,7 +65,7 @@ export class Session {
     const context = { store, clock, session, silenceMonitor, releaser, warnings, isRaisedByOwner: isRaisedByOwner.bind(undefined, store) }
     this.defaultInfo = encodeClaimInfo(identity)
     const worker = createWorker?.(session, () => this.hasPendingClaims)
-    this.workerGate = worker && new WorkerGate(worker, store)
+    this.workerGate = worker && new WorkerGate(worker, context, () => this.createId())
     this.leaseManager = new LeaseManager(context, { worker, stallHint })
     this.subscription = new Subscription(context, this.leaseManager, () => this.coordinator, onRestored)
     const query = (filter: StoreFilter) => this.query(filter)

@@ -1,8 +1,10 @@
 /** Delays the claims that need the renewal worker, if it would otherwise start too late for their leases. */
 
+import { publishUngranted } from '../lease/claim-events.js'
 import type { RenewalWorkerClient } from '../lease/renewal-worker-client.js'
+import type { SessionContext } from '../lease/session-context.js'
+import { acquisitionOrder } from '../locks/multi-held-lock.js'
 import type { ResolvedAcquireOptions } from '../options/acquire.js'
-import type { LockStore } from '../store/store.js'
 import { addAbortListener, getAbortReason } from '../util/async/abort.js'
 import { captureContext, runInContext } from '../util/async/context.js'
 import { createKeepAliveToggle } from '../util/process/keep-alive.js'
@@ -10,14 +12,15 @@ import { createKeepAliveToggle } from '../util/process/keep-alive.js'
 export class WorkerGate {
   /** Resumes each delayed claim, in the order of arrival. */
   private readonly delayed = new Set<() => void>()
-  /** Later claims for these names are delayed too, so that they do not overtake. */
-  private readonly names = new Set<string>()
+  /** The number of delayed claims for each name. Later claims for these names are delayed too, so that they do not overtake. */
+  private readonly countsByName = new Map<string, number>()
   private readonly keepAlive = createKeepAliveToggle()
   private isClosed = false
 
   constructor(
     private readonly worker: RenewalWorkerClient,
-    private readonly store: Pick<LockStore, 'load'>,
+    private readonly context: Pick<SessionContext, 'store' | 'clock'>,
+    private readonly createId: () => string,
   ) {}
 
   get isEmpty(): boolean {
@@ -26,19 +29,21 @@ export class WorkerGate {
 
   /** Calls `claim` now or when the worker is ready. If the signal aborts before that, rejects with its reason. */
   pass<T>(names: readonly string[], options: ResolvedAcquireOptions, claim: () => Promise<T>): Promise<T> {
-    const { signal, ttlMs } = options
+    const { signal, ttlMs, role } = options
+    const { store, clock } = this.context
     if (this.isClosed || signal?.aborted) return claim()
     const loading = needsWorker(options) ? this.worker.prepare(ttlMs) : undefined
-    if (loading === undefined && !names.some((name) => this.names.has(name))) return claim()
+    if (loading === undefined && !names.some((name) => this.countsByName.has(name))) return claim()
     void loading?.then(() => this.resumeAll())
     // Both threads load their drivers at the same time.
-    void this.store.load?.()
-    for (const name of names) this.names.add(name)
-    const context = captureContext()
+    void store.load?.()
+    this.count(names, 1)
+    const [context, startedAtMs] = [captureContext(), clock.now()]
     return new Promise((resolve, reject) => {
       const leave = () => {
         removeAbortListener?.()
         this.delayed.delete(resume)
+        this.count(names, -1)
         this.keepAlive(!this.isEmpty)
       }
       const resume = () => {
@@ -47,7 +52,10 @@ export class WorkerGate {
       }
       const abort = () => {
         leave()
-        reject(getAbortReason(signal as AbortSignal))
+        const reason = getAbortReason(signal as AbortSignal)
+        const subject = { name: acquisitionOrder(names)[0] as string, role }
+        publishUngranted(subject, { claimId: this.createId(), startedAtMs, context }, clock, 'aborted', reason)
+        reject(reason)
       }
       const removeAbortListener = signal && addAbortListener(signal, abort)
       this.delayed.add(resume)
@@ -62,11 +70,19 @@ export class WorkerGate {
   }
 
   private resumeAll(): void {
-    this.names.clear()
     for (const resume of this.delayed) resume()
+  }
+
+  private count(names: readonly string[], change: number): void {
+    for (const name of names) {
+      const count = (this.countsByName.get(name) ?? 0) + change
+      if (count > 0) this.countsByName.set(name, count)
+      else this.countsByName.delete(name)
+    }
   }
 }
 
+/** A rate limiter's call has one deadline for all its claims, which a delay would use up. */
 function needsWorker({ autoExtend, owner, role, ttlMs, maxHoldMs }: ResolvedAcquireOptions): boolean {
-  return autoExtend && owner === undefined && !role?.expiresIfStalled && ttlMs < maxHoldMs
+  return autoExtend && owner === undefined && !role?.expiresIfStalled && role?.rateLimiter === undefined && ttlMs < maxHoldMs
 }

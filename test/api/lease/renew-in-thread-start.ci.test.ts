@@ -20,6 +20,11 @@ describeEachStore(
       })
 
     if (store.redis)
+      test('publishes the end of an aborted request, and delays neither its successor nor a rate limiter', async () => {
+        expect(await run('undelayed')).toEqual(['slow-abort aborted', 'fixed lease', 'limiter'])
+      })
+
+    if (store.redis)
       test('close() rejects delayed and new requests at once', async () => {
         expect(await run('close')).toEqual(['LOCK_CLOSED', 'LOCK_CLOSED', 'held'])
       })

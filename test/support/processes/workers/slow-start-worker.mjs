@@ -27,7 +27,8 @@ threads.Worker = new Proxy(threads.Worker, {
       : new Worker(file, options),
 })
 
-const { createLocksmith, onLockEvent } = createRequire(import.meta.url)('halocksmith')
+const require = createRequire(import.meta.url)
+const { createLocksmith, onLockEvent } = require('halocksmith')
 const locksmith = createLocksmith({
   url: args.url,
   renewInThread: true,
@@ -61,6 +62,20 @@ const SCENARIOS = {
     aborting.abort('rejected')
     await Promise.all(requests)
     return order
+  },
+
+  /** Nothing here may wait for the thread. */
+  async undelayed() {
+    const [log, aborting] = [[], new AbortController()]
+    process.on('worker', (worker) => worker.on('message', (message) => log.push(message)))
+    onLockEvent('halocksmith:ungranted', ({ name, reason }) => log.push(`${name} ${reason}`))
+    const aborted = locksmith.acquire('slow-abort', { signal: aborting.signal }).catch(() => {})
+    aborting.abort()
+    await aborted
+    await locksmith.using('slow-abort', { autoExtend: false }, () => log.push('fixed lease'))
+    const limiter = require('halocksmith/rate-limit').createRateLimiter(locksmith, 'slow', { maxCalls: 1, windowMs: 300, concurrency: 1 })
+    await limiter.using(() => log.push('limiter'))
+    return log
   },
 
   /** The callback would outlast the grace period if its requests waited for the thread. */
