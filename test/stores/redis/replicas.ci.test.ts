@@ -163,6 +163,8 @@ describe('a waiter', () => {
     const lock = await holder.acquire('a')
     const waiting = waiter.acquire('a')
     await waitForWaiters(holder, 'a')
+    // The request to join the queue has its own WAIT, which the server counts when it returns. This query follows it on that connection.
+    await waiter.query({ name: 'a' })
     const { calls, result } = await redis.countCommands(async () => {
       await lock.release()
       return waiting
