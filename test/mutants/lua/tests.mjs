@@ -5,6 +5,7 @@
 export const CONFORMANCE = 'conformance suite'
 
 const SCRIPTS = 'test/stores/redis/scripts.test.ts'
+const POOLS = 'test/stores/redis/scripts-pools.test.ts'
 const VOTER = 'test/stores/redis/scripts-voter.test.ts'
 const FULL_MEMORY = 'test/stores/redis/scripts-out-of-memory.test.ts'
 const DATES = 'test/stores/redis/conformance/clock-skew.ci.test.ts'
@@ -15,6 +16,7 @@ const OTHER_SERVERS = 'test/stores/redis/server-quirks.ci.test.ts'
 /** @type {readonly (readonly [string, readonly string[]])[]} path prefixes relative to lua/; the first match wins */
 const TESTS = [
   ['setnx', ['test/stores/redis/setnx.ci.test.ts']],
+  ['ops/pool', [POOLS, SCRIPTS, FULL_MEMORY]],
   ['mark-voter', [VOTER, FULL_MEMORY]],
   ['includes/voter', [VOTER, DATES]],
   ['fast-path/acquire', [CONFORMANCE, SCRIPTS, 'test/stores/redis/v2-key-conflicts.ci.test.ts', CONFLICTS, FULL_MEMORY, OTHER_SERVERS]],
@@ -25,6 +27,7 @@ const TESTS = [
       SCRIPTS,
       'test/stores/redis/scripts-grants.test.ts',
       'test/stores/redis/scripts-permits.test.ts',
+      POOLS,
       VOTER,
       FULL_MEMORY,
       CONFLICTS,

@@ -23,10 +23,11 @@ export default defineConfig({
       'test/unit/store/**/*.test.ts',
       'test/stores/{documents/conformance.ci,memory/conformance}.test.ts',
       'test/stores/records/{conformance.ci,engine,server-clock}.test.ts',
+      'test/stores/redis/faults/quorum-votes.ci.test.ts',
       'test/stores/sqlite/event-loop.test.ts',
-      'test/testing/{abandoned-stores,owners.ci,rate-limit,rate-limit-control.ci,test-store}.test.ts',
+      'test/testing/{abandoned-stores,owners.ci,rate-limit,rate-limit-control.ci,rate-limit-pools,test-store}.test.ts',
       'test/api/locksmith/{api,lead,on-warning,once,once-keep-time,once-scheduled-results,operators,printing,reentrant,using,web-locks/requests}.test.ts',
-      'test/api/{locks/{downgrade,idempotent,multiple-names,owners,shared-modes},options/validation,rate-limit/{control,rate-limiter}}.test.ts',
+      'test/api/{locks/{downgrade,idempotent,multiple-names,owners,shared-modes},options/validation,rate-limit/{control,pools,rate-limiter}}.test.ts',
       'test/api/locksmith/{once-results,reentrant-concurrent,web-locks/*}.ci.test.ts',
     ],
     // Stryker runs tests in threads, where changing HOME does not affect `os.homedir()`.
