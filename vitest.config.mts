@@ -3,7 +3,7 @@ import { defineConfig } from 'vitest/config'
 import { nativeSources } from './scripts/native-sources.mjs'
 import { requireAsImport } from './scripts/require-as-import.mjs'
 
-/** These directories have a project or a configuration of their own. Elsewhere, the suffix of a file is its tier. */
+/** The suffix of a file is its tier. These directories have a project or a configuration of their own within that tier. */
 const OTHER_DIRECTORIES = ['test/{tidy,package,mutants}/**', '**/node_modules/**']
 
 /** CONTRIBUTING.md says which command runs which project. */
@@ -32,12 +32,11 @@ function project(name: string, include: string | string[], options: object = {})
 
 const TEST_DIR = new URL('test/', import.meta.url)
 
-/** The files that mock or reset modules, which only Vitest's module runner can do. */
+/** The files of CI that mock or reset modules, which only Vitest's module runner can do. */
 const MOCKING = readdirSync(TEST_DIR, { recursive: true, encoding: 'utf8' })
-  .filter((path) => /^[^.]+(\.ci)?\.test\.ts$/.test(path) && !/^(tidy|package|mutants)\/|node_modules/.test(path))
+  .filter((path) => path.endsWith('.ci.test.ts') && !/^(tidy|package|mutants)\/|node_modules/.test(path))
   .filter((path) => /\.(mock|doMock|resetModules)\(|virtual-suite\.js/.test(readFileSync(new URL(path, TEST_DIR), 'utf8')))
   .map((path) => `test/${path}`)
-const CI_MOCKING = MOCKING.filter((path) => path.endsWith('.ci.test.ts'))
 
 /** A project in which Node.js loads the sources. It leaves out the files that mock modules. */
 function nativeProject(name: string, include: string | string[], options: object) {
@@ -59,22 +58,25 @@ const on = (stores: string) => ({ provide: { stores: `^(?=${process.env.HALOCKSM
 /** The same for `.ci` and `.matrix`, so that a file keeps its stores when it changes its tier. */
 const ON_CI_STORES = on('memory|sqlite|redis|postgres')
 
+/** MySQL and MongoDB have their own files for mixed fleets. */
+const RECORD_API = { ...QUIET, exclude: ['test/api/released/**'] }
+
 export default defineConfig({
   test: {
     projects: [
       nativeProject('unit', 'unit/**/*', FAST),
       nativeProject('integration', '**/*', { ...FAST, exclude: [...FAST.exclude, 'test/unit/**'], ...on('memory|sqlite|redis') }),
-      project('mocking', MOCKING, FAST),
-      project('tidy', 'tidy/*', { exclude: [] }),
+      project('tidy', 'tidy/*.ci', { exclude: [] }),
       nativeProject('ci', '**/*.ci', ON_CI_STORES),
       nativeProject('ci-api', 'api/**/*', { ...FAST, ...on('records|postgres') }),
-      project('ci-mocking', CI_MOCKING, QUIET),
+      nativeProject('ci-record-api', 'api/**/*', { ...RECORD_API, ...on('mysql-mariadb|mongodb-replica-set') }),
+      project('ci-mocking', MOCKING, QUIET),
       project('matrix', '**/*.matrix', { ...ON_CI_STORES, exclude: [...OTHER_DIRECTORIES, 'test/{lockfile,sdks,site,temporal}/**'] }),
       project('matrix-lockfile', 'lockfile/**/*.matrix', { testTimeout: 1_200_000 }),
       project('matrix-sdks', 'sdks/*.matrix', { ...QUIET, hookTimeout: 600_000 }),
       project('matrix-site', 'site/*.matrix', { testTimeout: 300_000, hookTimeout: 600_000 }),
       project('matrix-temporal', 'temporal/*.matrix', { testTimeout: 300_000, hookTimeout: 600_000, maxConcurrency: 20 }),
-      project('matrix-api', 'api/**/*', { ...QUIET, exclude: ['test/api/released/**'], ...on('(mysql|mongodb)-.*') }),
+      project('matrix-api', 'api/**/*', { ...RECORD_API, ...on('mysql-9|mongodb-standalone') }),
       // These depend on real time or keep both cores busy, so each runs alone.
       nativeProject('timing', '**/*.timing', { maxWorkers: 1, sequence: { groupOrder: 1 } }),
     ],

@@ -6,6 +6,9 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 export CI=true
 exec </dev/null
 
+# Packages of Debian.
+readonly CI_PACKAGES=(redis-server redis-tools postgresql mariadb-server pgbouncer prometheus tmux zsh fish acl gcc libc6-dev)
+
 # Packages of conda-forge.
 readonly NEWEST_NODE=nodejs=26.10.0
 readonly VALKEY=valkey-server=9.1.0
@@ -33,6 +36,16 @@ step() {
   fi
   summary+=("$(printf '%-6s %6s  %s' "$result" "$(minutes $((SECONDS - start)))" "$name")")
   printf '== %s\n' "${summary[-1]}"
+}
+
+as_root() {
+  if [ "$(id -u)" -eq 0 ]; then "$@"; else sudo -n "$@"; fi
+}
+
+# install_packages PACKAGE…: installs Debian's packages unless all are installed. Debian may start the servers on their default ports; the tests start their own.
+install_packages() {
+  [ "$(dpkg-query --show --showformat='${db:Status-Status}\n' "$@" 2>/dev/null | grep -cx installed)" -eq $# ] && return
+  as_root apt-get update -qq && as_root env DEBIAN_FRONTEND=noninteractive apt-get install -qq -y --no-install-recommends "$@" >/dev/null
 }
 
 # with 'PACKAGE…' COMMAND…: runs the command with these packages of conda-forge first on PATH. Fails if they cannot be installed.

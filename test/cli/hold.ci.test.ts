@@ -5,7 +5,7 @@ import { useCli } from '../support/processes/cli.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
-/** `halocksmith hold` in bash scripts. Other shells and stores are tested in test/cli/hold.matrix.test.ts. */
+/** `halocksmith hold` in bash scripts. Other shells and stores are tested in test/cli/hold-shells.ci.test.ts. */
 
 const redis = useRedis()
 const { start, call, shell } = useCli(redis)

@@ -1,3 +1,5 @@
+// Needs Chromium.
+
 import type { Page } from 'playwright-core'
 import { describe, expect, test } from 'vitest'
 import { createDashboard } from '../../src/dashboard/index.js'

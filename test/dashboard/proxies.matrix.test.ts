@@ -1,3 +1,5 @@
+// Needs Chromium and nginx.
+
 import { readFileSync } from 'node:fs'
 import { createSecureServer } from 'node:http2'
 import type { AddressInfo } from 'node:net'

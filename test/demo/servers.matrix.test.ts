@@ -1,3 +1,5 @@
+// Repeats test/demo/demo.ci.test.ts with the clients of the server stores.
+
 import { delimiter, dirname } from 'node:path'
 import { describe, expect, test } from 'vitest'
 import { usePostgres } from '../support/servers/postgres.js'

@@ -1,3 +1,5 @@
+// Repeats test/histories/seeded.ci.test.ts with earlier releases.
+
 import { rmSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { expect, test } from 'vitest'

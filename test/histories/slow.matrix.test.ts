@@ -1,3 +1,5 @@
+// Repeats test/histories/seeded.ci.test.ts with new seeds, on more topologies.
+
 import { test } from 'vitest'
 import { useWorkers } from '../support/processes/processes.js'
 import { getTopology } from './all.js'
@@ -5,7 +7,6 @@ import { HISTORY_TEST_TIMEOUT_MS, runHistoryTest } from './history-test.js'
 
 useWorkers('file')
 
-// CI covers the other topologies with slow processes.
 test.for(['sqlite', 'postgres-data-loss', 'cluster-slow', 'quorum-slow'])(
   'a random history with every fault has no violation on %s',
   { timeout: HISTORY_TEST_TIMEOUT_MS },

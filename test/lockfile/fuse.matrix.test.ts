@@ -1,3 +1,5 @@
+// Needs rclone and FUSE.
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, statSync } from 'node:fs'

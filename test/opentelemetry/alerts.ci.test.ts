@@ -9,7 +9,7 @@ import { checkRules, usePromtool } from '../support/prometheus/promtool.js'
 import { until } from '../support/util/until.js'
 import { read } from '../tidy/project-files.js'
 
-/** Each alert fires in the situation that it is meant for. The matrix covers normal workloads, where no alert may fire. */
+/** Each alert fires in the situation that it is meant for. alerts-quiet.ci.test.ts covers normal workloads, where no alert may fire. */
 
 const MINUTE_S = 60
 

@@ -1,3 +1,5 @@
+// Needs a build of better-sqlite3.
+
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs'

@@ -1,3 +1,5 @@
+// Repeats test/package/bundles.ci.test.ts with other bundlers.
+
 import { testBundlers } from './test-bundlers.js'
 
 testBundlers([

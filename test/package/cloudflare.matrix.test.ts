@@ -1,3 +1,5 @@
+// Repeats test/package/cloudflare-guide.ci.test.ts with each driver, and other compatibility dates.
+
 import { describe, expect, test } from 'vitest'
 import { requirePostgres, requireRedis } from './required-servers.js'
 import { DATES, useActionWorker } from './workerd.js'

@@ -1,3 +1,5 @@
+// Needs a second version of TypeScript.
+
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { inject, test } from 'vitest'

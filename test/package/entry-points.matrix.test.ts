@@ -1,3 +1,5 @@
+// Repeats test/package/entry-points.ci.test.ts with the other stores, runtimes and bundlers.
+
 import { mkdtempSync } from 'node:fs'
 import { describe, inject } from 'vitest'
 import { useRecordServer } from '../support/servers/record-servers.js'

@@ -1,3 +1,5 @@
+// Needs ESLint and typescript-eslint.
+
 import { cp, mkdtemp, rm, symlink, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -1,3 +1,5 @@
+// Repeats test/package/lockfile.ci.test.ts with other runtimes and versions.
+
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, inject, test } from 'vitest'

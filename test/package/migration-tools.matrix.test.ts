@@ -1,3 +1,5 @@
+// Needs Prisma and drizzle-kit.
+
 import { mkdir, symlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'

@@ -1,3 +1,5 @@
+// Repeats test/package/nestjs.ci.test.ts with other versions of NestJS.
+
 import { inject, test } from 'vitest'
 import { runNestPrograms } from './nestjs.js'
 import { createProject } from './project.js'

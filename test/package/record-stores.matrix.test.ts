@@ -1,3 +1,5 @@
+// Needs the ORMs of MySQL and MongoDB.
+
 import { writeFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'

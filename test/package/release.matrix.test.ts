@@ -1,3 +1,5 @@
+// Needs Verdaccio, pnpm and Yarn.
+
 import { appendFileSync, copyFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { PassThrough } from 'node:stream'

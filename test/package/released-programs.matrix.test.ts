@@ -1,3 +1,5 @@
+// Repeats test/package/released-programs.ci.test.ts with the released packages.
+
 import { RELEASES } from '../support/released.js'
 import { testReleasedPrograms } from './test-released-programs.js'
 

@@ -2,7 +2,7 @@
  * Every runtime, driver, pooler and ORM that the documentation names, configured as its own documentation shows. To support another one,
  * add a row; a package that is not pinned yet goes into `libraries/package.json`. `test-setups.ts` runs the rows.
  *
- * Frameworks are tested in dashboard.test.ts, nestjs.test.ts and test/recipes.
+ * Frameworks are tested in dashboard.ci.test.ts, nestjs.ci.test.ts and test/recipes.
  */
 
 import type { Runtime } from './install-runtimes.js'
@@ -24,7 +24,7 @@ export interface Program {
 export interface Setup extends Program {
   /** The second process, if it differs from the first. */
   readonly peer?: Program
-  /** Too slow for CI: runs with `--mode matrix`. */
+  /** Repeats another row with another client or version, or needs a large installation. Such rows make up setups.matrix.test.ts. */
   readonly matrix?: true
 }
 

@@ -1,3 +1,5 @@
+// Needs a build of better-sqlite3.
+
 import { mkdtempSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { inject, test } from 'vitest'

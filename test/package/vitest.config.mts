@@ -1,17 +1,11 @@
 import { defineConfig } from 'vitest/config'
 import { requireAsImport } from '../../scripts/require-as-import.mjs'
 
-const MATRIX = 'test/package/*.matrix.test.ts'
-
-/**
- * Tests of the packed package. They install runtimes and tools, so they are not part of `npm test`. Files that need a large installation
- * run only with `--mode matrix`.
- */
+/** Tests of the packed package: the `.ci` files, or with `--mode matrix` the `.matrix` files. */
 export default defineConfig(({ mode }) => ({
   plugins: [requireAsImport],
   test: {
-    include: [mode === 'matrix' ? MATRIX : 'test/package/*.test.ts'],
-    exclude: mode === 'matrix' ? [] : [MATRIX],
+    include: [`test/package/*.${mode === 'matrix' ? 'matrix' : 'ci'}.test.ts`],
     globalSetup: ['./test/support/global-setup.ts', './test/package/install.ts'],
     pool: 'forks',
     // The tests mostly wait for other processes.

@@ -1,3 +1,5 @@
+// Needs Wine.
+
 import { describe, test } from 'vitest'
 import { until } from '../support/util/until.js'
 import { read } from '../tidy/project-files.js'

@@ -1,3 +1,5 @@
+// Needs Wine.
+
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'rolldown'

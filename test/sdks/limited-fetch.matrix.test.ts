@@ -1,3 +1,4 @@
+// Needs the SDKs of two model providers.
 // Runs the examples of docs/rate-limit-sdks.md with the real SDKs and the packed package, against a local provider.
 // The window outlasts each test, and a reset of the quota stands for the next window. The SDKs need Node.js 22.
 

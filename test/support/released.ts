@@ -55,11 +55,11 @@ export const SINCE_3_4 = [EIGHTH]
 export const WITH_SPLIT_DOCUMENTS = [SIXTH, SEVENTH, EIGHTH]
 
 /**
- * Selects the versions for a slow suite, so that a release does not make CI slower. `npm run test:ci` gets only `count` of them: the latest,
- * and the oldest ones, which differ the most. The matrix and a direct run of Vitest get all.
+ * Selects the versions for a slow suite, so that a release does not make CI slower. With `HALOCKSMITH_FEWER_RELEASES`, which `.ci/run` sets,
+ * it gets only `count` of them: the latest, and the oldest ones, which differ the most. The matrix repeats the suite with all.
  */
 export function limitInCi(releases: readonly ReleasedVersion[], count: number): readonly ReleasedVersion[] {
-  if (process.env.npm_lifecycle_event !== 'test:ci') return releases
+  if (!process.env.HALOCKSMITH_FEWER_RELEASES) return releases
   return releases.filter((_, index) => index < count - 1 || index === releases.length - 1)
 }
 

@@ -1,3 +1,4 @@
+// Needs Temporal's server and SDK.
 // Runs the checkout of docs/workflows.md and docs/workflow-engines.md on a Temporal server, with the packed package.
 // The tests mostly wait for Temporal's timeouts, so they run concurrently, each with its own cart.
 

@@ -1,3 +1,5 @@
+// Repeats test/lockfile/differential/differential.ci.test.ts with more seeds.
+
 import { expect, test } from 'vitest'
 import { parseSeed } from '../../support/util/random.mjs'
 import { compare } from './compare.js'

@@ -33,7 +33,7 @@ const TESTS = [
       CONFLICTS,
       DATES,
       DATA,
-      'test/stores/redis/faults/server-memory.matrix.test.ts',
+      'test/stores/redis/faults/server-memory.ci.test.ts',
       OTHER_SERVERS,
     ],
   ],

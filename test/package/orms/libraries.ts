@@ -14,7 +14,7 @@ export interface Library {
   readonly close: string
   /** Returns the expression that runs the table's `guard()` line in a transaction, if the line does not begin one itself. */
   readonly wrap?: (line: string) => string
-  /** Runs in CI. The others run with `--mode matrix`. */
+  /** Belongs to orms.ci.test.ts. orms.matrix.test.ts repeats its scenarios with the other libraries. */
   readonly ci?: true
 }
 

@@ -1,3 +1,5 @@
+// Repeats test/stores/mongodb/store.ci.test.ts with other versions of the server and the driver.
+
 import { cpSync, mkdirSync, symlinkSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join, resolve } from 'node:path'

@@ -1,3 +1,5 @@
+// Repeats test/histories/seeded.ci.test.ts with new seeds, on MySQL and MariaDB.
+
 import { test } from 'vitest'
 import { getTopology, TOPOLOGIES } from '../../histories/all.js'
 import { HISTORY_TEST_TIMEOUT_MS, runHistoryTest } from '../../histories/history-test.js'

@@ -1,3 +1,5 @@
+// Repeats test/stores/mysql/store.ci.test.ts with other versions of the server and the driver.
+
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'

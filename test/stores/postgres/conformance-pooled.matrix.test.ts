@@ -1,3 +1,5 @@
+// Repeats test/stores/postgres/conformance.ci.test.ts with clients that connect through PgBouncer.
+
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest'
 import { findPgBouncer, NO_PGBOUNCER, type PgBouncer, startPgBouncer } from '../../support/servers/pgbouncer.js'
 import { usePostgres } from '../../support/servers/postgres.js'

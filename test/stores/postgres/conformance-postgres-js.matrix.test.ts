@@ -1,3 +1,5 @@
+// Repeats test/stores/postgres/conformance.ci.test.ts with postgres.js.
+
 import postgresJs from 'postgres'
 import { afterAll, beforeAll } from 'vitest'
 import { usePostgres } from '../../support/servers/postgres.js'

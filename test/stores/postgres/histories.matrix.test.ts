@@ -1,3 +1,5 @@
+// Repeats test/stores/postgres/histories.ci.test.ts with new seeds.
+
 import { test } from 'vitest'
 import { HISTORY_TEST_TIMEOUT_MS, runHistoryTest } from '../../histories/history-test.js'
 import { POSTGRES } from '../../histories/postgres.js'

@@ -1,4 +1,6 @@
-/** ORMs that are passed as `client`. The libraries that CI installs are in test/package/postgres-drivers.matrix.test.ts. None of them connects. */
+// Needs several ORMs.
+
+/** ORMs that are passed as `client`. The libraries that CI installs are in test/package/postgres-drivers.ci.test.ts. None of them connects. */
 
 import { createRequire } from 'node:module'
 import { expect, test } from 'vitest'

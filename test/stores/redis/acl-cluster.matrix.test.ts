@@ -1,3 +1,5 @@
+// Repeats test/stores/redis/acl.ci.test.ts with Cluster clients.
+
 import { createRequire } from 'node:module'
 import { afterEach, describe, expect, test } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../../src/index.js'

@@ -1,3 +1,5 @@
+// Repeats test/stores/redis/faults/network-slow.ci.test.ts with each common client library.
+
 import { expect, test } from 'vitest'
 import { isInDefaultSuite, LIBRARIES, type Library, preloadLibraries } from '../../support/clients/libraries.js'
 import { useLocksmiths } from '../../support/locksmiths.js'

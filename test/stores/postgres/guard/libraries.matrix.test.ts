@@ -1,3 +1,5 @@
+// Repeats test/stores/postgres/guard/guard.ci.test.ts with the clients of ORMs, including Prisma.
+
 import { beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { guard } from '../../../../src/fence/index.js'
 import { createLocksmith, type HeldLock } from '../../../../src/index.js'

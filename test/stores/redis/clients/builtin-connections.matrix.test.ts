@@ -1,3 +1,5 @@
+// Repeats test/stores/redis/clients/conformance.ci.test.ts with built-in clients that use a password, TLS or a Unix socket.
+
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'

@@ -1,3 +1,5 @@
+// Repeats test/stores/redis/clients/conformance.ci.test.ts with Cluster clients.
+
 import { expect, test } from 'vitest'
 import type { ClientUnderTest } from '../../../../src/testing/conformance/client/suite.js'
 import { testClients } from '../../../support/clients/client-cases.js'

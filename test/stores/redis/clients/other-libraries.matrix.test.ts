@@ -1,3 +1,5 @@
+// Repeats test/stores/redis/clients/conformance.ci.test.ts with the other client libraries.
+
 import { testClients } from '../../../support/clients/client-cases.js'
 import { isInDefaultSuite, LIBRARIES } from '../../../support/clients/libraries.js'
 import { useRedis } from '../../../support/servers/redis.js'

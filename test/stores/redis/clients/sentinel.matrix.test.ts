@@ -1,3 +1,5 @@
+// Repeats test/stores/redis/clients/conformance.ci.test.ts with Sentinel clients.
+
 import { expect, test } from 'vitest'
 import { testClients } from '../../../support/clients/client-cases.js'
 import { SENTINEL_LIBRARIES } from '../../../support/clients/libraries.js'

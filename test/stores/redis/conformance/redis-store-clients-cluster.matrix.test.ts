@@ -1,3 +1,5 @@
+// Repeats test/stores/redis/conformance/redis-store.ci.test.ts with external Cluster clients.
+
 import { CLUSTER_LIBRARIES, getLibrary } from '../../../support/clients/libraries.js'
 import { useCluster } from '../../../support/servers/cluster.js'
 import { testStores } from '../../../support/store/store-cases.js'

@@ -1,3 +1,5 @@
+// Repeats test/stores/redis/conformance/redis-store.ci.test.ts with an external Sentinel client.
+
 import { getLibrary, SENTINEL_LIBRARIES } from '../../../support/clients/libraries.js'
 import { useReplicaSet } from '../../../support/servers/replicas.js'
 import { testStores } from '../../../support/store/store-cases.js'

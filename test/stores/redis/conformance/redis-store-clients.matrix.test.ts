@@ -1,3 +1,5 @@
+// Repeats test/stores/redis/conformance/redis-store.ci.test.ts with external clients.
+
 import { getLibrary, LIBRARIES } from '../../../support/clients/libraries.js'
 import { useRedis } from '../../../support/servers/redis.js'
 import { testStores } from '../../../support/store/store-cases.js'

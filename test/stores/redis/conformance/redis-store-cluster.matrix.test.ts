@@ -1,3 +1,5 @@
+// Repeats test/stores/redis/conformance/redis-store.ci.test.ts with the built-in Cluster client.
+
 import { createBuiltinClusterClient } from '../../../../src/store/redis/clients/builtin/cluster.js'
 import type { RedisClient } from '../../../../src/store/redis/clients/client.js'
 import { RedisStore } from '../../../../src/store/redis/redis-store.js'

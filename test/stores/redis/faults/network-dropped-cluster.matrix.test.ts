@@ -1,3 +1,5 @@
+// Repeats test/stores/redis/faults/network-dropped.ci.test.ts with Cluster clients.
+
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../../../src/index.js'
 import { AdaptiveTimeout } from '../../../../src/store/redis/pipeline/adaptive-timeout.js'

@@ -1,3 +1,5 @@
+// Repeats test/stores/redis/faults/network-resent-commands.ci.test.ts with the other client libraries.
+
 import { describe, onTestFinished, type TestContext, test } from 'vitest'
 import {
   BUILTIN_CLUSTER_LIBRARY,

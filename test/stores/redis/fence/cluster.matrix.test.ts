@@ -1,3 +1,5 @@
+// Repeats test/stores/redis/fence/fence.ci.test.ts with Cluster clients.
+
 import { createRequire } from 'node:module'
 import { setTimeout as delay, setImmediate as turn } from 'node:timers/promises'
 import { afterEach, describe, expect, test } from 'vitest'

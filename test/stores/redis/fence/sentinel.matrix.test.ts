@@ -1,3 +1,5 @@
+// Repeats test/stores/redis/fence/fence.ci.test.ts with Sentinel clients.
+
 import { setImmediate as turn } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import { fence } from '../../../../src/fence/index.js'

@@ -1,3 +1,5 @@
+// Repeats test/histories/seeded.ci.test.ts with new seeds, on external Cluster clients.
+
 import { describe, test } from 'vitest'
 import { CLUSTER_IOREDIS, CLUSTER_NODE_REDIS } from '../../../histories/cluster.js'
 import { HISTORY_TEST_TIMEOUT_MS, runHistoryTest } from '../../../histories/history-test.js'

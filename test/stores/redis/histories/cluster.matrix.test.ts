@@ -1,3 +1,5 @@
+// Repeats test/histories/seeded.ci.test.ts with new seeds, on a Cluster.
+
 import { describe, test } from 'vitest'
 import { CLUSTER_BUILTIN } from '../../../histories/cluster.js'
 import { HISTORY_TEST_TIMEOUT_MS, runHistoryTest } from '../../../histories/history-test.js'

@@ -1,3 +1,5 @@
+// Repeats test/histories/seeded.ci.test.ts with new seeds, on replicas that the clients promote.
+
 import { describe, test } from 'vitest'
 import { HISTORY_TEST_TIMEOUT_MS, runHistoryTest } from '../../../histories/history-test.js'
 import { PROMOTED_BY_CLIENTS, WITH_MIN_REPLICAS } from '../../../histories/replicas.js'

@@ -1,3 +1,5 @@
+// Repeats test/histories/seeded.ci.test.ts with new seeds.
+
 import { describe, test } from 'vitest'
 import { HISTORY_TEST_TIMEOUT_MS, runHistoryTest } from '../../../histories/history-test.js'
 import { SINGLE_VOLATILE } from '../../../histories/single.js'

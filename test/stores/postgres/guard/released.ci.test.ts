@@ -5,14 +5,14 @@ import * as fence from '../../../../src/fence/index.js'
 import type { HeldLock } from '../../../../src/index.js'
 import { getRejection } from '../../../support/locksmiths.js'
 import { useMixedFleet } from '../../../support/mixed-fleet.js'
-import { ON_ALL_STORES, unpackRelease } from '../../../support/released.js'
+import { limitInCi, ON_ALL_STORES, unpackRelease } from '../../../support/released.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
 
 /** A transaction that one version protects with `guard()` is safe from processes that lock with the other version. */
 
 const postgres = usePostgres()
 
-describe.each(ON_ALL_STORES)('$commit and the current version', (release) => {
+describe.each(limitInCi(ON_ALL_STORES, 2))('$commit and the current version', (release) => {
   const sides = useMixedFleet(release, postgres)
   const { guard } = createRequire(import.meta.url)(join(dirname(unpackRelease(release)), 'fence/index.js')) as typeof fence
   const guards = { older: guard, newer: fence.guard }

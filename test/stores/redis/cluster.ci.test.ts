@@ -17,7 +17,7 @@ afterEach(async () => {
   for (const close of cleanups.splice(0).reverse()) await close()
 })
 
-// clients/cluster-nodes.matrix.test.ts covers the other versions and modes.
+// clients/cluster-nodes.ci.test.ts covers the other versions and modes.
 const LIBRARIES = REPRESENTATIVE_CLUSTER_LIBRARIES.filter((library) => library.clientId === undefined || representsAdapter(library))
 
 describe.each(LIBRARIES)('$name', (library) => {

@@ -7,7 +7,7 @@ import { createRepository } from './install.js'
 import { npm, run, runNode, runWithEnv } from './run.js'
 
 // Tests packing from a source checkout, which has no dist/ and therefore has to build it.
-// git-url.matrix.test.ts installs them from a git URL.
+// git-url.ci.test.ts installs them from a git URL.
 
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const dir = realpathSync(mkdtempSync(join(tmpdir(), 'halocksmith-sources-')))

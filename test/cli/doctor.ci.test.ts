@@ -6,7 +6,7 @@ import { ACL_RULES, COMMAND_PERMISSIONS } from '../support/servers/acl-rules.js'
 import { useRedis } from '../support/servers/redis.js'
 import { startRewritingProxy } from '../support/servers/rewriting-proxy.js'
 
-/** `halocksmith doctor` against a single server. Topologies with several servers are tested in test/cli/faults/doctor.matrix.test.ts. */
+/** `halocksmith doctor` against a single server. Topologies with several servers are tested in test/cli/faults/doctor.ci.test.ts. */
 
 const redis = useRedis({ args: ['--appendonly', 'yes', '--appendfsync', 'always'] })
 const { start, call } = useCli(redis)

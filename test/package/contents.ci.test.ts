@@ -7,7 +7,7 @@ import { read } from '../tidy/project-files.js'
 import { run, userEnv } from './run.js'
 
 const LIBRARY = /^(dist\/.*\.(js|cjs|mjs|d\.ts|d\.cts|d\.mts)|package\.json|LICENSE)$/
-// test/tidy/package.test.ts checks the exact list and the links.
+// test/tidy/package.ci.test.ts checks the exact list and the links.
 const PAGES = /^((README|CHANGELOG)\.md|docs\/[^/]+\.(md|png|svg|yml))$/
 
 test('the package contains only the built library and the user documentation', () => {

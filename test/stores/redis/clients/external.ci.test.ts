@@ -248,7 +248,7 @@ test('a subscriber connection times out when the server does not respond', async
   expect(await server.command('PUBSUB', 'NUMSUB', 'c', 'd')).toEqual(['c', names.length, 'd', names.length])
 })
 
-// A GLIDE client keeps its connection for three seconds after close(), so glide.matrix.test.ts covers it separately.
+// A GLIDE client keeps its connection for three seconds after close(), so glide.ci.test.ts covers it separately.
 test.each(
   LIBRARIES.filter((library) => !library.skip && !library.silent && (library.clientId === undefined || representsAdapter(library))),
 )('$name leaks no connection when it is closed while subscribing', async ({ connect }) => {

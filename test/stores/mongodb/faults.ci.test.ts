@@ -4,7 +4,7 @@ import { testBasics, testFaults } from '../../support/store/record-suite.js'
 
 describe.each(['mongodb-standalone', 'mongodb-replica-set'] as const)('%s', (name) => {
   const target = useRecordServer(name)
-  // CI has the other server.
+  // store.ci.test.ts has the other server.
   if (name === 'mongodb-standalone') describe('basics', () => testBasics(target))
   describe('faults', () => testFaults(target))
 })

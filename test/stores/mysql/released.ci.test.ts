@@ -2,7 +2,7 @@ import { createPool, type Pool, type RowDataPacket } from 'mysql2/promise'
 import { beforeAll, describe, onTestFinished } from 'vitest'
 import { testRecordFleet } from '../../support/record-fleet.js'
 import { type RecordedDatabase, testRecordedData } from '../../support/recorded-data.js'
-import { SINCE_3_1 } from '../../support/released.js'
+import { limitInCi, SINCE_3_1 } from '../../support/released.js'
 import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
 import { CREATE_COUNTER, transactOnPool } from '../../support/store/guard-suite.js'
 
@@ -51,7 +51,7 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
     return target.server.url({ database })
   }
 
-  describe.each(SINCE_3_1)('$commit and the current version', (release) => {
+  describe.each(limitInCi(SINCE_3_1, 2))('$commit and the current version', (release) => {
     testRecordFleet(release, target, createStore, () => ({ transact: transactOnPool(pool), outside }))
     testRecordedData(release, name, async () => openDatabase(await createStore()))
   })

@@ -2,7 +2,7 @@ import { type Document, MongoClient } from 'mongodb'
 import { beforeAll, describe } from 'vitest'
 import { testRecordFleet } from '../../support/record-fleet.js'
 import { testRecordedData } from '../../support/recorded-data.js'
-import { SINCE_3_1 } from '../../support/released.js'
+import { limitInCi, SINCE_3_1 } from '../../support/released.js'
 import { useRecordServer } from '../../support/servers/record-servers.js'
 import { transactOnSession } from '../../support/store/guard-suite.js'
 
@@ -16,7 +16,7 @@ beforeAll(() => {
   return () => client.close()
 })
 
-describe.each(SINCE_3_1)('$commit and the current version', (release) => {
+describe.each(limitInCi(SINCE_3_1, 2))('$commit and the current version', (release) => {
   testRecordFleet(
     release,
     target,
