@@ -1,3 +1,4 @@
+import type { RateLimiterOptions } from '../../../src/rate-limit/index.js'
 import { until } from '../util/until.js'
 import { type Message, type SpawnOptions, spawnWorker, type Worker } from './processes.js'
 import type { CycleJob, CycleReport } from './workers/cycles.mjs'
@@ -106,8 +107,8 @@ export class LockWorker {
   }
 
   /** Resolves to whether the rate limiter had quota for a call. */
-  tryCall(name: string, limits: { windowMs: number; maxCalls: number }): Promise<boolean> {
-    return this.call('tryCall', { name, limits })
+  tryCall(name: string, limits: RateLimiterOptions, options: { weight?: number } = {}): Promise<boolean> {
+    return this.call('tryCall', { name, limits, options })
   }
 
   /** Aborts the pending acquire that has this handle. */

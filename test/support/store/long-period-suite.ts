@@ -7,6 +7,7 @@ import { type MachineClocks, useMachineClocks } from '../processes/machine-clock
 import { useWorkers } from '../processes/processes.js'
 import { skipAhead } from '../real-clocks.js'
 import { eventually, until } from '../util/until.js'
+import { testLongWindow } from './long-window-suite.js'
 
 export const HOUR_MS = 3_600_000
 export const DAY_MS = 24 * HOUR_MS
@@ -129,6 +130,8 @@ export function testLongPeriods({ getUrl, serverClocks, suspends, isStored }: Lo
     advanceTo(durationMs + HOUR_MS)
     expect(await tryAll(later)).toEqual(all(true))
   })
+
+  testLongWindow(() => ({ start, skip: (ms) => advanceTo(elapsedMs + ms), getRealMs: () => performance.now() }))
 }
 
 /** For a locksmith in this process: sets the server's clock `wall` ms ahead, and resolves when pruning has run at that date. */

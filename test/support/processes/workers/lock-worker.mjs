@@ -100,9 +100,9 @@ const methods = {
       }
       locksmith.lead(name, options, runTerm).catch(reject)
     }),
-  tryCall: async ({ name, limits }) => {
+  tryCall: async ({ name, limits, options }) => {
     const { createRateLimiter } = await import('halocksmith/rate-limit')
-    return (await createRateLimiter(locksmith, name, limits).tryUsing(() => {})).ran
+    return (await createRateLimiter(locksmith, name, limits).tryUsing(options, () => {})).ran
   },
   query: ({ filter }) => locksmith.query(filter),
   forceRelease: ({ name }) => locksmith.forceRelease(name),
