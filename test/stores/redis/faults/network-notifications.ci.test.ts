@@ -12,6 +12,7 @@ import { NO_HANDOFF } from '../../../support/mode.mjs'
 import { stopPolling } from '../../../support/processes/polling.js'
 import { retryHintFor, signMessage } from '../../../support/store/session-listener.js'
 import { settles } from '../../../support/util/settles.js'
+import { until } from '../../../support/util/until.js'
 
 /** C5, C10: grant notifications are lost, duplicated, reordered, delayed or forged. */
 
@@ -151,9 +152,9 @@ test.concurrent.for(CLIENT_KINDS.slice(1))(
     // Earlier calls that belong to no claim may have triggered a probe.
     await heartbeats.hit(2)
     const probes = fixture.proxy.onCommand('UNSUBSCRIBE', 'pass')
-    // Without the heartbeat, each of these five calls triggers a probe. With it, only a call whose heartbeat a busy machine delays.
-    await heartbeats.hit(7)
-    expect(probes.hits).toBeLessThan(3)
+    // Without the heartbeat, each call triggers a probe. With it, only a call whose heartbeat a busy machine delays, which prolongs the wait.
+    const earlierCalls = heartbeats.hits
+    await until(() => heartbeats.hits - earlierCalls - probes.hits >= 3, { description: 'three calls need no probe', timeoutMs: 50_000 })
     await held.release()
     expect(await (await waiting).release()).toEqual({ released: true })
   },

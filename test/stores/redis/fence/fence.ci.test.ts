@@ -9,6 +9,7 @@ import { connectNodeRedis, LIBRARIES, type RawClient } from '../../../support/cl
 import { useLocksmiths } from '../../../support/locksmiths.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { useRedis } from '../../../support/servers/redis.js'
+import { eventually } from '../../../support/util/until.js'
 
 /** A later holder's fencing token blocks writes by earlier holders to the same keys. */
 
@@ -247,7 +248,9 @@ describe.each(LIBRARIES)('$name', ({ connect, skip }) => {
     cleanups.push(dispose, () => port.close())
     // GLIDE may connect lazily, on this first command.
     await ownerPing?.()
-    const before = [countListeners?.(), (await redis.clientList()).length]
+    const listenerCount = countListeners?.()
+    // Connections of earlier tests may still be closing, so only new ones count.
+    const knownIds = new Set((await redis.clientList()).map(({ id }) => id))
     const [early, later] = [fence(1_000, raw), fence(1_001, raw)]
     await Promise.all([later.set('ä', 'ö'), later.hSet('{b}', 'c', 'd')])
     expect(await early.set('ä', '2')).toBe(false)
@@ -258,7 +261,9 @@ describe.each(LIBRARIES)('$name', ({ connect, skip }) => {
     })
     await expect(later.hSet('ä', 'x', 'y')).rejects.toMatchObject({ replyCode: 'WRONGTYPE' })
     await nextIteration()
-    expect([countListeners?.(), (await redis.clientList()).length]).toEqual(before)
+    expect(countListeners?.()).toBe(listenerCount)
+    // After a late reply, the adapter has opened a fallback connection, which the server may still list.
+    await eventually(async () => expect((await redis.clientList()).filter(({ id }) => !knownIds.has(id))).toEqual([]))
     if (ownerPing) expect(await ownerPing()).toBe('PONG')
     expect(port.isUp).toBe(true)
   })
