@@ -2,6 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { defineConfig } from 'vitest/config'
 import { nativeSources } from './scripts/native-sources.mjs'
 import { requireAsImport } from './scripts/require-as-import.mjs'
+import { MOCKS_MODULES } from './test/support/tiers.js'
 
 /** The suffix of a file is its tier. These directories have a project or a configuration of their own within that tier. */
 const OTHER_DIRECTORIES = ['test/{tidy,package,mutants}/**', '**/node_modules/**']
@@ -35,7 +36,7 @@ const TEST_DIR = new URL('test/', import.meta.url)
 /** The files of CI that mock or reset modules, which only Vitest's module runner can do. */
 const MOCKING = readdirSync(TEST_DIR, { recursive: true, encoding: 'utf8' })
   .filter((path) => path.endsWith('.ci.test.ts') && !/^(tidy|package|mutants)\/|node_modules/.test(path))
-  .filter((path) => /\.(mock|doMock|resetModules)\(|virtual-suite\.js/.test(readFileSync(new URL(path, TEST_DIR), 'utf8')))
+  .filter((path) => MOCKS_MODULES.test(readFileSync(new URL(path, TEST_DIR), 'utf8')))
   .map((path) => `test/${path}`)
 
 /** A project in which Node.js loads the sources. It leaves out the files that mock modules. */
