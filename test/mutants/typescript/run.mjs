@@ -23,6 +23,7 @@ const CORE = [
   'src/store/memory/',
   'src/store/pools.ts',
   'src/store/redis/quorum/vote-',
+  'src/store/redis/protocol/pool-records.ts',
   'src/store/redis/protocol/replies.ts',
   'src/store/engine/rules/',
   'src/util/',
@@ -90,7 +91,7 @@ async function run(sample, bail, report) {
     concurrency: 2,
     // A timeout counts as a kill, so it must not occur just because the machine is busy.
     timeoutMS: 20_000,
-    dryRunTimeoutMinutes: 15,
+    dryRunTimeoutMinutes: 45,
     reporters: ['progress-append-only'],
     tempDirName: join(tmpdir(), `halocksmith-stryker-${process.pid}`),
     ignorePatterns: ['bench', 'demo', 'docs'],
