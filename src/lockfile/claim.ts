@@ -10,7 +10,7 @@ import { dirname, join, sep } from 'node:path'
 import { CLAIM_SUFFIX, type ClaimRecord, FORMAT, inspect, OWNER_SUFFIX, toHolder } from './inspect.js'
 import { getIdentity, type Handle, openHandle } from './liveness.js'
 import { createPermissionError, type LockDirectory, readStats } from './lock-directory.js'
-import { call, hasCode, orNull, retryOnce, type Steps } from './steps.js'
+import { call, hasCode, MISSING, orNull, retryOnce, type Steps } from './steps.js'
 import type { Holder } from './types.js'
 
 /** A round is repeated if another process has both published and withdrawn a claim meanwhile, and after an error. */
@@ -115,13 +115,13 @@ export class Claim {
   /** Returns false if `.owner` is a link or has other files, which are not ours to delete. */
   *#removeAbandoned(entries: readonly string[], move: readonly string[] | undefined): Steps<boolean> {
     const ownerDir = this.#ownerDir
-    if ((yield* orNull(call<Stats>('lstat', ownerDir), 'ENOENT'))?.isSymbolicLink()) return false
+    if ((yield* orNull(call<Stats>('lstat', ownerDir), ...MISSING))?.isSymbolicLink()) return false
     if (move) yield* orNull(call('rename', ...move))
     const names = entries.filter((name) => REMOVABLE.test(name))
     this.#removed.push(...names)
-    for (const name of names) yield* orNull(call('unlink', join(ownerDir, name)), 'ENOENT', 'EBUSY')
+    for (const name of names) yield* orNull(call('unlink', join(ownerDir, name)), ...MISSING, 'EBUSY')
     // Windows cannot rename onto an empty directory.
-    yield* orNull(call('rmdir', ownerDir), 'ENOENT', 'ENOTEMPTY', 'EEXIST')
+    yield* orNull(call('rmdir', ownerDir), ...MISSING, 'ENOTEMPTY', 'EEXIST')
     return names.length === entries.length
   }
 

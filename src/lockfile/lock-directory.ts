@@ -55,21 +55,21 @@ export class LockDirectory {
     }
     try {
       // Another process that found the same stale directory may have removed the new one.
-      return (yield* retryOnce(() => orNull(this.touch(claim.isPublished), 'ENOENT'))) !== null
+      return (yield* retryOnce(() => orNull(this.#access(this.touch(claim.isPublished)), 'ENOENT'))) !== null
     } catch (error) {
       yield* orNull(this.remove())
       throw error
     }
   }
 
-  read(): Steps<Lease> {
-    return readLease(this.path, this.staleMs)
+  *read(): Steps<Lease> {
+    return (yield* orNull(this.#access(readLease(this.path, this.staleMs)), 'ENOENT')) ?? { stats: null, isFresh: false }
   }
 
   /** Returns why the directory is no longer as {@link touch} left it. */
   *findLoss(): Steps<Error | undefined> {
     try {
-      const stats = yield* readStats(this.path)
+      const stats = yield* this.#access(readStats(this.path))
       const isOurs = isSameTime(getMtimeMs(stats), this.#mtimeMs) && (!isTagged(stats) || isSameTime(stats.atimeMs, this.#atimeMs))
       return isOurs ? undefined : new Error('Unable to update lock within the stale threshold')
     } catch (error) {
@@ -102,7 +102,18 @@ export class LockDirectory {
   }
 
   *remove(): Steps<void> {
-    yield* orNull(call('rmdir', this.path), 'ENOENT')
+    yield* orNull(this.#access(call('rmdir', this.path)), 'ENOENT')
+  }
+
+  /** Turns `ESTALE` into `ENOENT`, unless the parent directory fails too: a lost export says nothing about the lock. */
+  *#access<Result>(steps: Steps<Result>): Steps<Result> {
+    try {
+      return yield* steps
+    } catch (error) {
+      if (!hasCode(error, 'ESTALE')) throw error
+      yield* readStats(dirname(this.path))
+      throw createError('ENOENT', `ENOENT: another process has removed ${this.path}`, { path: this.path })
+    }
   }
 }
 
@@ -118,11 +129,12 @@ export function createPermissionError(path: string): Error {
 
 type Lease = { readonly stats: null; readonly isFresh: false } | { readonly stats: Stats; readonly isFresh: boolean }
 
+/** @throws `ENOENT` */
 export function* readLease(path: string, staleMs: number): Steps<Lease> {
   // Read first, so that a pause of this process does not count against the holder.
   const nowMs = Date.now()
-  const stats = yield* orNull(readStats(path), 'ENOENT')
-  return stats ? { stats, isFresh: getMtimeMs(stats) >= nowMs - staleMs } : { stats, isFresh: false }
+  const stats = yield* readStats(path)
+  return { stats, isFresh: getMtimeMs(stats) >= nowMs - staleMs }
 }
 
 /** An `fs` option that was written for proper-lockfile may provide only `mtime`. */

@@ -1,6 +1,7 @@
 /** The protocol is written once, as generators that yield file system calls and delays. This module runs them in either call style. */
 
 import nodeFs from 'node:fs'
+import { constants } from 'node:os'
 
 type Methods = Record<string, (...args: unknown[]) => unknown>
 type Call = readonly [method: string, ...args: unknown[]]
@@ -23,8 +24,13 @@ const WINDOWS_RETRY_MS = 10
 /** Only an asynchronous call renews the budget, so that a loop of calls cannot starve the event loop. */
 let syncUntilMs = 0
 
+/** A file is missing. NFS reports `ESTALE` if another client removes it during the call. */
+export const MISSING = ['ENOENT', 'ESTALE']
+
 export function hasCode(error: unknown, ...codes: readonly string[]): boolean {
-  return codes.includes((error as { code: string } | undefined)?.code as string)
+  const { code, errno } = (error ?? {}) as NodeJS.ErrnoException
+  // Node.js has no code for this error.
+  return codes.includes(code as string) || (codes.includes('ESTALE') && errno === -constants.errno.ESTALE)
 }
 
 /** Calls the function of `node:fs` that has this name. */
