@@ -1,10 +1,9 @@
 // @ts-check
 /** Provides a Redis server on Debian and Ubuntu by unpacking its packages. Needs no root, and writes only inside the given directory. */
-import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises'
+import { mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { promisify } from 'node:util'
+import { runIn, unpackPackages } from './unpack-packages.mjs'
 
 /** `redis-tools` has the executable, and `redis-server` a link to it. */
 const PACKAGES = ['redis-server', 'redis-tools']
@@ -46,25 +45,9 @@ export async function unpackRedis(cacheDir, timeoutMs = 120_000) {
  * @param {AbortSignal} signal
  */
 async function unpackInto(workDir, signal) {
-  const run = (/** @type {string} */ file, /** @type {string[]} */ ...args) =>
-    promisify(execFile)(file, args, { cwd: workDir, signal }).catch((error) => {
-      const reason = signal.aborted ? 'timed out' : (/^E: .*/m.exec(error.stderr)?.[0] ?? error.message.split('\n')[0])
-      throw new Error(`${file}: ${reason}`, { cause: error })
-    })
-  const apt = (/** @type {string[]} */ ...args) => run('apt-get', '-c', 'apt.conf', ...args)
-
-  // Private package lists, cache and logs, and none of the system's hooks, which write elsewhere.
-  const dirSettings = ['Dir::State::Lists', 'Dir::Cache', 'Dir::Log'].map((key) => `${key} "${workDir}/apt";\n`).join('')
-  await writeFile(join(workDir, 'apt.conf'), `${dirSettings}APT::Sandbox::User "";\n#clear APT::Update;\n#clear AptCli::Hooks;\n`)
-  await mkdir(join(workDir, 'apt/partial'), { recursive: true })
-  await apt('update')
-  const plan = await apt('--simulate', '--no-install-recommends', 'install', 'redis-tools')
-  await apt('download', ...PACKAGES, ...(plan.stdout.match(/(?<=^Inst )lib\S+/gm) ?? []))
-  for (const file of await readdir(workDir)) {
-    if (file.endsWith('.deb')) await run('dpkg', '-x', file, 'root')
-  }
+  await unpackPackages(workDir, PACKAGES, ['redis-tools'], signal)
   await mkdir(join(workDir, 'root/launcher'))
   await writeFile(join(workDir, 'root/launcher/redis-server'), LAUNCHER, { mode: 0o755 })
   // A server that does not run must not get into the cache.
-  await run(join(workDir, 'root/launcher/redis-server'), '--version')
+  await runIn(workDir, signal, join(workDir, 'root/launcher/redis-server'), '--version')
 }

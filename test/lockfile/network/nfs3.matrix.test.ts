@@ -1,0 +1,6 @@
+// In the matrix because it needs a Linux kernel and file servers.
+
+import { describeFileSystem } from './scenarios.js'
+
+// Lock files use no byte-range locks, so `nolock` only spares each client an rpc.statd.
+describeFileSystem('NFS 3', { protocol: 'nfs', mountOptions: 'vers=3,nolock' })
