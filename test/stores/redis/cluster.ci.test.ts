@@ -3,6 +3,7 @@ import { createLocksmith, type Locksmith } from '../../../src/index.js'
 import { createRateLimiter } from '../../../src/rate-limit/index.js'
 import { representsAdapter } from '../../support/clients/adapters.js'
 import { REPRESENTATIVE_CLUSTER_LIBRARIES } from '../../support/clients/libraries.js'
+import { getRejection } from '../../support/locksmiths.js'
 import { useCluster } from '../../support/servers/cluster.js'
 import { eventually, until } from '../../support/util/until.js'
 import { startRequest } from '../../support/web-locks.js'
@@ -110,6 +111,20 @@ describe.each(LIBRARIES)('$name', (library) => {
     expect(await locksmith.query()).toEqual({ held: [], pending: [] })
     await locksmith.close()
     await cluster.expectOnlyTokens()
+  })
+
+  test('minReplicas counts only the replica of the primary that has the lock', async () => {
+    const locksmith = await createClusterLocksmith({ minReplicas: 1 })
+    for (const name of await cluster.getNamePerPrimary('replicated')) {
+      // On a busy machine, a running replica can be late too.
+      await eventually(() => locksmith.using(name, () => {}), { timeoutMs: 20_000 })
+      const [, , [[, port]]]: [string, number, [[string, string]]] = await (await cluster.getOwner(name)).command('ROLE')
+      const replica = cluster.servers.nodes.find((node) => node.port === Number(port))!
+      await replica.pause()
+      const error = await getRejection(locksmith.acquire(name, { ttlMs: 3_000 }))
+      expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('only 0 of the 1 replicas') })
+      replica.resume()
+    }
   })
 
   test('a long wait is woken by SPUBLISH, without polling', async () => {

@@ -45,6 +45,18 @@ test('finds nothing to release after the lease has expired while others wait', a
   expect(await firstReply('L h.1 0 0 0')).toBe('0')
 })
 
+// Exclusive claims take the fast path.
+test.each(['x', 'c'] as const)('tells a waiter of mode %s how much of the lease is left, also when it polls', async (mode) => {
+  await call(acquireOperation('h.1', { ttlMs: 2 * HOUR_MS }))
+  // Half of the lease has passed.
+  await redis.command('HINCRBY', STATE_KEY, 'ends', -HOUR_MS)
+  for (const request of ['first request', 'poll']) {
+    const remainingMs = Number((await firstReply(acquireOperation('w.1', { mode }))).split(' ')[2])
+    expect(remainingMs, request).toBeLessThanOrEqual(HOUR_MS)
+    expect(remainingMs, request).toBeGreaterThan(HOUR_MS - 60_000)
+  }
+})
+
 test('records a tombstone for a name that was never granted', async () => {
   await call('L w.1 0 1 0')
   expect(await redis.command('HKEYS', STATE_KEY)).toEqual(['w.1', 'gone'])

@@ -261,3 +261,18 @@ describe.each(REPRESENTATIVE_CLUSTER_LIBRARIES.filter(({ name }) => !name.includ
     await abandoned
   })
 })
+
+test('follows a promotion after the only configured node is killed', { timeout: 60_000 }, async () => {
+  const [name = '', other = ''] = await cluster.getNamePerPrimary('seed')
+  const seed = await cluster.getOwner(name)
+  const locksmith = createLocksmith({ nodes: [`${seed.host}:${seed.port}`] })
+  cleanups.push(() => locksmith.close())
+  await locksmith.using(other, () => {})
+  await seed.kill()
+  await until(async () => (await cluster.getOwner(name).catch(() => seed)) !== seed, {
+    description: 'a promotion',
+    timeoutMs: FAILOVER_MS,
+  })
+  const lock = await locksmith.acquire(name, { waitMs: FAILOVER_MS })
+  expect(await lock.release()).toEqual({ released: true })
+})

@@ -81,6 +81,16 @@ describe.skipIf(inject('redisProgram').path === null)('a server that restarts', 
     expect(lock.remainingMs).toBeGreaterThan(0)
   })
 
+  // After a power failure, such a server has lost its latest grants, and looks the same.
+  test.each([
+    ['yes', 'everysec'],
+    ['no', 'always'],
+  ])('with appendonly %s and appendfsync %s does not vote', async (appendonly, appendfsync) => {
+    const { other } = await acquireThenRestart(['--appendonly', appendonly, '--appendfsync', appendfsync])
+    expect(await getRejection(other.acquire('another', { waitMs: 2_000 }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+    await eventually(async () => expect((await getRejection(other.tryAcquire('another'))).message).toContain('NOVOTE'))
+  })
+
   test('with every write persisted votes immediately', async () => {
     const { lock, other } = await acquireThenRestart(KEEPS_DATA)
     // Once this resolves, the locksmith has reconnected.
