@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
+import { createTempDir } from '../support/file/temp-dir.js'
 import { useCli } from '../support/processes/cli.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
@@ -26,6 +27,14 @@ test('holds the lock until the script exits, and does not keep its output open a
   expect(await script.exited).toEqual({ code: 0, signal: null, out: 'ready\ndone\n', err: '' })
   expect(await next.exited).toMatchObject({ code: 0, out: 'next\n' })
   await redis.expectOnlyTokens()
+})
+
+test('excludes a script with the same process ID on another host', async () => {
+  // One script stands for both. Its first call reports another host name.
+  const preload = join(createTempDir('host'), 'other-host.cjs')
+  writeFileSync(preload, "require('node:os').hostname = () => 'other-host'")
+  const script = shell(`NODE_OPTIONS='--require "${preload}"' ${HOLD_LINE}; halocksmith hold -n x; echo "code $?"`)
+  expect(await script.exited).toMatchObject({ out: 'code 1\n', err: expect.stringContaining('is busy: other-host:') })
 })
 
 test('terminates the script when the lock is lost, and prints the reason', async () => {
