@@ -1,10 +1,10 @@
-import { spawnSync } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { chmodSync, chownSync, readdirSync, utimesSync, writeFileSync } from 'node:fs'
+import { chmodSync, chownSync, readdirSync, readFileSync, utimesSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Worker } from 'node:worker_threads'
-import { beforeEach, expect, test } from 'vitest'
+import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { checkSync, lockSync } from '../../src/lockfile/index.js'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { until } from '../support/util/until.js'
@@ -56,6 +56,19 @@ test.runIf(process.platform === 'linux')('frees the lock of a terminated worker 
   expect(isLocked()).toBe(true)
   await worker.terminate()
   await until(() => !isLocked())
+})
+
+test.runIf(process.platform === 'linux')('replaces a killed holder that its parent has not reaped', async () => {
+  const code = 'lockSync(file, options); console.log(String(process.pid)); setTimeout(() => {}, 60_000)'
+  // `sleep` never waits for a child, like many programs that run as process 1 of a container.
+  const parent = spawn('sh', ['-c', '"$0" -e "$1" & exec sleep 60', process.execPath, toProgram(code)])
+  onTestFinished(() => void parent.kill())
+  const pid = Number(await once(parent.stdout, 'data'))
+  const wasLocked = isLocked()
+  process.kill(pid, 'SIGKILL')
+  await until(() => readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') Z '), { description: 'the holder is a zombie' })
+  lockSync(join(dir, 'a'), OPTIONS)()
+  expect([wasLocked, readdirSync(dir)]).toEqual([true, []])
 })
 
 test('npm packs nothing of a held lock', () => {
