@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test } from 'vitest'
 import type { HeldLock, Locksmith } from '../../src/index.js'
 import { currentLock, getLocksmithToken, HalocksmithModule, InjectLocksmith, Locked } from '../../src/nestjs/index.js'
 import { compileLockNames } from '../../src/nestjs/lock-names.js'
-import { TestStore } from '../../src/testing/index.js'
+import { FakeClock, TestStore } from '../../src/testing/index.js'
 import { getRejection, waitForWaiters } from '../support/locksmiths.js'
 
 const cleanups: (() => Promise<void>)[] = []
@@ -169,6 +169,20 @@ describe('a busy lock', () => {
     await store.disconnect()
     expect(await getRejection(service.tidy())).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
     await store.reconnect()
+  })
+})
+
+test.each([false, true])('the lock has the options of the decorator, with skipIfBusy: %s', async (skipIfBusy) => {
+  @Injectable()
+  class Reports {
+    @Locked('report', { skipIfBusy, ttlMs: 600_000, metadata: { why: 'test' } })
+    async run<T>(whileLocked: () => Promise<T>): Promise<T> {
+      return whileLocked()
+    }
+  }
+  const { service, locksmith } = await start(Reports, new TestStore({ clock: new FakeClock() }))
+  expect(await service.run(() => locksmith.query())).toMatchObject({
+    held: [{ name: 'report', expiresInMs: 600_000, metadata: { why: 'test' } }],
   })
 })
 

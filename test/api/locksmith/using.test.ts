@@ -1,5 +1,5 @@
-import { afterEach, describe, expect, test } from 'vitest'
-import type { HeldLock, Locksmith } from '../../../src/index.js'
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
+import { type HeldLock, type Locksmith, onLockEvent } from '../../../src/index.js'
 import { collectEvents, getRejection, waitUntilFree } from '../../support/locksmiths.js'
 import { describeEachStore } from '../../support/stores.js'
 
@@ -85,6 +85,18 @@ describeEachStore((store) => {
       })
       expect(warnings.map((warning) => [warning.name, warning.code])).toEqual(code === undefined ? [] : [[NAME, code]])
     })
+  })
+
+  test('tryUsing skips its callback while the lock is busy, whatever the default of waitMs', async () => {
+    const lock = await create().acquire(NAME)
+    // A call that joins the queue gets the lock, so that the test does not hang.
+    onTestFinished(onLockEvent('halocksmith:waiting', () => void lock.release()))
+    for (const locksmith of [create(), create({ waitMs: 600_000 })]) {
+      expect(await locksmith.tryUsing(NAME, () => 'ran')).toEqual({ ran: false })
+      expect(await locksmith.mutex(NAME, { waitMs: 600_000 }).tryUsing(() => 'ran')).toEqual({ ran: false })
+    }
+    await lock.release()
+    expect(await create().tryUsing(NAME, () => 'ran')).toEqual({ ran: true, value: 'ran' })
   })
 
   describe('using', () => {

@@ -140,6 +140,18 @@ describe('a deadlock cycle is broken by rejecting one claim', () => {
     expect(outcomes.filter((outcome) => outcome !== 'LOCK_DEADLOCK').length).toBeGreaterThan(0)
   })
 
+  test('with two writers that each ask to read the lock of the other', async () => {
+    const { clock, locksmiths } = createFixture()
+    const outcomes: unknown[] = []
+    for (const [i, locksmith] of locksmiths.entries()) {
+      const [own, other] = [locksmith.readWriteLock(`${i}`), locksmith.readWriteLock(`${1 - i}`)]
+      const writing = own.write.using(() => sleep(clock).then(() => other.read.using(() => 'read')))
+      void settleAll([writing]).then(([outcome]) => outcomes.push(outcome))
+    }
+    await clock.advance(15_000)
+    expect(outcomes.sort()).toEqual(['LOCK_DEADLOCK', 'read'])
+  })
+
   test('which is one without a timeout, even if it is not the newest', async () => {
     const { clock, locksmiths } = createFixture()
     const [locksmithA, locksmithB] = locksmiths as unknown as [Locksmith, Locksmith]
