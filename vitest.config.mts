@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { defineConfig } from 'vitest/config'
 import { nativeSources } from './scripts/native-sources.mjs'
 import { requireAsImport } from './scripts/require-as-import.mjs'
-import { MOCKS_MODULES } from './test/support/tiers.js'
+import { MOCKS_MODULES } from './test/support/tiers.mjs'
 
 /** The suffix of a file is its tier. These directories have a project or a configuration of their own within that tier. */
 const OTHER_DIRECTORIES = ['test/{tidy,package,mutants}/**', '**/node_modules/**']

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { MOCKS_MODULES } from '../support/tiers.js'
+import { MOCKS_MODULES } from '../support/tiers.mjs'
 import { projectFiles, read } from './project-files.js'
 
 /** Checks that the suffix of each test file is its tier, as CONTRIBUTING.md describes. */
