@@ -40,6 +40,8 @@ const KILLS = { ...REFUNDS, accepts: hasOnly('killAtStart') }
 const REPEATS: SeedFilter = { ...REFUNDS, accepts: ({ messageFaults }) => messageFaults.delay > 0 }
 const DISTANT = { workloads: ['distantLimit'] }
 const FLEET = { workloads: ['fleet'] }
+const LONG_WINDOW = { workloads: ['longWindow'] }
+const TRANSACTIONS = { workloads: ['transactions'] }
 const WORKFLOWS = { workloads: ['workflows'] }
 const ABANDONED = { workloads: ['abandonedRequests'] }
 const YEAR = { workloads: ['year'] }
@@ -152,6 +154,15 @@ const FAULTS: Record<string, Fault> = {
     'moveToPool(state.holders, holder, request)',
     'refund === void 0 && findSlot(state.holders, request.info) === "u" || $&',
   ],
+  'a pool expires with the first of its permits': [{ ...DATABASES, ...LONG_WINDOW }, ' && previous.expiresAtMs > holder.expiresAtMs', ''],
+  'the Lua expires a pool with the first of its permits': [
+    { ...REDIS, ...LONG_WINDOW },
+    'previous.expires > h.expires',
+    'previous.expires > 0',
+  ],
+  'a pool expires a step late': [{ ...DATABASES, ...LONG_WINDOW }, 'Math.ceil(last.expiresAtMs)', '$& + stepMs'],
+  'a guarded lock is handed off locally': [TRANSACTIONS, 'sharedGrant.disableHandoff();\n\tconst isFirstOfGrant', 'const isFirstOfGrant'],
+  'a downgrade admits readers before the commit': [TRANSACTIONS, 'await waitForWriterCommit(store.guardRow(name), clock)', ''],
   'the attempts of an owner do not take turns': [
     WORKFLOWS,
     'const TURN_MODE = {',

@@ -5,11 +5,14 @@ import { majoritySize } from '../../src/util/majority.js'
 import { QUARANTINE_MS } from './redis/deployment.js'
 import type { Dice } from './world/dice.js'
 
-export const STORES = ['mysql', 'mongodb', 'postgres', 'redis', 'quorum'] as const
+const DATABASES = ['mysql', 'mongodb', 'postgres'] as const
+export const STORES = [...DATABASES, 'redis', 'quorum'] as const
 
 /** How many of 100 seeds run each workload of `workload/programs.ts`. The last eight take about ten times as long as the others. */
 export const WORKLOADS = {
-  mixed: 48,
+  mixed: 41,
+  transactions: 4,
+  longWindow: 3,
   minorityDown: 3,
   maintenance: 1.5,
   longExtension: 0.5,
@@ -84,6 +87,8 @@ const QUORUM_WORKLOADS: readonly Workload[] = ['minorityDown', 'maintenance', 'l
 /** The schedules of `workload/restarts.ts`. */
 export const MAINTENANCE = { startMs: 2_000, roundMs: 27_000, downAfterMs: 10_000 }
 export const EXTENSION = { acquiredAtMs: 2_000, emptiedAtMs: 6_000 }
+/** The schedule of `longWindow`. Its second round begins before the end of the first window, and outlasts the pools of the first round. */
+export const LONG_WINDOW = { firstRoundMs: 50_000, leadMs: 10_000, secondRoundMs: 120_000 }
 
 /** A server of a quorum stops, hangs, or restarts with all data or none. */
 export interface PlannedFailure {
@@ -103,7 +108,8 @@ export type Scenario = ReturnType<typeof createMixedScenario>
 
 export function createScenario(dice: Dice): Scenario {
   const [store, workload] = [dice.pick(STORES), dice.pickWeighted(WORKLOADS)]
-  const mixed = createMixedScenario(dice, QUORUM_WORKLOADS.includes(workload) ? 'quorum' : store, workload)
+  const requiredStore = workload === 'transactions' ? dice.pick(DATABASES) : QUORUM_WORKLOADS.includes(workload) ? 'quorum' : undefined
+  const mixed = createMixedScenario(dice, requiredStore ?? store, workload)
   const scenario = { ...mixed, ...getOverrides(dice, mixed) }
   return { ...scenario, faultsEndMs: dice.pick([scenario.durationMs - 3_000, scenario.durationMs - 3_000, scenario.durationMs / 4]) }
 }
@@ -212,6 +218,41 @@ function createRefunds(dice: Dice, mixed: Scenario): Partial<Scenario> {
   ])
   const load = { durationMs: 20_000, processCount: 2, taskCount: 1, maxLatencyMs: dice.pick([0.3, 2, 10]), defaultWaitMs: 3_000 }
   return { ...load, ...faults, rateLimit, features: [...features, 'actualWeight'] }
+}
+
+/** A fault excuses a late expiry for a whole window, so half of the seeds have none. */
+function createLongWindow(dice: Dice, mixed: Scenario): Partial<Scenario> {
+  const { store, eventFaults, messageFaults } = mixed
+  const windowMs = dice.pick([45, 60, 60, 90]) * MINUTE_MS
+  const maxCalls = dice.intInRange([6, 14])
+  const limits = dice.pick([{ maxCalls }, { maxWeight: 2 * maxCalls }, { maxCalls, maxWeight: 2 * maxCalls }])
+  return {
+    // A delayed request moves permits to a pool that already has later ones.
+    ...(dice.chance(0.5) && { eventFaults, messageFaults: { ...messageFaults, delay: dice.pick([0.01, 0.05]) } }),
+    durationMs: windowMs - LONG_WINDOW.leadMs + LONG_WINDOW.secondRoundMs,
+    meanFaultIntervalMs: windowMs,
+    processCount: dice.intInRange([1, 3]),
+    maxLatencyMs: dice.pick([0.3, 2, 10]),
+    defaultWaitMs: LONG_WINDOW.leadMs,
+    rateLimit: { windowMs, ...limits },
+    hasPools: store === 'redis' || store === 'quorum' || dice.chance(0.8),
+    features: ['try', ...dice.subset(['actualWeight'] as const, 0.3)],
+  }
+}
+
+/** A paused or force-released holder does not know yet that it has lost its lock, so only the database can stop its transaction. */
+function createTransactions(dice: Dice, mixed: Scenario): Partial<Scenario> {
+  const eventFaults = [...mixed.eventFaults, ...dice.subset(['pause', 'preempt', 'kill', 'forceRelease'] as const, 0.4)]
+  return {
+    ...(dice.chance(0.4) ? NO_FAULTS : { eventFaults }),
+    durationMs: 40_000,
+    names: ['a', 'b'].slice(0, dice.intInRange([1, 2])),
+    taskCount: dice.intInRange([1, 2]),
+    maxLatencyMs: dice.pick([0.3, 2, 5]),
+    leasesMs: [dice.pick([400, 1_000, 3_000, 8_000])],
+    // A lock that is kept for seconds would leave time for few transactions.
+    features: mixed.features.filter((feature) => feature !== 'minHoldMs'),
+  }
 }
 
 /** Returns runs of consecutive days, with gaps of up to a quarter of the run. They include the days on which a month or a year has passed. */
@@ -324,6 +365,10 @@ function getOverrides(dice: Dice, mixed: Scenario): Partial<Scenario> {
   switch (mixed.workload) {
     case 'mixed':
       return {}
+    case 'transactions':
+      return createTransactions(dice, mixed)
+    case 'longWindow':
+      return { ...calm, ...noQuorum, ...createLongWindow(dice, mixed) }
     case 'minorityDown':
       return { ...calm, ...createMinorityDown(dice, mixed) }
     case 'maintenance':

@@ -6,6 +6,9 @@ import type { Exceptions } from './tally.js'
 
 /** A permit outlasts its window by 1% for the drift of clocks, and by another 1% if it is pooled or merged. The clocks drift too. */
 const MAX_PERMIT_SHARE = 1.03
+/** The first 1% is at most a second, so in a long window, only the 1% of a pool remains. */
+const MAX_DRIFT_MARGIN_MS = 1_010
+const MAX_POOLED_SHARE = 1.01
 
 export interface Usage {
   readonly calls: number
@@ -68,12 +71,13 @@ export function isCorrected(history: History, { caller, calledAtMs, settledAtMs 
 /** The quota that these calls can have at any time from `fromMs` on, apart from {@link getLeftovers}. One that has not started may have it all. */
 export function getMaxUsage(history: History, limitedCalls: readonly LimitedCall[], fromMs: number): Usage {
   const stepMs = getStepMs(history)
-  const lifeMs = MAX_PERMIT_SHARE * history.scenario.rateLimit.windowMs + stepMs
+  const { windowMs } = history.scenario.rateLimit
+  const lifeMs = Math.min(MAX_PERMIT_SHARE * windowMs, MAX_POOLED_SHARE * windowMs + MAX_DRIFT_MARGIN_MS) + stepMs
   let [calls, weight] = [0, 0]
   for (const call of limitedCalls) {
     const { startMs, settledAtMs, actualWeight = call.weight } = call
     // A permit that was requested from a slow store keeps its larger margin, however long it waits.
-    const marginMs = isOrderly(history, call.calledAtMs, call.calledAtMs) ? 0 : history.scenario.rateLimit.windowMs
+    const marginMs = isOrderly(history, call.calledAtMs, call.calledAtMs) ? 0 : windowMs
     if ((startMs < NEVER ? startMs + lifeMs + marginMs : getWaitEndMs(call) + stepMs) > fromMs) {
       calls += 1
       weight += settledAtMs < fromMs ? Math.min(call.weight, actualWeight) : call.weight

@@ -82,8 +82,11 @@ export const PROGRESS: Record<string, Invariant> = {
       const { request } = hold
       const isHeld = Math.min(hold.lostAtMs, request.caller.closedAtMs, request.caller.process.killedAtMs) > endMs
       // The database rejects a snapshot from before the grant, and transactions that conflict with each other.
+      // Those of two readers conflict only on MongoDB.
+      const excludes = (other: LockRequest) =>
+        sharesName(other, request) && (history.scenario.store === 'mongodb' || [other.share, request.share].includes('exclusive'))
       const conflicts = history.transactions.some(
-        (other) => other !== transaction && sharesName(other.hold.request, request) && other.calledAtMs < endMs && other.endMs > beganAtMs,
+        (other) => other !== transaction && excludes(other.hold.request) && other.calledAtMs < endMs && other.endMs > beganAtMs,
       )
       const isInTime = beganAtMs > hold.startMs && endMs - beganAtMs < TRANSACTION_LIFETIME_MS - 1_000
       if (!isHeld) continue

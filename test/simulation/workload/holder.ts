@@ -17,7 +17,7 @@ export class Holder {
 
   /** @param lock a Web Lock has only `signal` and `fencingToken` */
   constructor(
-    private readonly application: Application,
+    readonly application: Application,
     request: LockRequest,
     readonly lock: HeldLock,
     origin?: Hold,

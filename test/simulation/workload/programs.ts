@@ -1,8 +1,9 @@
 /** What each process does in the workloads of `scenario.ts`. */
 
 import { NEVER } from '../history.js'
-import { MAX_EXTENSION, type Workload } from '../scenario.js'
+import { LONG_WINDOW, MAX_EXTENSION, type Workload } from '../scenario.js'
 import type { Application } from './application.js'
+import { useGuard } from './guarded.js'
 import type { Holder } from './holder.js'
 import { callInBurst, callOnce, callTogether, countHolders, pause, readStatus, reset } from './limiter.js'
 import { hold, OPERATIONS, selectMutex, selectNames, selectReadWrite, selectSemaphore, type Target, transfer } from './operations.js'
@@ -13,6 +14,9 @@ import { runForYears } from './year.js'
 const MAX_MIXED_CALLS = 150
 const MAX_BUSY_CALLS = 700
 const MAX_REFUND_CALLS = 80
+const MAX_TRANSACTION_CALLS = 400
+/** The mean time between the calls of `longWindow`, across all processes. */
+const CALL_GAP_MS = 3_000
 /** More processes than a pool has shares. */
 const FLEET_SIZE = 28
 /** The share of a limiter's rate that a steady load uses. */
@@ -55,6 +59,27 @@ export const PROGRAMS: Record<Workload, Program> = {
   maintenance: (application) => [() => runDuringMaintenance(application)],
   longExtension: (application) => [() => extendOnBareMajority(application)],
   year: (application) => [() => runForYears(application)],
+
+  transactions(application) {
+    const { dice, process } = application
+    return repeat(application, MAX_TRANSACTION_CALLS, () => useGuard(application).then(() => process.sleep(dice.logUniform(1, 500))))
+  },
+
+  /** Calls that are seconds apart use up the quota. Nothing happens until their window is about to end, and others compete for it. */
+  longWindow(application) {
+    const { dice, process, scenario, deployment } = application
+    const runRound = async (startMs: number, durationMs: number) => {
+      await process.sleep(Math.max(0, startMs - process.nowMs))
+      while (application.isRunning && process.nowMs < startMs + durationMs) {
+        application.spawn(process.nowMs, () => callOnce(application, 2_000, 0))
+        deployment.disturb(application)
+        await process.sleep(dice.between(0, 2 * scenario.processCount * CALL_GAP_MS))
+        if (application.isRunning) await readStatus(application)
+      }
+    }
+    const { firstRoundMs, leadMs, secondRoundMs } = LONG_WINDOW
+    return [() => runRound(0, firstRoundMs).then(() => runRound(scenario.rateLimit.windowMs - leadMs, secondRoundMs))]
+  },
 
   /** The first process hands a lock off locally, with tokens that the store has not seen. The other queues, and force-releases it. */
   revokedHandoffs(application) {

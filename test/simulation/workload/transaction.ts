@@ -24,6 +24,11 @@ export class ApplicationTransaction {
     this.connection.isTransaction = true
   }
 
+  /** After `finish()`: the commit has failed, and may still be executed. */
+  get mayCommit(): boolean {
+    return this.record?.endMs === NEVER
+  }
+
   async begin(): Promise<void> {
     const { deployment, link, process } = this.application
     link.world.at(process.nowMs + TRANSACTION_LIFETIME_MS, () => {
@@ -53,10 +58,10 @@ export class ApplicationTransaction {
   }
 
   /** Commits if `guard()` has succeeded, and rolls back otherwise. */
-  async finish(): Promise<void> {
+  async finish(maxWorkMs = 2_000): Promise<void> {
     const { process, dice } = this.application
     const isGuarded = (this.record?.guardedAtMs ?? NEVER) < NEVER
-    if (isGuarded) await process.sleep(dice.logUniform(0.5, 2_000))
+    if (isGuarded) await process.sleep(dice.logUniform(0.5, maxWorkMs))
     if (this.transaction !== undefined) await this.send(isGuarded ? 'COMMIT' : 'ROLLBACK', () => this.end(isGuarded))
     this.connection.close()
   }
