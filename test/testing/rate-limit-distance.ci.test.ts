@@ -16,11 +16,12 @@ beforeEach(() => {
   store = new TestStore({ clock })
 })
 
-function open(getRoundTripMs: () => number): Locksmith {
-  const late = (reply: unknown) => new Promise((resolve) => clock.after(getRoundTripMs(), () => resolve(reply)))
+function open(getRoundTripMs: () => number, roundTripsPerUpdate = 1): Locksmith {
   const get = (target: TestStore, key: string | symbol): unknown => {
     const member = Reflect.get(target, key)
     if (typeof member !== 'function') return member
+    const roundTrips = key === 'query' ? 1 : roundTripsPerUpdate
+    const late = (reply: unknown) => new Promise((resolve) => clock.after(roundTrips * getRoundTripMs(), () => resolve(reply)))
     return DELAYED_METHODS.has(key) ? (...args: unknown[]) => member.apply(target, args).then(late) : member.bind(target)
   }
   return openLocksmith({ store: new Proxy(store, { get }) })
@@ -47,6 +48,21 @@ test.each<[string, (index: number) => number, boolean]>([
   await clock.advance(60_000)
   expect(waitingCount).toBeLessThanOrEqual(6)
   expect(started).toHaveLength(120)
+})
+
+test('calls catch up after a pause on a distant database, which reads, writes and repeats each update', async () => {
+  const limiters = [0, 1, 2].map(() => create(open(() => 150, 4)))
+  await limiters[0]?.pause(2_000)
+  const waitsMs: number[] = []
+  for (let i = 0; i < 180; i++) {
+    const calledAtMs = clock.now()
+    void limiters[i % 3]?.using(() => waitsMs.push(clock.now() - calledAtMs))
+    await clock.advance(166)
+  }
+  await clock.advance(120_000)
+  expect(waitsMs).toHaveLength(180)
+  // The five steps of a call take 3 seconds. With too few turns, the wait would keep growing.
+  expect(Math.max(...waitsMs.slice(-30))).toBeLessThanOrEqual(6_000)
 })
 
 test('on a near store, only one call precedes an urgent one, even after a slow first reply', async () => {

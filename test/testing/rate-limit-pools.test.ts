@@ -1,4 +1,4 @@
-// When a rate limiter does without the pools of its store.
+// How many pools a rate limiter needs, and when it does without them.
 
 import { expect, test, vi } from 'vitest'
 import { createRateLimiter } from '../../src/rate-limit/index.js'
@@ -8,6 +8,18 @@ import { useLocksmiths } from '../support/locksmiths.js'
 const LIMITS = { windowMs: 60_000, maxWeight: 1_000_000 }
 const CORRECTED = { weight: 100, actualWeight: () => 1 }
 const open = useLocksmiths()
+
+test('calls that are spread over a window of an hour leave a holder for each hundredth of it', async () => {
+  const clock = new FakeClock()
+  const store = new TestStore({ clock })
+  const { using, status } = createRateLimiter(open({ store }), 'api', { windowMs: 3_600_000, maxCalls: 1_000 })
+  for (let i = 0; i < 180; i++) {
+    await using(() => {})
+    await clock.advance(20_000)
+  }
+  expect((await status()).calls).toBe(180)
+  expect((await store.query({})).held.length).toBeLessThanOrEqual(101)
+})
 
 test('a wrapper that changes the names of a built-in store keeps its refunds', async () => {
   const addPrefix = (first: string | { name: string }) =>

@@ -71,6 +71,13 @@ describeEachStore((store) => {
     expect(await second.tryUsing(() => 'second')).toEqual({ ran: true, value: 'second' })
   })
 
+  test('a call without weight needs a concurrency slot, and occupies one', async () => {
+    const limits = { maxWeight: 10, concurrency: 1 }
+    const [first, second] = [create(limits), create(limits)]
+    expect(await first.using(() => second.tryUsing({ weight: 0 }, () => {}))).toMatchObject({ ran: false })
+    expect(await first.using({ weight: 0 }, () => second.tryUsing(() => {}))).toMatchObject({ ran: false })
+  })
+
   test('each process applies its own limit while the limit changes', async () => {
     const [lower, higher] = [create({ maxCalls: 1 }), create({ maxCalls: 3 })]
     const outcomes: boolean[] = []
