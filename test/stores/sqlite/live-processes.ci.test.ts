@@ -105,6 +105,15 @@ describe('a lock detached by serialize()', () => {
     await settles(Promise.all([next, second.process.kill()]))
   })
 
+  test('has no expiry from the moment it is restored, so that it outlasts any pause', async () => {
+    const dir = createTempDir()
+    const [sender, receiver] = [makeLocksmith(dir), makeLocksmith(dir)]
+    const serialized = (await sender.acquire('k', TO_RESTORE.options)).serialize()
+    await waitForFiniteLease(sender)
+    expect((await receiver.restore(serialized)).remainingMs).toBe(Number.POSITIVE_INFINITY)
+    expect((await sender.query()).held).toMatchObject([{ name: 'k', expiresInMs: Number.POSITIVE_INFINITY }])
+  })
+
   test('expires with its lease if it is not restored', async () => {
     const dir = createTempDir()
     const locksmith = makeLocksmith(dir)

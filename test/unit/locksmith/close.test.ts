@@ -126,6 +126,18 @@ test('waits at most 1.5 seconds for a store that stops responding after one rele
   expect(onClosed).toHaveBeenCalled()
 })
 
+test('waits at most 1.5 seconds for a store that responds neither to a release nor to the end of the subscription', async () => {
+  const neverRespond = vi.fn(() => new Promise<never>(() => {}))
+  vi.spyOn(store, 'release').mockImplementation(neverRespond)
+  vi.spyOn(store, 'listen').mockResolvedValue(neverRespond)
+  await locksmith.acquire('a')
+  const onClosed = vi.fn()
+  void locksmith.close().then(onClosed)
+  await clock.advance(1_500)
+  expect(neverRespond).toHaveBeenCalledTimes(2)
+  expect(onClosed).toHaveBeenCalled()
+})
+
 describe('drainMs', () => {
   test('lets callbacks finish without aborting them, and keeps renewing', async () => {
     const job = createJob()

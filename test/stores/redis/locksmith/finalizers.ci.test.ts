@@ -8,10 +8,10 @@ const redis = useRedis()
 const spawnWorker = useWorkers()
 const makeLocksmith = useLocksmiths(redis)
 
-test('stops renewing a garbage-collected lock, aborts its signal and warns once', async () => {
+test('stops renewing a garbage-collected lock, aborts its signal and warns once, but keeps that of a running callback', async () => {
   const worker = spawnWorker('dropped-locks.cjs', {}, { execArgv: ['--expose-gc'], env: { REDIS_URL: redis.url } })
   const { held, warnings, dropped, kept, reason } = await worker.next('done', 30_000)
-  expect(held).toEqual(['kept'])
+  expect(held.sort()).toEqual(['kept', 'running'])
   expect(reason).toContain('garbage-collected')
   expect(kept).toBe('held')
   expect(dropped.sort()).toEqual(['forgotten/0', 'forgotten/1', 'forgotten/2', 'forgotten/x', 'forgotten/y'])
@@ -23,7 +23,7 @@ test('stops renewing a garbage-collected lock, aborts its signal and warns once'
     },
   ])
   expect(await worker.exited).toEqual({ code: 0, signal: null })
-  const names = ['kept', 'forgotten/0', 'forgotten/1', 'forgotten/2', 'forgotten/x', 'forgotten/y']
+  const names = ['kept', 'running', 'forgotten/0', 'forgotten/1', 'forgotten/2', 'forgotten/x', 'forgotten/y']
   expect(await makeLocksmith().tryAcquire(names)).not.toBeNull()
 })
 

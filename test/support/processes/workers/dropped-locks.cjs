@@ -16,6 +16,7 @@ halocksmith.onLockEvent('halocksmith:dropped', ({ name }) => dropped.push(name))
 async function main() {
   const locksmith = halocksmith.createLocksmith({ url: process.env.REDIS_URL })
   const kept = await locksmith.acquire('kept', { ttlMs: 2_000 })
+  await startEndlessCallback(locksmith)
   const signal = await acquireAndDrop(locksmith)
   // A lock is watched for garbage collection only after its first renewal. Keep collecting until the leases have expired.
   const deadline = performance.now() + 8_000
@@ -40,6 +41,15 @@ async function acquireAndDrop(locksmith) {
   for (let i = 0; i < 2; i++) await locksmith.acquire(`forgotten/${i}`, { ttlMs: 2_000 })
   await locksmith.acquire(['forgotten/x', 'forgotten/y'], { ttlMs: 2_000 })
   return (await locksmith.acquire('forgotten/2', { ttlMs: 2_000 })).signal
+}
+
+/**
+ * Resolves when the callback has started. Nothing references its lock or its promise, as when it works on a timer.
+ *
+ * @param {import('halocksmith').Locksmith} locksmith
+ */
+function startEndlessCallback(locksmith) {
+  return new Promise((resolve) => void locksmith.using('running', { ttlMs: 2_000 }, () => new Promise(() => resolve(undefined))))
 }
 
 void main()
