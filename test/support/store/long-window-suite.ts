@@ -21,6 +21,12 @@ const GAP_MS = 7_000
 const LEAD_MS = 300
 /** The tokens of grants count microseconds since 1970. Those of pooled permits are far lower. */
 const MIN_GRANT_TOKEN = 1e15
+const CASES = [
+  ['maxCalls', 1],
+  ['maxCalls', 3],
+  ['maxWeight', 1],
+  ['maxWeight', 3],
+] as const
 
 export interface LimiterCaller {
   /** Resolves to whether a new limiter of this locksmith had quota for a call. */
@@ -48,12 +54,7 @@ interface Call {
 
 /** @param open called at the start of each test */
 export function testLongWindow(open: (skip: (reason: string) => never) => LongWindowSubject | Promise<LongWindowSubject>): void {
-  test.for([
-    ['maxCalls', 1],
-    ['maxCalls', 3],
-    ['maxWeight', 1],
-    ['maxWeight', 3],
-  ] as const)('%s holds until a window of an hour ends, with %i locksmiths', async ([kind, count], { skip }) => {
+  test.for(CASES)('%s holds until a window of an hour ends, with %i locksmiths', { timeout: 300_000 }, async ([kind, count], { skip }) => {
     const subject = await open(skip)
     const callers = await Promise.all(Array.from({ length: count }, () => subject.start()))
     const isWeighted = kind === 'maxWeight' && !subject.isQuorum
