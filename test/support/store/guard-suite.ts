@@ -74,6 +74,8 @@ export function testGuard(getSubject: () => GuardSubject): void {
     b = subject.create()
     name = `it's guarded? ${nameCount++}`
     await subject.transact(({ write }) => write(0))
+    // Unlike a lock request, `forceRelease()` does not wait for a driver that is slow to load.
+    await b.using(`${name} first`, () => {})
     return () => Promise.all([a.close(), b.close()])
   })
   const increment = (locksmith: Locksmith, options = {}) =>
@@ -102,6 +104,13 @@ export function testGuard(getSubject: () => GuardSubject): void {
     expect(await getRejection(subject.transact(({ handle }) => subject.guard(lock, handle)))).toMatchObject({ code: 'LOCK_LOST' })
   })
 
+  test('rejects a holder that has lost only one of its names', async () => {
+    const lock = await a.acquire([`${name}a`, `${name}b`, `${name}c`])
+    await b.forceRelease(`${name}b`)
+    await b.acquire(`${name}b`)
+    expect(await getRejection(subject.transact(({ handle }) => subject.guard(lock, handle)))).toMatchObject({ code: 'LOCK_LOST' })
+  })
+
   test('grants the lock to nobody until the commit, and other locks meanwhile', async () => {
     const lock = await a.acquire(name)
     const [next] = await subject.transact(async ({ handle, write }) => {
@@ -116,6 +125,17 @@ export function testGuard(getSubject: () => GuardSubject): void {
     })
     await next
     expect(await readAmount()).toBe(11)
+  })
+
+  test('grants none of the guarded names that are requested together, and all others', async () => {
+    const names = Array.from({ length: 8 }, (_, i) => `${name} ${i}`)
+    const guarded = names.slice(1, -1)
+    await a.using(names, (lock) => subject.transact(({ handle }) => subject.guard(lock, handle)))
+    await subject.transact(async ({ handle }) => {
+      await a.using(guarded, (lock) => subject.guard(lock, handle))
+      const locks = await Promise.all(names.map((each) => b.tryAcquire(each)))
+      expect(names.filter((_, i) => locks[i] === null)).toEqual(guarded)
+    })
   })
 
   test.each([false, true])('rejects a snapshot that predates the previous holder (reentrant: %s)', async (reentrant) => {

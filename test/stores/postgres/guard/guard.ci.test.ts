@@ -115,6 +115,18 @@ describe.each(['READ COMMITTED', 'REPEATABLE READ', 'SERIALIZABLE'])('in %s', (i
   })
 })
 
+test('rejects a holder whose lock has passed to a waiter', async () => {
+  const [locksmith, other, name] = [createStalledLocksmith(), makeLocksmith(), uniqueName()]
+  const lock = await locksmith.acquire(name)
+  const next = other.acquire(name)
+  await until(async () => (await other.query({ name })).pending.length === 1)
+  await other.forceRelease(name)
+  await next
+  await expect(write(lock)).rejects.toMatchObject({ code: 'LOCK_LOST', key: name })
+  expect(lock.state).toBe('held')
+  expect(await readAmount()).toBe(0)
+})
+
 test('guards locks that are handed off within a process', async () => {
   const [locksmith, other, name] = [makeLocksmith(), makeLocksmith(), uniqueName()]
   const first = await locksmith.acquire(name)
