@@ -175,6 +175,28 @@ describe.each([1, 3])('a grant of %i names that were not read', (count) => {
     },
   )
 
+  test('succeeds in only one of two processes that find the names missing at the same time', async () => {
+    const database = await postgres.createDatabase()
+    const locksmiths = [await connect(database), await connect(database)]
+    const transaction = await database.connect()
+    onTestFinished(() => transaction.end())
+    // The grants do not see these rows, and wait for them when they insert their own.
+    await transaction.query('BEGIN')
+    await transaction.query("INSERT INTO locks SELECT '__halocksmith:' || unnest($1::text[]), 0, 1", [names])
+    const granted: string[] = []
+    for (const locksmith of locksmiths)
+      for (const name of names)
+        locksmith.acquire(name).then(
+          () => granted.push(name),
+          () => {},
+        )
+    await until(async () => (await database.query("SELECT FROM pg_stat_activity WHERE wait_event = 'transactionid'")).length >= 2)
+    await transaction.query('ROLLBACK')
+    const observer = await connect(database)
+    await until(async () => (await observer.query()).pending.length + granted.length === 2 * count)
+    expect(granted.sort()).toEqual(names)
+  })
+
   test('finds the names busy if its reply is lost', async () => {
     const database = await postgres.createDatabase()
     const proxy = await TcpProxy.start(postgres.port)

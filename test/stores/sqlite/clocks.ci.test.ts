@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
 import { processState } from '../../../scripts/processes.mjs'
 import { DATABASE_FILE } from '../../../src/store/sqlite/directory/file-names.js'
-import { openReadOnly } from '../../../src/store/sqlite/driver.js'
+import { openDatabase, openReadOnly } from '../../../src/store/sqlite/driver.js'
 import { createTempDir } from '../../support/file/temp-dir.js'
 import { type LockWorker, spawnLockWorker } from '../../support/processes/lock-worker.js'
 import { type ClockOffsets, useMachineClocks } from '../../support/processes/machine-clocks.js'
@@ -142,6 +142,24 @@ test("a release that deletes a lock's last token records the time in its place",
   db.close()
   expect(row.names).toBe(0)
   expect(row.time_ms * 1_000).toBeGreaterThan(token)
+})
+
+test('tokens increase after a power loss that undoes the last commits, even if the date is then behind', async () => {
+  const directory = createTempDir()
+  // The reboot ends this additional uptime.
+  clocks.set({ paused: -HOUR_MS })
+  const before = await start('Node.js', directory)
+  await nextToken(before)
+  clocks.set({ paused: -HOUR_MS - 5_000, wall: 5_000 })
+  const lastToken = await nextToken(before)
+  await before.process.kill()
+  // Undoes the commits since the clock's last checkpoint. They have left only their time.
+  const db = openDatabase(join(directory, DATABASE_FILE))
+  db.exec('UPDATE clock SET time_ms = checkpoint_ms')
+  db.close()
+
+  clocks.set({ wall: -48 * HOUR_MS })
+  expect(await nextToken(await start('other boot id', directory))).toBeGreaterThan(lastToken)
 })
 
 test("processes that see different dates and boot ids neither steal each other's locks nor advance the time", async () => {

@@ -67,6 +67,14 @@ export function testBasics(target: TestServer): void {
     expect(Math.abs((nowMs as number) - Date.now())).toBeLessThan(60_000)
   })
 
+  test('writes nothing that is based on another version, or on a record that was deleted', async () => {
+    await backend.write([toRecord('k', { version: 5 })])
+    for (const expectedVersion of [0, 4, 6]) expect(await backend.write([toRecord('k', { expectedVersion })])).toBe(0)
+    await target.server.deleteRecords()
+    expect(await backend.write([toRecord('k', { expectedVersion: 5 })])).toBe(0)
+    expect((await backend.read(['k'], false)).records).toEqual([])
+  })
+
   test('gives a reservation to the older update, until a write ends it', async () => {
     await backend.write([toRecord('k')])
     const reserve = (owner: number, rankMs: number, nowMs = 100) =>
