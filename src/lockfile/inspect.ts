@@ -1,9 +1,9 @@
 /** Finds out who holds a lock, from its claims and its lock directory. Writes nothing. */
 
-import type { Stats } from 'node:fs'
+import fs, { type Stats, type StatsFs } from 'node:fs'
 import { join } from 'node:path'
 import { attempt, type Evidence, judge, type Verdict } from './liveness.js'
-import { belongsTo, getTombstonePath, type LockDirectory, readLease, readStats } from './lock-directory.js'
+import { belongsTo, getTombstonePath, type LockDirectory, type ReadFlag, readLease, readStats } from './lock-directory.js'
 import { call, MISSING, orNull, type Steps } from './steps.js'
 import type { Holder } from './types.js'
 
@@ -28,6 +28,8 @@ export const OWNER_SUFFIX = '.owner'
 
 /** These errors show that there is no claim, or none that this process will ever read. After any other, its holder may be alive. */
 const NO_CLAIM = [...MISSING, 'ENOTDIR', 'EISDIR', 'ELOOP', 'ENAMETOOLONG', 'EACCES']
+/** See statfs(2). */
+const NFS_FILE_SYSTEM = 0x6969
 
 export function* inspect(directory: LockDirectory): Steps<Inspection> {
   const dir = directory.path + OWNER_SUFFIX
@@ -36,9 +38,10 @@ export function* inspect(directory: LockDirectory): Steps<Inspection> {
   const dead: [path: string, record: ClaimRecord][] = []
   for (const entry of entries?.filter((name) => name.endsWith(CLAIM_SUFFIX)) ?? []) {
     const path = join(dir, entry)
-    const record = parseClaim((yield* orNull(call<string>('readFile', path, 'utf8'), ...NO_CLAIM)) ?? '')
+    const flag = yield* getReadFlag(path)
+    const record = parseClaim((yield* orNull(readClaim(path, flag), ...NO_CLAIM)) ?? '')
     if (!record) continue
-    const verdict = yield* judgeClaim(record, path, directory)
+    const verdict = yield* judgeClaim(record, path, flag, directory)
     if (verdict === 'dead') dead.push([path, record])
     if (verdict === 'alive') return { holder: toHolder(record) }
   }
@@ -50,11 +53,24 @@ export function* inspect(directory: LockDirectory): Steps<Inspection> {
   return { holder: (yield* orNull(call<Stats>('lstat', tombstone))) ? null : {}, entries }
 }
 
+/**
+ * With `O_DIRECT`, an NFS 4.1 client asks for no delegation. The holder's next renewal would have to wait for its recall, which outlasts
+ * `stale` if this machine has become unreachable.
+ */
+function* getReadFlag(path: string): Steps<ReadFlag> {
+  return (yield* orNull(call<StatsFs>('statfs', path)))?.type === NFS_FILE_SYSTEM ? fs.constants.O_DIRECT : 'r'
+}
+
+function* readClaim(path: string, flag: ReadFlag): Steps<string> {
+  const text = flag === 'r' ? null : yield* orNull(call<string>('readFile', path, { encoding: 'utf8', flag }), 'EINVAL')
+  return text ?? (yield* call<string>('readFile', path, 'utf8'))
+}
+
 /** Without direct evidence, a claim counts as alive while its lease is fresh. */
-function* judgeClaim(record: ClaimRecord, path: string, directory: LockDirectory): Steps<Verdict> {
+function* judgeClaim(record: ClaimRecord, path: string, flag: ReadFlag, directory: LockDirectory): Steps<Verdict> {
   const staleMs = Math.max(directory.staleMs, Number(record.stale) || 0)
   const verdict = yield* judge(record, path, staleMs)
-  return verdict === 'unknown' && (yield* orNull(readLease(path, staleMs), ...MISSING))?.isFresh ? 'alive' : verdict
+  return verdict === 'unknown' && (yield* orNull(readLease(path, staleMs, flag), ...MISSING))?.isFresh ? 'alive' : verdict
 }
 
 /** Returns undefined for a damaged claim, and no members for one of a later format. */

@@ -3,7 +3,7 @@
  * *tag*, a random time that the claim also contains, so that a dead claim can end the lease of no other holder.
  */
 
-import type { Stats } from 'node:fs'
+import type { Stats, StatsFs } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { createError } from './options.js'
 import { call, hasCode, orNull, retryOnce, type Steps } from './steps.js'
@@ -14,6 +14,8 @@ const MARK_PERIOD_MS = 125
 const TOLERANCE_MS = 0.005
 /** A tag is one to two times this far in the future, because listing a directory replaces an atime that is in the past. */
 const TAG_RANGE_SECONDS = 2 ** 25
+/** The types of Linux's SMB client. See statfs(2). */
+const SMB_FILE_SYSTEMS = [0xff534d42, 0xfe534d42]
 
 const toMarkMs = (timeMs: number): number => (Math.floor(timeMs / MARK_PERIOD_MS) + 0.5) * MARK_PERIOD_MS
 const isSameTime = (aMs: number, bMs: number): boolean => Math.abs(aMs - bMs) < TOLERANCE_MS
@@ -63,6 +65,16 @@ export class LockDirectory {
   }
 
   *read(): Steps<Lease> {
+    const lease = yield* this.#readOnce()
+    if (lease.isFresh || !lease.stats) return lease
+    // An SMB client answers from its cache even after `open`, but listing the parent refreshes it. Node.js 16 has no `statfs`.
+    const fileSystem = yield* orNull(call<StatsFs>('statfs', this.path))
+    if (fileSystem && !SMB_FILE_SYSTEMS.includes(fileSystem.type)) return lease
+    yield* orNull(call('readdir', dirname(this.path)))
+    return yield* this.#readOnce()
+  }
+
+  *#readOnce(): Steps<Lease> {
     return (yield* orNull(this.#access(readLease(this.path, this.staleMs)), 'ENOENT')) ?? { stats: null, isFresh: false }
   }
 
@@ -71,7 +83,7 @@ export class LockDirectory {
     try {
       const stats = yield* this.#access(readStats(this.path))
       const isOurs = isSameTime(getMtimeMs(stats), this.#mtimeMs) && (!isTagged(stats) || isSameTime(stats.atimeMs, this.#atimeMs))
-      return isOurs ? undefined : new Error('Unable to update lock within the stale threshold')
+      return isOurs || this.#isRounded(stats) ? undefined : new Error('Unable to update lock within the stale threshold')
     } catch (error) {
       if (hasCode(error, 'ENOENT')) return error as Error
       throw error
@@ -105,6 +117,11 @@ export class LockDirectory {
     yield* orNull(this.#access(call('rmdir', this.path)), 'ENOENT')
   }
 
+  /** Whether these are our times in whole seconds. An SMB client reads back what it has sent, and learns only later what the server stored. */
+  #isRounded(stats: Stats): boolean {
+    return belongsTo(stats, this.tagSeconds) && stats.mtimeMs % 1_000 === 0 && Math.abs(stats.mtimeMs - this.#mtimeMs) < 1_000
+  }
+
   /** Turns `ESTALE` into `ENOENT`, unless the parent directory fails too: a lost export says nothing about the lock. */
   *#access<Result>(steps: Steps<Result>): Steps<Result> {
     try {
@@ -129,11 +146,13 @@ export function createPermissionError(path: string): Error {
 
 type Lease = { readonly stats: null; readonly isFresh: false } | { readonly stats: Stats; readonly isFresh: boolean }
 
+export type ReadFlag = 'r' | number
+
 /** @throws `ENOENT` */
-export function* readLease(path: string, staleMs: number): Steps<Lease> {
+export function* readLease(path: string, staleMs: number, flag?: ReadFlag): Steps<Lease> {
   // Read first, so that a pause of this process does not count against the holder.
   const nowMs = Date.now()
-  const stats = yield* readStats(path)
+  const stats = yield* readStats(path, flag)
   return { stats, isFresh: getMtimeMs(stats) >= nowMs - staleMs }
 }
 
@@ -143,8 +162,8 @@ function getMtimeMs(stats: Stats): number {
 }
 
 /** An NFS client may answer `stat` from its cache, but asks the server on `open`. That needs read permission and a file descriptor. */
-export function* readStats(path: string): Steps<Stats> {
-  const fd = yield* orNull(call<number>('open', path, 'r'))
+export function* readStats(path: string, flag: ReadFlag = 'r'): Steps<Stats> {
+  const fd = yield* orNull(call<number>('open', path, flag))
   const stats = fd === null ? null : yield* orNull(call<Stats>('fstat', fd))
   if (fd !== null) yield* orNull(call('close', fd))
   return stats ?? (yield* call<Stats>('stat', path))
