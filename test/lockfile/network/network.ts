@@ -9,6 +9,8 @@ export interface FileSystem {
   /** The suffix of the server's functions in `guest/machines.sh`. */
   readonly protocol: 'nfs' | 'smb'
   readonly mountOptions: string
+  /** Samba rounds all times to seconds if those of the shared directory have no fractions, as after `mkfs`. */
+  readonly roundsTimes?: boolean
 }
 
 const CLIENTS = ['alpha', 'beta'] as const
@@ -17,6 +19,7 @@ type Client = (typeof CLIENTS)[number]
 /** The operations of `guest/locker.mjs`. */
 interface Operations {
   tryLock(file: string, options: LockOptions): boolean
+  hasOwnerFile(file: string): boolean
   identify(): { pid: number; hostname: string }
   release(file: string): void
   setMetadata(file: string, metadata: unknown): void
@@ -98,9 +101,10 @@ export class Network {
   }
 
   async #start(): Promise<void> {
-    const { protocol, mountOptions } = this.fileSystem
+    const { protocol, mountOptions, roundsTimes } = this.fileSystem
     this.kernel = await Kernel.start()
     for (const [index, client] of CLIENTS.entries()) await this.kernel.run('add_client', client, `${index}`)
+    if (!roundsTimes) await this.kernel.run('touch', '/run/export')
     await this.kernel.run(`install_${protocol}`)
     await this.kernel.run(`start_${protocol}`)
     for (const client of CLIENTS) await this.kernel.run('on', client, '/run/guest/machines.sh', `mount_${protocol}`, mountOptions)

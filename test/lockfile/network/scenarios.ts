@@ -17,20 +17,15 @@ const MTIME_ROUNDING_MS = 1_000
 const CYCLES_PER_PROCESS = 25
 const RACES = 20
 
-export function describeFileSystem(title: string, fileSystem: FileSystem): void {
+/** @param addTests registers further tests on the same mounts */
+export function describeFileSystem(title: string, fileSystem: FileSystem, addTests?: (network: Network) => void): void {
   describe(title, { timeout: TEST_TIMEOUT_MS }, () => {
     const network = new Network(fileSystem)
     testExclusion(network)
     testRecovery(network)
     testRestart(network)
-
-    test.runIf(fileSystem.protocol === 'nfs')('a listing that fails with ESTALE, also when it is repeated, ends in ELOCKED', async () => {
-      const [holder, other] = await Promise.all([network.startLocker('alpha'), network.startLocker('beta')])
-      const file = `${network.dir}/data`
-      expect(await holder.call('tryLock', file, LASTING)).toBe(true)
-      const outcome = await other.call('tryLockWithStaleListings', file, LASTING, network.dir, network.serverDir)
-      expect(outcome).toEqual({ isAcquired: false, errnos: [-constants.errno.ESTALE] })
-    })
+    if (fileSystem.protocol === 'nfs') testNfs(network)
+    addTests?.(network)
 
     test('the SQLite store refuses a directory on the mount, and creates nothing', async () => {
       const locker = await network.startLocker('alpha')
@@ -71,21 +66,25 @@ function testExclusion(network: Network): void {
     const start = (client: 'alpha' | 'beta') => Promise.all([network.startLocker(client), network.startLocker(client, 'proper-lockfile')])
     const [[ours, theirs], [ourWaiter, theirWaiter]] = await Promise.all([start('alpha'), start('beta')])
     // A file for each pair, so that no waiter refreshes the cache for another.
-    const pairs = [
+    await expectLongHolds([
       { file: `${network.dir}/ours-ours`, holder: ours, waiter: ourWaiter },
       { file: `${network.dir}/ours-theirs`, holder: ours, waiter: theirWaiter },
       { file: `${network.dir}/theirs-ours`, holder: theirs, waiter: ourWaiter },
-    ]
-    for (const { file, holder } of pairs) expect(await holder.call('tryLock', file, EXPIRING), file).toBe(true)
-    for (const endMs = performance.now() + 2 * EXPIRING.stale; performance.now() < endMs; await delay(WAIT.intervalMs)) {
-      for (const { file, waiter } of pairs) expect(await waiter.call('tryLock', file, EXPIRING), file).toBe(false)
-    }
-    expect(await getLosses([ours, theirs])).toEqual([])
-    for (const { file, holder, waiter } of pairs) {
-      await holder.call('release', file)
-      await until(() => waiter.call('tryLock', file, LASTING), WAIT)
-    }
+    ])
   })
+}
+
+/** Each holder keeps its lock for twice `stale` against the attempts of its waiter, which gets the lock after the release. */
+export async function expectLongHolds(pairs: readonly { file: string; holder: Locker; waiter: Locker }[]): Promise<void> {
+  for (const { file, holder } of pairs) expect(await holder.call('tryLock', file, EXPIRING), file).toBe(true)
+  for (const endMs = performance.now() + 2 * EXPIRING.stale; performance.now() < endMs; await delay(WAIT.intervalMs)) {
+    for (const { file, waiter } of pairs) expect(await waiter.call('tryLock', file, EXPIRING), file).toBe(false)
+  }
+  expect(await getLosses(pairs.map(({ holder }) => holder))).toEqual([])
+  for (const { file, holder, waiter } of pairs) {
+    await holder.call('release', file)
+    await until(() => waiter.call('tryLock', file, EXPIRING), WAIT)
+  }
 }
 
 function testRecovery(network: Network): void {
@@ -128,7 +127,9 @@ function testRecovery(network: Network): void {
       for (const racer of racers) await until(async () => !(await racer.call('check', file, options)), WAIT)
       const order = [...racers.slice(index % racers.length), ...racers.slice(0, index % racers.length)]
       const race = () => Promise.all(order.map((racer) => racer.call('tryLock', file, options)))
-      expect((await race()).filter(Boolean), file).toEqual([true])
+      const outcomes = await race()
+      const winners = order.filter((_, position) => outcomes[position])
+      expect(await Promise.all(winners.map((winner) => winner.call('hasOwnerFile', file))), file).toEqual([true])
       expect(await race(), file).not.toContain(true)
     }
   })
@@ -169,6 +170,16 @@ function testRestart(network: Network): void {
     // Either client can be the first to reach the server. A renewal that was under way can also end the hold of the successor.
     if (outcome === true) await until(async () => (await getLosses([holder, waiter])).length > 0, WAIT)
     else expect(outcome).toBe(false)
+  })
+}
+
+function testNfs(network: Network): void {
+  test('a listing that fails with ESTALE, also when it is repeated, ends in ELOCKED', async () => {
+    const [holder, other] = await Promise.all([network.startLocker('alpha'), network.startLocker('beta')])
+    const file = `${network.dir}/data`
+    expect(await holder.call('tryLock', file, LASTING)).toBe(true)
+    const outcome = await other.call('tryLockWithStaleListings', file, LASTING, network.dir, network.serverDir)
+    expect(outcome).toEqual({ isAcquired: false, errnos: [-constants.errno.ESTALE] })
   })
 }
 

@@ -26,8 +26,16 @@ async function tryLock(file, options) {
   }
 }
 
+/** Reads the server's directory. A holder without an owner file has fallen back to the lease, which does not make a race safe. */
+function hasOwnerFile(file) {
+  const dir = `${file.replace('/run/share/', '/run/export/')}.lock.owner`
+  const names = fs.existsSync(dir) ? fs.readdirSync(dir).filter((name) => name.startsWith(`._${process.pid}-`)) : []
+  return names.some((name) => fs.readFileSync(`${dir}/${name}`, 'utf8').includes(`"hostname":"${hostname()}"`))
+}
+
 const operations = {
   tryLock,
+  hasOwnerFile,
   identify: () => ({ pid: process.pid, hostname: hostname() }),
   release: (file) => releases.get(file)(),
   setMetadata: (file, metadata) => releases.get(file).setMetadata(metadata),
@@ -41,6 +49,7 @@ const operations = {
       await operations.check(file, options)
       if (!(await tryLock(file, options))) continue
       fs.mkdirSync(`${counter}.holder`)
+      if (library !== 'proper-lockfile' && !hasOwnerFile(file)) throw new Error('the holder has no owner file')
       const value = Number(fs.readFileSync(counter, 'utf8'))
       await delay(5)
       fs.writeFileSync(counter, `${value + 1}`)

@@ -54,4 +54,39 @@ mount_nfs() {
   mount.nfs "$SERVER:$path" /run/share -n -o "$1"
 }
 
+# Samba's defaults, apart from its directories and a share for guests.
+install_smb() {
+  mkdir -p /run/samba /etc/samba
+  mount -t tmpfs tmpfs /var/log
+  mkdir /var/log/samba
+  cat >/etc/samba/smb.conf <<EOF
+[global]
+$(printf '%s = /run/samba\n' {lock,state,cache,pid}' directory' 'private dir' 'ncalrpc dir')
+load printers = no
+map to guest = Bad User
+guest account = root
+[share]
+path = /run/export
+read only = no
+guest ok = yes
+EOF
+}
+
+start_smb() {
+  smbd --daemon
+  until [[ $(ss -Hltn 'sport = 445') ]]; do sleep 0.1; done
+}
+
+# The server and its process for each client are one process group.
+stop_smb() {
+  local group
+  group=$(</run/samba/smbd.pid)
+  kill -KILL -- "-$group"
+  while kill -0 -- "-$group" 2>/dev/null; do sleep 0.1; done
+  rm /run/samba/smbd.pid
+}
+
+# mount_smb OPTIONS, on a client
+mount_smb() { mount -i -n -t cifs "//$SERVER/share" /run/share -o "ip=$SERVER,username=guest,password=,$1"; }
+
 "$@"
