@@ -6,6 +6,7 @@ import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type LockStore, type Locksmith, type LockWarning, onLockEvent } from '../../src/index.js'
+import { getTurnName } from '../../src/locks/turns.js'
 import { isRaisedByOwner } from '../../src/locksmith/owner-holds.js'
 import { StoreFailure } from '../../src/store/index.js'
 import { FakeClock, TestStore } from '../../src/testing/index.js'
@@ -87,6 +88,15 @@ describe('a handle', () => {
     const signals = [await locksmith.acquire('cart', OWNED), await locksmith.restore(CART)].map(({ signal }) => signal)
     await advanceWith(5_000, locksmith.close())
     expect(signals.map(({ aborted }) => aborted)).toEqual([true, true])
+  })
+
+  test('of an owner publishes no loss if another step releases the lock', async () => {
+    const lock = await open().acquire('cart', OWNED)
+    const events = await collectEvents('halocksmith:lost', async () => {
+      await (await open().restore(CART)).release()
+      await clock.advance(2_000)
+    })
+    expect([lock.state, events]).toEqual(['lost', []])
   })
 
   test('of a restored lock aborts before loseLock() resolves', async () => {
@@ -205,6 +215,7 @@ describe('a handle', () => {
     await clock.advance(10_000)
     const later = await locksmith.restore(serialized)
     await clock.advance(5_000)
+    expect([earlier.remainingMs, later.remainingMs > 0]).toEqual([0, true])
     expect([earlier.signal.aborted, await earlier.release(), later.state]).toEqual([true, { released: false, reason: 'lost' }, 'held'])
   })
 
@@ -242,6 +253,13 @@ describe('a handle', () => {
     await clock.advance(2_000)
     expect([lock.state, Math.round(lock.remainingMs / HOUR_MS)]).toEqual(expected)
     await store.reconnect()
+  })
+
+  test('needs no more timers once it is released', async () => {
+    await (await open().acquire('cart', OWNED)).release()
+    const after = vi.spyOn(clock, 'after')
+    await clock.advance(20_000)
+    expect(after).not.toHaveBeenCalled()
   })
 
   test("is checked at the store's verifyEveryMs, however often its waiters poll", async () => {
@@ -418,6 +436,18 @@ describe('an idempotent request', () => {
     expect(await advanceWith(20_000, outcome)).toEqual([null, 100])
   })
 
+  test.each([
+    ['a mutex whose holder is counted', (locksmith: Locksmith) => locksmith.mutex('cart')],
+    ['a full semaphore', (locksmith: Locksmith) => locksmith.semaphore('cart', 2)],
+  ])('with a single attempt gives up at once if an earlier one waits for %s', async (_, define) => {
+    await open().semaphore('cart', 2).acquire({ permits: 2 })
+    void getRejection(define(open()).acquire(STEP))
+    await clock.advance(100)
+    const trying = define(open()).tryAcquire(STEP)
+    const outcome = trying.then((lock) => [lock, clock.now()])
+    expect(await advanceWith(20_000, outcome)).toEqual([null, 100])
+  })
+
   test.each(['held by its owner', 'free'])('with a single attempt does not call a name busy that is %s', async (state) => {
     await open().acquire('a')
     if (state !== 'free') await open().acquire('b', STEP)
@@ -479,6 +509,49 @@ describe('an idempotent request', () => {
     const refuse = () => Promise.reject(new StoreFailure('refused', 'no permission'))
     const view = withMethod('query', (filter) => (filter.name === 'cart' ? store.query(filter) : refuse()))
     await expect(open(view).restore(CART)).rejects.toMatchObject({ code: 'LOCK_LOST' })
+  })
+
+  test('is not ruled out by a restore() whose lookup of the turn fails', async () => {
+    const fail = () => Promise.reject(new StoreFailure('unreachable', 'no response'))
+    const view = withMethod('query', (filter) => (filter.name === 'cart' ? store.query(filter) : fail()))
+    await expect(open(view).restore(CART)).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+  })
+
+  test('is expected by a restore() while it is in the queue, although its turn has expired', async () => {
+    const blocker = await open().acquire('cart')
+    const { link, locksmith } = openWithLink()
+    const acquiring = locksmith.acquire('cart', STEP)
+    await clock.advance(100)
+    link.isCut = true
+    await clock.advance(5_000)
+    const [turn, error] = [await store.query({ name: getTurnName('cart', STEP.owner) }), await getRejection(open().restore(CART))]
+    link.isCut = false
+    await blocker.release()
+    await advanceWith(10_000, acquiring)
+    expect(turn).toMatchObject({ held: [], pending: [] })
+    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('is still acquiring it') })
+  })
+
+  test('and a restore() reject if too few servers list the hold of their owner', async () => {
+    await open().acquire('cart', STEP)
+    const view = withMethod('query', async (filter) => ({ held: [], pending: [], uncertain: (await store.query(filter)).held }))
+    const errors = Promise.all([open(view).restore(CART), open(view).tryAcquire('cart', STEP)].map((request) => getRejection(request)))
+    const expected = { code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('too few servers responded') }
+    expect(await advanceWith(1_000, errors)).toMatchObject([expected, expected])
+  })
+
+  test.each([
+    [3, 'held'],
+    [4, 'LOCK_TIMEOUT'],
+  ])('starts over at most three times after its deadline: %i lost rounds end as %s', async (lossCount, expected) => {
+    const grantIds = new Set<string>()
+    const view = withMethod('renew', async (name, id, ...args) => {
+      if (name === 'cart' && grantIds.add(id).size <= lossCount) await store.forceRelease(name)
+      return store.renew(name, id, ...args)
+    })
+    const acquiring = open(view).acquire('cart', { ...STEP, waitMs: 1 })
+    const outcome = acquiring.then(({ state }) => state).catch(({ code }) => code)
+    expect(await advanceWith(1_000, outcome)).toBe(expected)
   })
 
   test('rejects if it loses a name in every round', async () => {
