@@ -44,6 +44,19 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
     expect(await waiting).toBe('granted')
   })
 
+  test.each([1021, 1114])('waits while the server reports a full disk or table with the error %i', async (errno) => {
+    const locksmith = create()
+    await locksmith.using('k', () => {})
+    const signal = `SIGNAL SQLSTATE 'HY000' SET MYSQL_ERRNO = ${errno}`
+    await query(`CREATE TRIGGER is_full BEFORE INSERT ON halocksmith FOR EACH ROW ${signal}`)
+    const dropTrigger = async () => void (await query('DROP TRIGGER IF EXISTS is_full'))
+    onTestFinished(dropTrigger)
+    const waiting = locksmith.using(`full ${errno}`, () => 'granted').catch((error) => error)
+    expect((await getRejection(locksmith.tryAcquire(`other ${errno}`))).message).toContain('Check its disk')
+    await dropTrigger()
+    expect(await waiting).toBe('granted')
+  })
+
   test('names an hourly quota', async () => {
     const locksmith = create({ url: (await createUser('WITH MAX_QUERIES_PER_HOUR 1')) + login })
     expect((await getRejection(locksmith.tryAcquire('k'))).message).toContain('statements per hour')

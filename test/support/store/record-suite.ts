@@ -100,6 +100,16 @@ export function testBasics(target: TestServer): void {
     expect((await backend.read(['new', 'old'], false)).records).toMatchObject([{ key: 'new' }])
   })
 
+  test('keeps an expired record that is written while it prunes', async () => {
+    await backend.write([toRecord('k', { heldUntilMs: 0, expiresAtMs: 5 })])
+    const [, writtenCount] = await Promise.all([
+      backend.prune?.(10, 100),
+      backend.write([toRecord('k', { expectedVersion: 1, version: 2 })]),
+    ])
+    // If the record was pruned first, the write has failed.
+    expect((await backend.read(['k'], false)).records).toMatchObject(writtenCount === 1 ? [{ version: 2 }] : [])
+  })
+
   test('hands a lock off with a larger token, and reports a forced release', async () => {
     const [a, b] = [create(), create()]
     const first = await a.acquire('k')

@@ -154,4 +154,18 @@ describe('an idle locksmith', () => {
     })
     expect(await listRows()).toEqual(['app:guarded', 'app:guarded'])
   })
+
+  test('keeps the last token of a free lock for an hour, in case the clock is set back', async () => {
+    const { database, locksmith } = await connectThroughProxy()
+    await locksmith.using('recent', () => {})
+    await database.query("UPDATE locks SET ends_ms = ends_ms - CASE name WHEN 'app:recent' THEN 3000000 ELSE 4200000 END WHERE part = 0")
+    const listNames = async () =>
+      (await database.query("SELECT name FROM locks WHERE part = 0 AND name <> 'app:other'")).map(({ name }) => name)
+    await until(async () => {
+      await skipAhead(60_000)
+      await locksmith.using('other', () => {})
+      return !(await listNames()).includes('app:k')
+    })
+    expect(await listNames()).toEqual(['app:recent'])
+  })
 })
