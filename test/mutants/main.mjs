@@ -1,12 +1,14 @@
 // @ts-check
-// Runs mutation tests on the Lua scripts and the TypeScript core. See README.md.
+// Runs mutation tests on the Lua scripts and the TypeScript core, or the planted faults. See README.md.
 //
 //   node test/mutants/main.mjs [--quick | --times <n>] [<path or id> …]
+//   node test/mutants/main.mjs --planted [<part of a name or path> …]
 
 import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { installPackages } from '../../scripts/nested-packages.mjs'
+import { runPlantedFaults } from './planted/run.mjs'
 import { describeResult, getScore, reportPage, scoreTable } from './report.mjs'
 
 /** @typedef {import('./mutant.mjs').Result} Result */
@@ -19,9 +21,11 @@ const QUICK_FACTOR = 0.4
 const MIN_SCORE = 0.9
 
 const { values, positionals: only } = parseArgs({
-  options: { quick: { type: 'boolean', default: false }, times: { type: 'string', default: '1' } },
+  options: { quick: { type: 'boolean', default: false }, times: { type: 'string', default: '1' }, planted: { type: 'boolean' } },
   allowPositionals: true,
 })
+if (values.planted) process.exit((await runPlantedFaults(only)) ? 0 : 1)
+
 const times = values.quick ? QUICK_FACTOR : Number(values.times)
 if (!(times > 0)) {
   console.error(`--times must be a positive number, received ${values.times}`)

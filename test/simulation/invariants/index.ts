@@ -12,7 +12,7 @@ import { SAFETY } from './safety.js'
 import { type Counts, Tally } from './tally.js'
 import { TIME_LIMITS } from './time-limits.js'
 
-const INVARIANTS = {
+export const INVARIANTS = {
   ...SAFETY,
   ...OWNERS,
   ...LIMITER_SAFETY,
