@@ -59,8 +59,11 @@ const on = (stores: string) => ({ provide: { stores: `^(?=${process.env.HALOCKSM
 /** The same for `.ci` and `.matrix`, so that a file keeps its stores when it changes its tier. */
 const ON_CI_STORES = on('memory|sqlite|redis|postgres')
 
-/** MySQL and MongoDB have their own files for mixed fleets. */
-const RECORD_API = { ...QUIET, exclude: ['test/api/released/**'] }
+/** The files of `test/api` that check a promise. CI runs them on MySQL and MongoDB too, and the others on the engine that those share. */
+const PROMISED_API = Array.from(
+  readFileSync(new URL('promises.md', TEST_DIR), 'utf8').matchAll(/`(api\/\S+\.test\.ts)`/g),
+  ([, path]) => `test/${path}`,
+)
 
 export default defineConfig({
   test: {
@@ -70,14 +73,14 @@ export default defineConfig({
       project('tidy', 'tidy/*.ci', { exclude: [] }),
       nativeProject('ci', '**/*.ci', ON_CI_STORES),
       nativeProject('ci-api', 'api/**/*', { ...FAST, ...on('records|postgres') }),
-      nativeProject('ci-record-api', 'api/**/*', { ...RECORD_API, ...on('mysql-mariadb|mongodb-replica-set') }),
+      nativeProject('ci-record-api', PROMISED_API, { ...QUIET, ...on('mysql-mariadb|mongodb-replica-set') }),
       project('ci-mocking', MOCKING, QUIET),
       project('matrix', '**/*.matrix', { ...ON_CI_STORES, exclude: [...OTHER_DIRECTORIES, 'test/{lockfile,sdks,site,temporal}/**'] }),
       project('matrix-lockfile', 'lockfile/**/*.matrix', { testTimeout: 1_200_000 }),
       project('matrix-sdks', 'sdks/*.matrix', { ...QUIET, hookTimeout: 600_000 }),
       project('matrix-site', 'site/*.matrix', { testTimeout: 300_000, hookTimeout: 600_000 }),
       project('matrix-temporal', 'temporal/*.matrix', { testTimeout: 300_000, hookTimeout: 600_000, maxConcurrency: 20 }),
-      project('matrix-api', 'api/**/*', { ...RECORD_API, ...on('mysql-9|mongodb-standalone') }),
+      project('matrix-api', 'api/**/*', { ...QUIET, exclude: ['test/api/released/**'], ...on('(mysql|mongodb)-.*') }),
       // These depend on real time or keep both cores busy, so each runs alone.
       nativeProject('timing', '**/*.timing', { maxWorkers: 1, sequence: { groupOrder: 1 } }),
     ],

@@ -55,12 +55,12 @@ export const SINCE_3_4 = [EIGHTH]
 export const WITH_SPLIT_DOCUMENTS = [SIXTH, SEVENTH, EIGHTH]
 
 /**
- * Selects the versions for a slow suite, so that a release does not make CI slower. With `HALOCKSMITH_FEWER_RELEASES`, which `.ci/run` sets,
- * it gets only `count` of them: the latest, and the oldest ones, which differ the most. The matrix repeats the suite with all.
+ * Selects the versions for a slow suite, so that another version does not make CI slower. With `HALOCKSMITH_FEWER_VERSIONS`, which `.ci/run` sets,
+ * it gets only `count` of them: the last, and the first ones, which differ the most. The matrix repeats the suite with all.
  */
-export function limitInCi(releases: readonly ReleasedVersion[], count: number): readonly ReleasedVersion[] {
-  if (!process.env.HALOCKSMITH_FEWER_RELEASES) return releases
-  return releases.filter((_, index) => index < count - 1 || index === releases.length - 1)
+export function limitInCi<Version>(versions: readonly Version[], count: number): readonly Version[] {
+  if (!process.env.HALOCKSMITH_FEWER_VERSIONS) return versions
+  return versions.filter((_, index) => index < count - 1 || index === versions.length - 1)
 }
 
 const unpacked = new Map<string, string>()

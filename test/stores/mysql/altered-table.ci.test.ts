@@ -5,7 +5,7 @@ import { systemClock } from '../../../src/util/time/clock.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
 import { expectPermanentError } from '../../support/servers/postgres-locks.js'
-import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
+import { MYSQL_SERVERS, type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
 import { expectExclusion } from '../../support/store/altered-table.js'
 import { transactOnPool } from '../../support/store/guard-suite.js'
 
@@ -18,7 +18,7 @@ const ADD_ID = 'ADD id BIGINT AUTO_INCREMENT PRIMARY KEY'
 const SHORT_NAME = 'MODIFY name VARBINARY(200) NOT NULL'
 const NOT_UNIQUE = /no unique key on the column name.*docs\/mysql.md/
 
-describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
+describe.each(MYSQL_SERVERS)('%s', (name) => {
   const target = useRecordServer<MysqlServer>(name, ['--sql-mode='])
   const restricted = { url: '' }
   const create = useLocksmiths(restricted)

@@ -1,11 +1,11 @@
 import { createPool } from 'mysql2/promise'
 import { describe } from 'vitest'
 import { guard } from '../../../src/fence/index.js'
-import { useRecordServer } from '../../support/servers/record-servers.js'
+import { MYSQL_SERVERS, useRecordServer } from '../../support/servers/record-servers.js'
 import { transactOnPool } from '../../support/store/guard-suite.js'
 import { testInterruptedGrant } from '../../support/store/interrupted-grant.js'
 
-describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
+describe.each(MYSQL_SERVERS)('%s', (name) => {
   // The store's session must not inherit this setting.
   const target = useRecordServer(name, ['--autocommit=0'])
   testInterruptedGrant(target, (lock) => {

@@ -3,11 +3,11 @@ import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { guard } from '../../../src/fence/index.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { startWithClocks, useMachineClocks } from '../../support/processes/machine-clocks.js'
-import { MysqlServer, SETUP_TIMEOUT_MS } from '../../support/servers/record-servers.js'
+import { MYSQL_SERVERS, MysqlServer, SETUP_TIMEOUT_MS } from '../../support/servers/record-servers.js'
 import { CREATE_COUNTER, type GuardSubject, transactOnPool } from '../../support/store/guard-suite.js'
 import { DAY_MS, HOUR_MS, testLongPeriods, waitForPruningAt } from '../../support/store/long-period-suite.js'
 
-describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (serverName) => {
+describe.each(MYSQL_SERVERS)('%s', (serverName) => {
   const serverClocks = useMachineClocks()
   let server: MysqlServer
   beforeAll(async () => {

@@ -3,7 +3,7 @@ import { beforeAll, describe, onTestFinished } from 'vitest'
 import { testRecordFleet } from '../../support/record-fleet.js'
 import { type RecordedDatabase, testRecordedData } from '../../support/recorded-data.js'
 import { limitInCi, SINCE_3_1 } from '../../support/released.js'
-import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
+import { MYSQL_SERVERS, type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
 import { CREATE_COUNTER, transactOnPool } from '../../support/store/guard-suite.js'
 
 /** Processes of a released version and of the current version share one table. */
@@ -32,7 +32,7 @@ function openDatabase(url: string): RecordedDatabase<{ definition: string; rows:
   }
 }
 
-describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
+describe.each(MYSQL_SERVERS)('%s', (name) => {
   const target = useRecordServer<MysqlServer>(name)
   let pool: Pool
   let outside: object

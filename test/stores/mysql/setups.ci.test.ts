@@ -11,7 +11,7 @@ import { processWarnings } from '../../../src/warnings.js'
 import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
 import { expectNoSecret, expectPermanentError } from '../../support/servers/postgres-locks.js'
-import { MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
+import { MYSQL_SERVERS, MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
 import { reservePort } from '../../support/servers/server-setup.js'
 import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 import { tlsFile } from '../../support/servers/tls.js'
@@ -40,7 +40,7 @@ function openPool(url: string) {
   return pool
 }
 
-describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
+describe.each(MYSQL_SERVERS)('%s', (name) => {
   const target = useRecordServer<MysqlServer>(name, ARGS)
   const [create, { call }] = [useLocksmiths(target), useCli(target)]
   const query = (sql: string) => target.server.query(sql)

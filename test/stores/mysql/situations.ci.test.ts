@@ -1,10 +1,10 @@
 import { createPool } from 'mysql2/promise'
 import { describe } from 'vitest'
 import { BINARY_LOG_ARGS, toBlockableMysql } from '../../support/servers/blocks.js'
-import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
+import { MYSQL_SERVERS, type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
 import { testSituations, UNKNOWN_CODE } from '../../support/store/situation-suite.js'
 
-describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
+describe.each(MYSQL_SERVERS)('%s', (name) => {
   const mysql = useRecordServer<MysqlServer>(name, BINARY_LOG_ARGS)
   const query = (sql: string) => mysql.server.query(sql)
 

@@ -6,9 +6,12 @@ import { afterAll, beforeAll, beforeEach } from 'vitest'
 import { initiateReplicaSet, Mongodb, waitForPrimary } from '../../../scripts/mongodb-server.mjs'
 import { Mysql } from '../../../scripts/mysql-server.mjs'
 import { installConda } from '../install.js'
+import { limitInCi } from '../released.js'
 import { initializeOnce, reservePort } from './server-setup.js'
 
 export const RECORD_SERVERS = ['mysql-mariadb', 'mysql-9', 'mongodb-standalone', 'mongodb-replica-set'] as const
+/** For suites whose cases are the same on both servers. */
+export const MYSQL_SERVERS = limitInCi(['mysql-9', 'mysql-mariadb'] as const, 1)
 export type RecordServerName = (typeof RECORD_SERVERS)[number]
 export type RecordServer = MysqlServer | MongodbServer
 
