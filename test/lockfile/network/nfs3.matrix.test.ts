@@ -1,4 +1,4 @@
-// In the matrix because it needs a Linux kernel and file servers.
+// Needs a Linux kernel and file servers.
 
 import { describeFileSystem } from './scenarios.js'
 

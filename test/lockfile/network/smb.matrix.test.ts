@@ -1,4 +1,4 @@
-// In the matrix because it needs a Linux kernel and file servers.
+// Needs a Linux kernel and file servers.
 
 import { describe, expect, test } from 'vitest'
 import { Network, TEST_TIMEOUT_MS } from './network.js'
