@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { createRecordStore, type RecordBackend, type RecordWrite, StoreFailure } from '../../../src/store/index.js'
+import { systemClock } from '../../../src/util/time/clock.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../../support/locksmiths.js'
 import { RecordTable } from '../../support/store/record-table.js'
 import { until } from '../../support/util/until.js'
@@ -152,6 +153,10 @@ test.each([
   ['with one request', true, 40],
   ['eight at a time if each needs a request', false, 8],
 ])('reserves the records of a batch that has lost %s', async (_, reservesBatches, maxInFlight) => {
+  // Time stands still. With a slow or old sample of the server's clock, a read would precede the first write, and both losses would reserve.
+  using _localTime = vi.spyOn(systemClock, 'now').mockReturnValue(systemClock.now())
+  using _missedTime = vi.spyOn(systemClock, 'missedMs').mockReturnValue(0)
+  using _serverTime = vi.spyOn(Date, 'now').mockReturnValue(Date.now())
   const [{ backend }, other] = [open(), open().locksmith]
   const names = Array.from({ length: 40 }, (_, i) => `${i}`)
   await Promise.all(names.map((name) => other.using(name, () => {})))
