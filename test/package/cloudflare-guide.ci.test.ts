@@ -3,7 +3,7 @@ import { getGuideExample } from '../support/guides.js'
 import { requirePostgres, requireRedis } from './required-servers.js'
 import { useActionWorker, useWorker } from './workerd.js'
 
-// The examples and errors of docs/cloudflare-workers.md. Tests that outlast a lease are in cloudflare.matrix.test.ts.
+// The examples and errors of docs/cloudflare-workers.md. Tests that outlast a lease are in cloudflare.ci.test.ts.
 
 const redis = requireRedis()
 const postgres = requirePostgres()

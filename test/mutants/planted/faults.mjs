@@ -484,7 +484,7 @@ export const FAULTS = {
       file: 'src/store/mongodb/failures.ts',
       code: "'MongoNetworkError'] }",
       replacement: "'MongoNetworkError'], isPermanent: true }",
-      foundBy: { file: 'test/stores/mongodb/faults.ci.test.ts', title: 'standalone faults uses a new connection' },
+      foundBy: { file: 'test/stores/mongodb/situations.ci.test.ts', title: 'standalone.*starts after the application, by client' },
     },
   ],
   'Each row of the table': [
@@ -1154,7 +1154,7 @@ export const FAULTS = {
       file: 'src/util/time/native-timers.ts',
       code: 'nativeQueueMicrotask.bind(undefined)',
       replacement: 'nativeQueueMicrotask',
-      foundBy: { file: 'test/package/cloudflare-guide.ci.test.ts' },
+      foundBy: { file: 'test/package/cloudflare.ci.test.ts', title: 'redis.*per request keeps renewing' },
     },
   ],
   "A store's entry point bundles only that store": [

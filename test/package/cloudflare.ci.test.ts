@@ -1,0 +1,3 @@
+import { testCloudflare } from './test-cloudflare.js'
+
+testCloudflare('ci')
