@@ -1,4 +1,4 @@
-// Needs a Linux kernel and file servers.
+// Needs user-mode Linux, and its file servers.
 
 import { describeFileSystem } from './scenarios.js'
 
