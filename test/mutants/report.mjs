@@ -10,7 +10,7 @@ import { dirname } from 'node:path'
 const FIRST_SCORE =
   '**Before any test was written for this sample, its score was 81.7 %:** 80 of 95 for Lua, and 223 of 276 for TypeScript. In\n' +
   'directories that joined the sample later, it was 60.4 % for `engine/optimistic/` and `engine/records/` (29 of 48), and 70.3 % for\n' +
-  '`rate-limit/` (26 of 37).'
+  '`rate-limit/` (26 of 37). It was 66.1 % for the pools, the handles of a lease, idempotent requests and the repair of a quorum (39 of 59).'
 
 /** @param {readonly Result[]} results a timeout counts as killed */
 export function getScore(results) {
