@@ -1,9 +1,9 @@
 // @ts-check
 /** The database servers on which the demo can run. */
 import { createRequire } from 'node:module'
-import { findMongodb, Mongodb, NO_MONGODB } from '../scripts/mongodb-server.mjs'
-import { findMysql, Mysql, NO_MYSQL } from '../scripts/mysql-server.mjs'
-import { findPostgres, NO_POSTGRES, Postgres } from '../scripts/postgres-server.mjs'
+import { findMongodb, Mongodb, NO_MONGODB } from '../scripts/servers/mongodb-server.mjs'
+import { findMysql, Mysql, NO_MYSQL } from '../scripts/servers/mysql-server.mjs'
+import { findPostgres, NO_POSTGRES, Postgres } from '../scripts/servers/postgres-server.mjs'
 
 const CLEANUP_TIMEOUT_MS = 10_000
 

@@ -6,7 +6,7 @@
 
 import { spawn, spawnSync } from 'node:child_process'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { processState } from './processes.mjs'
+import { processState } from './servers/processes.mjs'
 
 const PAUSE_MS = 500
 const RUN_MS = 700

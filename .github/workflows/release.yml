@@ -1,4 +1,4 @@
-# Not for the first release: a trusted publisher can only be added to a package that exists. See "Releases" in CONTRIBUTING.md.
+# Not for the first release: a trusted publisher can only be added to a package that exists. See docs/internals/releases.md.
 name: Release
 
 on:

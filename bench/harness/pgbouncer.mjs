@@ -4,9 +4,9 @@ import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
-import { poll } from '../../scripts/poll.mjs'
-import { chownToServerUser, getUnprivilegedUser, HOST, START_TIMEOUT_MS } from '../../scripts/postgres-server.mjs'
-import { freePort, spawnWatchdog } from '../../scripts/redis-server.mjs'
+import { poll } from '../../scripts/servers/poll.mjs'
+import { chownToServerUser, getUnprivilegedUser, HOST, START_TIMEOUT_MS } from '../../scripts/servers/postgres-server.mjs'
+import { freePort, spawnWatchdog } from '../../scripts/servers/redis-server.mjs'
 
 export function findPgBouncer() {
   const dirs = [...(process.env.PATH ?? '').split(delimiter), '/usr/sbin']
@@ -15,7 +15,7 @@ export function findPgBouncer() {
 
 /**
  * @param {string} program
- * @param {import('../../scripts/postgres-server.mjs').Postgres} server
+ * @param {import('../../scripts/servers/postgres-server.mjs').Postgres} server
  * @param {{ user: string, database: string }} login
  * @param {'transaction' | 'session'} mode
  */

@@ -5,10 +5,10 @@ import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { findMongodb, initiateReplicaSet, Mongodb } from '../../scripts/mongodb-server.mjs'
-import { findMysql, Mysql } from '../../scripts/mysql-server.mjs'
-import { Postgres } from '../../scripts/postgres-server.mjs'
-import { startRedis } from '../../scripts/redis-server.mjs'
+import { findMongodb, initiateReplicaSet, Mongodb } from '../../scripts/servers/mongodb-server.mjs'
+import { findMysql, Mysql } from '../../scripts/servers/mysql-server.mjs'
+import { Postgres } from '../../scripts/servers/postgres-server.mjs'
+import { startRedis } from '../../scripts/servers/redis-server.mjs'
 
 /**
  * Reads the server's cumulative counters: the commands or statements sent by clients, and their execution time.
@@ -187,7 +187,7 @@ async function startRedisStore() {
 /**
  * Uses MONITOR to find the commands that scripts call. MONITOR slows the server down, so `exercise` must not be measured.
  *
- * @param {import('../../scripts/redis-server.mjs').RedisServer} server
+ * @param {import('../../scripts/servers/redis-server.mjs').RedisServer} server
  * @param {() => Promise<unknown>} exercise
  * @throws Error if clients and scripts use the same command, because the two cannot be counted separately
  */

@@ -2,8 +2,8 @@
 /** Counts the round trips before the first callback of a new process, which a serverless function pays on every cold start. */
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { poll } from '../../scripts/poll.mjs'
-import { HOST, START_TIMEOUT_MS } from '../../scripts/postgres-server.mjs'
+import { poll } from '../../scripts/servers/poll.mjs'
+import { HOST, START_TIMEOUT_MS } from '../../scripts/servers/postgres-server.mjs'
 import { createLocksmith } from '../contenders/halocksmith.mjs'
 import { findPgBouncer, startPgBouncer } from '../harness/pgbouncer.mjs'
 import { startRoundTripProxy } from '../harness/round-trip-proxy.mjs'
@@ -21,7 +21,7 @@ const PARAMS = {
 
 /** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
-  const server = /** @type {import('../../scripts/postgres-server.mjs').Postgres} */ (bench.store.postgres)
+  const server = /** @type {import('../../scripts/servers/postgres-server.mjs').Postgres} */ (bench.store.postgres)
   await createLogin(server)
   const rows = [['direct', ...(await measure(bench, server.url(LOGIN)))]]
   const program = findPgBouncer()
@@ -38,7 +38,7 @@ export async function run(bench) {
 /**
  * Creates a database whose unprivileged owner needs no password, so that the count does not depend on the authentication method.
  *
- * @param {import('../../scripts/postgres-server.mjs').Postgres} server
+ * @param {import('../../scripts/servers/postgres-server.mjs').Postgres} server
  */
 async function createLogin(server) {
   const { user, database } = LOGIN

@@ -4,7 +4,7 @@ import { dirname } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { expect, inject, test, vi } from 'vitest'
-import { findPostgres, NO_POSTGRES } from '../../scripts/postgres-server.mjs'
+import { findPostgres, NO_POSTGRES } from '../../scripts/servers/postgres-server.mjs'
 import { installMongodb } from '../support/servers/record-servers.js'
 
 // Checks that the benchmark runs, not its results. The libraries that it compares against need not be installed.

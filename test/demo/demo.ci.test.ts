@@ -5,7 +5,7 @@ import { describe, expect, onTestFinished, test } from 'vitest'
 import { checkJobRound, checkLockedRound } from '../../demo/checks.mjs'
 import { formatWorkerLines } from '../../demo/format.mjs'
 import { Screen } from '../../demo/screen.mjs'
-import { freePort } from '../../scripts/redis-server.mjs'
+import { freePort } from '../../scripts/servers/redis-server.mjs'
 import { expectSuccess, start, WIDTH } from './run.js'
 
 /** Creates a directory to use as PATH. It has no server and no compiler, only stub package managers that record each call in a file. */

@@ -1,7 +1,7 @@
 import { connect } from 'node:net'
 import { onTestFinished } from 'vitest'
-import { BareRedis } from '../../scripts/bare-redis.mjs'
-import { encodeCommand, type Reply, RespParser } from '../../scripts/resp.mjs'
+import { BareRedis } from '../../scripts/servers/bare-redis.mjs'
+import { encodeCommand, type Reply, RespParser } from '../../scripts/servers/resp.mjs'
 import { type RedisProxy, startProxy } from '../support/servers/proxy.js'
 import type { TestRedis } from '../support/servers/redis.js'
 

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { BareRedis } from '../../scripts/bare-redis.mjs'
+import { BareRedis } from '../../scripts/servers/bare-redis.mjs'
 import { useRedis } from '../support/servers/redis.js'
 import { expectWithin } from '../support/util/expect-within.js'
 import { until } from '../support/util/until.js'

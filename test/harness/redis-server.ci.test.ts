@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs'
 import { beforeEach, describe, expect, inject, test } from 'vitest'
-import { processState } from '../../scripts/processes.mjs'
-import type { FoundServer } from '../../scripts/redis-server.mjs'
+import { processState } from '../../scripts/servers/processes.mjs'
+import type { FoundServer } from '../../scripts/servers/redis-server.mjs'
 import { useWorkers } from '../support/processes/processes.js'
 import { until } from '../support/util/until.js'
 

@@ -1,6 +1,6 @@
 /** A Cluster of three primaries with one replica each. */
 
-import type { RedisServer } from '../../scripts/redis-server.mjs'
+import type { RedisServer } from '../../scripts/servers/redis-server.mjs'
 import type { ConnectionSpec } from '../support/processes/contender.js'
 import { type RedisCluster, startCluster } from '../support/servers/redis-cluster.mjs'
 import type { Random } from '../support/util/random.mjs'

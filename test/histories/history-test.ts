@@ -1,7 +1,7 @@
 /** Runs a history as a test: for a few seconds, concurrently with other tests. `npm run test:histories` does the long runs. */
 
 import { expect, inject, type TestContext } from 'vitest'
-import { findPostgres, NO_POSTGRES } from '../../scripts/postgres-server.mjs'
+import { findPostgres, NO_POSTGRES } from '../../scripts/servers/postgres-server.mjs'
 import { parseSeed } from '../support/util/random.mjs'
 import { type RunOptions, runHistory } from './run.js'
 import type { Deployment, Topology } from './topology.js'

@@ -3,7 +3,7 @@
  * addresses.
  */
 
-import { type RedisServer, startRedis } from '../../scripts/redis-server.mjs'
+import { type RedisServer, startRedis } from '../../scripts/servers/redis-server.mjs'
 import { withReservedPort } from '../support/servers/ports.js'
 import { RedisProxy } from '../support/servers/proxy.js'
 

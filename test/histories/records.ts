@@ -1,6 +1,6 @@
 /** MariaDB, MySQL and MongoDB: each with server faults and with slow processes, and a replica set with failovers. */
 
-import { waitForPrimary } from '../../scripts/mongodb-server.mjs'
+import { waitForPrimary } from '../../scripts/servers/mongodb-server.mjs'
 import {
   MongodbServer,
   RECORD_SERVERS,

@@ -1,6 +1,6 @@
 /** A primary with two replicas, failed over by sentinels, by an operator, or by the locksmiths. */
 
-import type { RedisServer } from '../../scripts/redis-server.mjs'
+import type { RedisServer } from '../../scripts/servers/redis-server.mjs'
 import type { ConnectionSpec } from '../support/processes/contender.js'
 import { type ReplicaSet, speedUpSentinel, startReplicaSet } from '../support/servers/redis-replicas.mjs'
 import type { Random } from '../support/util/random.mjs'

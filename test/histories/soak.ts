@@ -6,7 +6,7 @@
  */
 
 import { parseArgs } from 'node:util'
-import type { RedisServer } from '../../scripts/redis-server.mjs'
+import type { RedisServer } from '../../scripts/servers/redis-server.mjs'
 import { killWorkers } from '../support/processes/processes.js'
 import { TestRedis } from '../support/servers/redis.js'
 import { findGrowth, type Sample } from '../support/util/growth.js'

@@ -1,6 +1,6 @@
 /** Describes a topology: its servers, how processes connect to it, its faults, and what it guarantees despite them. */
 
-import type { RedisServer } from '../../scripts/redis-server.mjs'
+import type { RedisServer } from '../../scripts/servers/redis-server.mjs'
 import type { ConnectionSpec, ContendedLock } from '../support/processes/contender.js'
 import type { Random } from '../support/util/random.mjs'
 

@@ -6,7 +6,7 @@ import { cpSync, mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } f
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { afterAll, expect, inject, onTestFinished, test, vi } from 'vitest'
-import { freePort } from '../../scripts/redis-server.mjs'
+import { freePort } from '../../scripts/servers/redis-server.mjs'
 import { getGuideExample } from '../support/guides.js'
 import { read } from '../tidy/project-files.js'
 import { createProject } from './project.js'

@@ -1,7 +1,7 @@
 /** Servers for the tests of a file. Unlike in `npm test`, a missing server fails the file. */
 
 import { inject } from 'vitest'
-import { findPostgres, NO_POSTGRES } from '../../scripts/postgres-server.mjs'
+import { findPostgres, NO_POSTGRES } from '../../scripts/servers/postgres-server.mjs'
 import { type TestPostgres, usePostgres } from '../support/servers/postgres.js'
 import type { ServerOptions } from '../support/servers/postgres-server.js'
 import { type TestRedis, type UseOptions, useRedis } from '../support/servers/redis.js'

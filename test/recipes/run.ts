@@ -2,7 +2,7 @@
 
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
-import { startRedis } from '../../scripts/redis-server.mjs'
+import { startRedis } from '../../scripts/servers/redis-server.mjs'
 import { Random } from '../support/util/random.mjs'
 import { until } from '../support/util/until.js'
 import { Checks } from './checks.js'

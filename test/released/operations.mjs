@@ -6,7 +6,7 @@
 
 import { createHash } from 'node:crypto'
 
-/** @typedef {import('../../scripts/bare-redis.mjs').BareRedis} BareRedis */
+/** @typedef {import('../../scripts/servers/bare-redis.mjs').BareRedis} BareRedis */
 /** @typedef {{ type: string, value: unknown, expiresInS: number }} Key `value`: a string, an object, or a list of members with their scores */
 /** @typedef {Record<string, Key>} Keys */
 /** @typedef {{ operation: string, reply: unknown, messages: string[], keys: Keys }} Step */

@@ -5,7 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { readKeys } from './operations.mjs'
 
-/** @typedef {import('../../scripts/bare-redis.mjs').BareRedis} BareRedis */
+/** @typedef {import('../../scripts/servers/bare-redis.mjs').BareRedis} BareRedis */
 /** @typedef {import('./operations.mjs').Keys} Keys */
 /** @typedef {{ redis: BareRedis, port: number }} Server */
 /** @typedef {Record<string, any>} Package the exports of a version */

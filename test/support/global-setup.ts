@@ -3,8 +3,8 @@ import { tmpdir, uptime } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { TestProject } from 'vitest/node'
-import { type FoundServer, findRedisServer, type NoServer } from '../../scripts/find-redis.mjs'
-import { processState } from '../../scripts/processes.mjs'
+import { type FoundServer, findRedisServer, type NoServer } from '../../scripts/servers/find-redis.mjs'
+import { processState } from '../../scripts/servers/processes.mjs'
 import { unpackRedis } from './servers/unpack-redis.mjs'
 import { until } from './util/until.js'
 
@@ -39,7 +39,7 @@ export default async function setup(project: TestProject): Promise<() => Promise
   if (process.env.NODE_EXTRA_CA_CERTS) process.env.HALOCKSMITH_DOWNLOAD_CA_CERTS = process.env.NODE_EXTRA_CA_CERTS
   delete process.env.NODE_EXTRA_CA_CERTS
 
-  // Test processes inherit the variable. scripts/redis-server.mjs and processes.ts write a PID file there for every process they start.
+  // Test processes inherit the variable. scripts/servers/redis-server.mjs and processes.ts write a PID file there for every process they start.
   const runDir = mkdtempSync(join(tmpdir(), 'halocksmith-run-'))
   process.env.HALOCKSMITH_RUN_DIR = runDir
   return async () => {

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { startRedis } from '../../../scripts/redis-server.mjs'
+import { startRedis } from '../../../scripts/servers/redis-server.mjs'
 import { createLocksmith } from '../../../src/index.js'
 import { MemoryStore } from '../../../src/memory.js'
 import { connectNodeRedis } from '../../support/clients/libraries.js'

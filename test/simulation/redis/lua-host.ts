@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { readFileSync, readSync, writeSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
-import { startRedis } from '../../../scripts/redis-server.mjs'
+import { startRedis } from '../../../scripts/servers/redis-server.mjs'
 import { encodeCommand, RespDecoder } from '../../../src/store/redis/clients/builtin/resp.js'
 
 const ENVIRONMENT = readFileSync(new URL('environment.lua', import.meta.url), 'utf8')

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
-import { initiateReplicaSet } from '../../../scripts/mongodb-server.mjs'
+import { initiateReplicaSet } from '../../../scripts/servers/mongodb-server.mjs'
 import { useCli } from '../../support/processes/cli.js'
 import { useMachineClocks } from '../../support/processes/machine-clocks.js'
 import { MongodbServer, SETUP_TIMEOUT_MS, toReplicaSetUrl } from '../../support/servers/record-servers.js'

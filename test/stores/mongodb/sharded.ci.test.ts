@@ -1,6 +1,6 @@
 import { MongoClient } from 'mongodb'
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
-import { waitForPrimary } from '../../../scripts/mongodb-server.mjs'
+import { waitForPrimary } from '../../../scripts/servers/mongodb-server.mjs'
 import { guard } from '../../../src/fence/index.js'
 import { createLocksmith } from '../../../src/index.js'
 import { useLocksmiths } from '../../support/locksmiths.js'

@@ -1,6 +1,6 @@
 import { MongoClient } from 'mongodb'
 import { describe } from 'vitest'
-import { waitForPrimary } from '../../../scripts/mongodb-server.mjs'
+import { waitForPrimary } from '../../../scripts/servers/mongodb-server.mjs'
 import { toBlockableMongodb } from '../../support/servers/blocks.js'
 import { type MongodbServer, useRecordServer } from '../../support/servers/record-servers.js'
 import { testSituations, UNKNOWN_CODE } from '../../support/store/situation-suite.js'

@@ -1,5 +1,5 @@
 import { afterEach, expect, inject, test } from 'vitest'
-import { type RedisServer, startRedis } from '../../../scripts/redis-server.mjs'
+import { type RedisServer, startRedis } from '../../../scripts/servers/redis-server.mjs'
 import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
 import { inspectDeep } from '../../support/clients/libraries.js'
 import { getRejection, waitForWaiters } from '../../support/locksmiths.js'

@@ -1,7 +1,7 @@
 /** A quorum whose servers' date moves by days and months. Each use is a new locksmith, because its own clock stays behind. */
 
 import { expect, test } from 'vitest'
-import type { RedisServer } from '../../../scripts/redis-server.mjs'
+import type { RedisServer } from '../../../scripts/servers/redis-server.mjs'
 import { createLocksmith, type Locksmith } from '../../../src/index.js'
 import { VoterAdmission } from '../../../src/store/redis/quorum/voter-admission.js'
 import { systemClock } from '../../../src/util/time/clock.js'

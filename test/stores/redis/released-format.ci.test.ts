@@ -1,5 +1,5 @@
 import { describe, expect, test, vi } from 'vitest'
-import { BareRedis } from '../../../scripts/bare-redis.mjs'
+import { BareRedis } from '../../../scripts/servers/bare-redis.mjs'
 import * as halocksmith from '../../../src/index.js'
 import { sha1 } from '../../../src/store/redis/protocol/messages.js'
 import { scriptFor } from '../../../src/store/redis/script.js'

@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, test } from 'vitest'
-import { processState } from '../../../scripts/processes.mjs'
+import { processState } from '../../../scripts/servers/processes.mjs'
 import { DATABASE_FILE } from '../../../src/store/sqlite/directory/file-names.js'
 import { openDatabase, openReadOnly } from '../../../src/store/sqlite/driver.js'
 import { createTempDir } from '../../support/file/temp-dir.js'

@@ -2,7 +2,7 @@
 
 import { createRequire } from 'node:module'
 import { afterAll, beforeAll, inject, type TestContext, vi } from 'vitest'
-import { type RedisServer, type StartOptions, startRedis } from '../../../scripts/redis-server.mjs'
+import { type RedisServer, type StartOptions, startRedis } from '../../../scripts/servers/redis-server.mjs'
 import { createLocksmith, type Locksmith } from '../../../src/index.js'
 import type { LocksmithOptions } from '../../../src/options/locksmith.js'
 import { Keyspace } from '../../../src/store/redis/protocol/keys.js'

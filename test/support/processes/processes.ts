@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, afterEach } from 'vitest'
-import { processState } from '../../../scripts/processes.mjs'
+import { processState } from '../../../scripts/servers/processes.mjs'
 import { until } from '../util/until.js'
 
 /** An IPC message. Fields may be any structured-cloneable value, including BigInt and Infinity. */

@@ -1,6 +1,6 @@
 /** The ways in which a server that accepts connections can stop completing writes, and what its clients cost it meanwhile. */
 
-import type { RedisServer } from '../../../scripts/redis-server.mjs'
+import type { RedisServer } from '../../../scripts/servers/redis-server.mjs'
 import { until } from '../util/until.js'
 import type { PostgresServer } from './postgres-server.js'
 import type { MongodbServer, MysqlServer } from './record-servers.js'

@@ -1,5 +1,5 @@
 import { afterAll, afterEach, beforeAll, beforeEach, inject } from 'vitest'
-import type { RedisServer } from '../../../scripts/redis-server.mjs'
+import type { RedisServer } from '../../../scripts/servers/redis-server.mjs'
 import type { Counts } from '../util/leaks.js'
 import { type ClientInfo, type Leftover, TestRedis } from './redis.js'
 import { type ClusterOptions, type RedisCluster, startCluster } from './redis-cluster.mjs'

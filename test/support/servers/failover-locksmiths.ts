@@ -1,5 +1,5 @@
 import { afterEach } from 'vitest'
-import type { RedisServer } from '../../../scripts/redis-server.mjs'
+import type { RedisServer } from '../../../scripts/servers/redis-server.mjs'
 import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
 import { withModeOptions } from '../mode.mjs'
 import { until } from '../util/until.js'

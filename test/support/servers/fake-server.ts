@@ -1,5 +1,5 @@
 import { createServer, type Socket } from 'node:net'
-import { RespParser } from '../../../scripts/resp.mjs'
+import { RespParser } from '../../../scripts/servers/resp.mjs'
 
 /** Returns the reply to a command: either a value to encode, or {@link RawReply} to send unchanged. */
 export type FakeReply = (command: string, args: readonly string[]) => unknown

@@ -7,7 +7,7 @@ import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { afterEach, beforeEach } from 'vitest'
-import { freePort, spawnWatchdog } from '../../../scripts/redis-server.mjs'
+import { freePort, spawnWatchdog } from '../../../scripts/servers/redis-server.mjs'
 import { until } from '../util/until.js'
 import { tlsFile } from './tls.js'
 

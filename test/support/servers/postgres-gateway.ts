@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { setTimeout as delay } from 'node:timers/promises'
 import { createSecureContext, TLSSocket } from 'node:tls'
-import { HOST } from '../../../scripts/postgres-server.mjs'
+import { HOST } from '../../../scripts/servers/postgres-server.mjs'
 import { tlsFile } from './tls.js'
 
 /**

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { copyFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { chownToServerUser, findPostgres, HOST, Postgres, runProgram, START_TIMEOUT_MS } from '../../../scripts/postgres-server.mjs'
+import { chownToServerUser, findPostgres, HOST, Postgres, runProgram, START_TIMEOUT_MS } from '../../../scripts/servers/postgres-server.mjs'
 import { isAlive } from '../../../src/cli/process/proc.js'
 import { getDescendants } from '../../../src/cli/process/watchdog.js'
 import { until } from '../util/until.js'

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { afterAll, beforeAll, beforeEach } from 'vitest'
-import { findPostgres, HOST, NO_POSTGRES } from '../../../scripts/postgres-server.mjs'
+import { findPostgres, HOST, NO_POSTGRES } from '../../../scripts/servers/postgres-server.mjs'
 import { type Login, PASSWORD, PostgresServer, type ServerOptions } from './postgres-server.js'
 
 /** A PostgreSQL server started for the tests. */

@@ -1,5 +1,5 @@
 import { connect, type Socket } from 'node:net'
-import { type Reply, ReplyError, RespParser } from '../../../scripts/resp.mjs'
+import { type Reply, ReplyError, RespParser } from '../../../scripts/servers/resp.mjs'
 import { HEARTBEAT_MESSAGE } from '../../../src/store/redis/protocol/messages.js'
 import { ProxyPipe } from './proxy-pipe.js'
 

@@ -1,6 +1,6 @@
 import { createServer, type Server } from 'node:net'
 import { onTestFinished } from 'vitest'
-import { freePort } from '../../../scripts/redis-server.mjs'
+import { freePort } from '../../../scripts/servers/redis-server.mjs'
 import { type CommandAction, type HealMode, type ProxiedCommand, ProxyConnection, type ProxyHooks } from './proxy-connection.js'
 
 export type { CommandAction, HealMode, ProxiedCommand, ProxyConnection } from './proxy-connection.js'

@@ -1,5 +1,5 @@
 import { inject, onTestFinished } from 'vitest'
-import { type RedisServer, startRedis } from '../../../scripts/redis-server.mjs'
+import { type RedisServer, startRedis } from '../../../scripts/servers/redis-server.mjs'
 import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
 import { type RedisProxy, startProxy } from './proxy.js'
 

@@ -3,15 +3,15 @@
  * Starts a Redis Cluster for the tests from `redis-server.mjs` servers, with the slots spread over the primaries. A failover takes two to
  * three seconds.
  */
-import { poll } from '../../../scripts/poll.mjs'
-import { processState } from '../../../scripts/processes.mjs'
-import { freePort, isPortFree, RedisServer, startRedis } from '../../../scripts/redis-server.mjs'
+import { poll } from '../../../scripts/servers/poll.mjs'
+import { processState } from '../../../scripts/servers/processes.mjs'
+import { freePort, isPortFree, RedisServer, startRedis } from '../../../scripts/servers/redis-server.mjs'
 
 /**
  * @typedef {object} ClusterOptions
  * @property {number} [replicas] default: one for each primary
  * @property {number} [nodeTimeoutMs] a node that is unresponsive for this long counts as failed; default 1,000
- * @property {import('../../../scripts/redis-server.mjs').FoundServer} [redis] the executable; default: detected
+ * @property {import('../../../scripts/servers/redis-server.mjs').FoundServer} [redis] the executable; default: detected
  */
 
 /** @typedef {{ id: string, port: number, isPrimary: boolean, failed: boolean, slots: [number, number][] }} NodeInfo */

@@ -5,11 +5,11 @@
  */
 import { randomBytes } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
-import { BareRedis } from '../../../scripts/bare-redis.mjs'
-import { poll } from '../../../scripts/poll.mjs'
-import { freePort, startRedis } from '../../../scripts/redis-server.mjs'
+import { BareRedis } from '../../../scripts/servers/bare-redis.mjs'
+import { poll } from '../../../scripts/servers/poll.mjs'
+import { freePort, startRedis } from '../../../scripts/servers/redis-server.mjs'
 
-/** @typedef {import('../../../scripts/redis-server.mjs').RedisServer} RedisServer */
+/** @typedef {import('../../../scripts/servers/redis-server.mjs').RedisServer} RedisServer */
 
 /**
  * @typedef {object} ReplicaSetOptions
@@ -19,7 +19,7 @@ import { freePort, startRedis } from '../../../scripts/redis-server.mjs'
  * @property {string} [password] for the primary and the replicas
  * @property {string} [sentinelPassword] for the sentinels
  * @property {readonly string[]} [args] command-line arguments for the primary and the replicas
- * @property {import('../../../scripts/find-redis.mjs').FoundServer} [redis] the executable; default: the result of `findRedisServer()`
+ * @property {import('../../../scripts/servers/find-redis.mjs').FoundServer} [redis] the executable; default: the result of `findRedisServer()`
  */
 
 const HOST = '127.0.0.1'

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, beforeEach, inject } from 'vitest'
-import { BareRedis, type Reply } from '../../../scripts/bare-redis.mjs'
-import { type RedisServer, type StartOptions, startRedis } from '../../../scripts/redis-server.mjs'
+import { BareRedis, type Reply } from '../../../scripts/servers/bare-redis.mjs'
+import { type RedisServer, type StartOptions, startRedis } from '../../../scripts/servers/redis-server.mjs'
 import { type Counts, getIncreases } from '../util/leaks.js'
 import { eventually } from '../util/until.js'
 

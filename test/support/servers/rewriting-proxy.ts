@@ -1,6 +1,6 @@
 import { connect, createServer } from 'node:net'
 import { onTestFinished } from 'vitest'
-import { encodeCommand, RespParser } from '../../../scripts/resp.mjs'
+import { encodeCommand, RespParser } from '../../../scripts/servers/resp.mjs'
 
 /** Rewrites a command on its way to the server. */
 export type CommandRewrite = (args: readonly string[]) => readonly string[]

@@ -2,7 +2,7 @@
 
 import { rename } from 'node:fs/promises'
 import { join } from 'node:path'
-import { isPortFree } from '../../../scripts/redis-server.mjs'
+import { isPortFree } from '../../../scripts/servers/redis-server.mjs'
 import { run } from '../../package/run.js'
 import { cached } from '../install.js'
 import { withReservedPort } from './ports.js'

@@ -1,6 +1,6 @@
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { onTestFinished } from 'vitest'
-import { HOST } from '../../../scripts/postgres-server.mjs'
+import { HOST } from '../../../scripts/servers/postgres-server.mjs'
 import { withReservedPort } from './ports.js'
 import { ProxyPipe } from './proxy-pipe.js'
 

@@ -1,5 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
-import { BareRedis } from '../../../scripts/bare-redis.mjs'
+import { BareRedis } from '../../../scripts/servers/bare-redis.mjs'
 
 /** A reimplementation of halocksmith 2's observed algorithm, with which `protocol: 'setnx'` must share locks. */
 export class V2Lock {

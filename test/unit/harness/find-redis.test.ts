@@ -2,7 +2,7 @@ import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSyn
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
-import { findRedisServer } from '../../../scripts/find-redis.mjs'
+import { findRedisServer } from '../../../scripts/servers/find-redis.mjs'
 import { provideRedis } from '../../support/global-setup.js'
 import { unpackRedis } from '../../support/servers/unpack-redis.mjs'
 

@@ -1,6 +1,6 @@
 import { join } from 'node:path'
 import { afterEach, expect, inject, test } from 'vitest'
-import { freePort, type RedisServer, type StartOptions, startRedis } from '../../../../scripts/redis-server.mjs'
+import { freePort, type RedisServer, type StartOptions, startRedis } from '../../../../scripts/servers/redis-server.mjs'
 import { createBuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
 import type { ClientError, RedisClient } from '../../../../src/store/redis/clients/client.js'
 import type { NodeRedisOptions } from '../../../../src/store/redis/clients/node-redis/transport.js'

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { afterEach, beforeAll, describe, expect, test } from 'vitest'
-import { freePort } from '../../../../scripts/redis-server.mjs'
+import { freePort } from '../../../../scripts/servers/redis-server.mjs'
 import { createBuiltinClusterClient } from '../../../../src/store/redis/clients/builtin/cluster.js'
 import { getDiscoveredSocketOptions } from '../../../../src/store/redis/clients/builtin/tls-names.js'
 import type { RedisClient } from '../../../../src/store/redis/clients/client.js'

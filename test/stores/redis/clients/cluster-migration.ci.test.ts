@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import type { RedisServer } from '../../../../scripts/redis-server.mjs'
+import type { RedisServer } from '../../../../scripts/servers/redis-server.mjs'
 import type { RedisClient } from '../../../../src/store/redis/clients/client.js'
 import { CLUSTER_LIBRARIES, REPRESENTATIVE_CLUSTER_LIBRARIES } from '../../../support/clients/libraries.js'
 import { useCluster } from '../../../support/servers/cluster.js'

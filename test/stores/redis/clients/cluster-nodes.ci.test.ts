@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { startRedis } from '../../../../scripts/redis-server.mjs'
+import { startRedis } from '../../../../scripts/servers/redis-server.mjs'
 import { createLocksmith } from '../../../../src/index.js'
 import type { ClientError } from '../../../../src/store/redis/clients/client.js'
 import { slotOf } from '../../../../src/store/redis/clients/shared/cluster/cluster-map.js'

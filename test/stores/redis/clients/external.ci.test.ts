@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module'
 import { afterEach, describe, expect, inject, test } from 'vitest'
-import { freePort, type RedisServer, type StartOptions, startRedis } from '../../../../scripts/redis-server.mjs'
+import { freePort, type RedisServer, type StartOptions, startRedis } from '../../../../scripts/servers/redis-server.mjs'
 import type { ClientError, RedisClient } from '../../../../src/store/redis/clients/client.js'
 import { toRedisClient } from '../../../../src/store/redis/clients/detect.js'
 import { ONE_PER_ADAPTER, representsAdapter } from '../../../support/clients/adapters.js'

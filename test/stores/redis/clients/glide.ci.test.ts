@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module'
 import { afterEach, beforeAll, describe, expect, inject, test } from 'vitest'
-import { type RedisServer, startRedis } from '../../../../scripts/redis-server.mjs'
+import { type RedisServer, startRedis } from '../../../../scripts/servers/redis-server.mjs'
 import type { ClientError, RedisClient } from '../../../../src/store/redis/clients/client.js'
 import { toRedisClient } from '../../../../src/store/redis/clients/detect.js'
 import type { RawClient } from '../../../support/clients/libraries.js'

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
-import { freePort } from '../../../../scripts/redis-server.mjs'
+import { freePort } from '../../../../scripts/servers/redis-server.mjs'
 import { createBuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
 import { LIBRARIES } from '../../../support/clients/libraries.js'
 import { useRedis } from '../../../support/servers/redis.js'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import type { RedisServer } from '../../../../scripts/redis-server.mjs'
+import type { RedisServer } from '../../../../scripts/servers/redis-server.mjs'
 import { waitForWaiters } from '../../../support/locksmiths.js'
 import type { ProxiedCommand, RedisProxy } from '../../../support/servers/proxy.js'
 import { startQuorumServers } from '../../../support/servers/quorum.js'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import type { RedisServer } from '../../../../scripts/redis-server.mjs'
+import type { RedisServer } from '../../../../scripts/servers/redis-server.mjs'
 import type { Locksmith } from '../../../../src/index.js'
 import { getRejection } from '../../../support/locksmiths.js'
 import { spawnLockWorker } from '../../../support/processes/lock-worker.js'

@@ -1,5 +1,5 @@
 import { describe, expect, inject, onTestFinished, test } from 'vitest'
-import { type RedisServer, startRedis } from '../../../../scripts/redis-server.mjs'
+import { type RedisServer, startRedis } from '../../../../scripts/servers/redis-server.mjs'
 import { createLocksmith, type Locksmith } from '../../../../src/index.js'
 import { getRejection } from '../../../support/locksmiths.js'
 import { withModeOptions } from '../../../support/mode.mjs'

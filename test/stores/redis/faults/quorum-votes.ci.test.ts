@@ -1,7 +1,7 @@
 /** A server of a quorum misses a grant, an extension or a release. The next failure, of another server, must not matter. */
 
 import { describe, expect, test } from 'vitest'
-import type { RedisServer } from '../../../../scripts/redis-server.mjs'
+import type { RedisServer } from '../../../../scripts/servers/redis-server.mjs'
 import type { HeldLock, Locksmith } from '../../../../src/index.js'
 import { skipAhead } from '../../../support/real-clocks.js'
 import type { ProxiedCommand, RedisProxy } from '../../../support/servers/proxy.js'

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest'
-import type { RedisServer } from '../../../../scripts/redis-server.mjs'
+import type { RedisServer } from '../../../../scripts/servers/redis-server.mjs'
 import type { HeldLock, Locksmith } from '../../../../src/index.js'
 import { createBuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
 import type { QuorumNode } from '../../../../src/store/redis/quorum/quorum-node.js'

@@ -1,7 +1,7 @@
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
-import { freePort } from '../../../../scripts/redis-server.mjs'
+import { freePort } from '../../../../scripts/servers/redis-server.mjs'
 import { CLIENT_KINDS, expectRejection, type FaultFixture, useFaultFixtures } from '../../../support/faults/fixture.js'
 import { settles } from '../../../support/util/settles.js'
 import { until } from '../../../support/util/until.js'

@@ -1,6 +1,6 @@
 import { once } from 'node:events'
 import { expect, test } from 'vitest'
-import { startRedis } from '../../../../scripts/redis-server.mjs'
+import { startRedis } from '../../../../scripts/servers/redis-server.mjs'
 import { createLocksmith } from '../../../../src/index.js'
 import { getRejection, useLocksmiths } from '../../../support/locksmiths.js'
 import { LeaderCandidates } from '../../../support/processes/leaders.js'

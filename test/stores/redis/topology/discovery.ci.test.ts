@@ -1,6 +1,6 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, inject, test } from 'vitest'
-import { type RedisServer, startRedis } from '../../../../scripts/redis-server.mjs'
+import { type RedisServer, startRedis } from '../../../../scripts/servers/redis-server.mjs'
 import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../../src/index.js'
 import { getRejection } from '../../../support/locksmiths.js'
 import { withModeOptions } from '../../../support/mode.mjs'

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import type { RedisServer } from '../../../../scripts/redis-server.mjs'
+import type { RedisServer } from '../../../../scripts/servers/redis-server.mjs'
 import { collectEvents, getRejection, waitForWaiters } from '../../../support/locksmiths.js'
 import { readLockState, useFailoverLocksmiths, waitForSubscribers } from '../../../support/servers/failover-locksmiths.js'
 import { useReplicaSet } from '../../../support/servers/replicas.js'

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, test } from 'vitest'
-import type { RedisServer } from '../../../../scripts/redis-server.mjs'
+import type { RedisServer } from '../../../../scripts/servers/redis-server.mjs'
 import type { Locksmith } from '../../../../src/index.js'
 import { collectEvents, getRejection } from '../../../support/locksmiths.js'
 import { useWorkers, type Worker } from '../../../support/processes/processes.js'
@@ -185,7 +185,7 @@ describe('another promoter', () => {
     await (await createPromoter().acquire('k')).release()
     await servers.set.whenLinked()
     await Promise.all(replicas.map((node) => node.command('CONFIG', 'RESETSTAT')))
-    const { BareRedis } = await import('../../../../scripts/bare-redis.mjs')
+    const { BareRedis } = await import('../../../../scripts/servers/bare-redis.mjs')
     const otherPromoter = await BareRedis.connect({ port: (replicas[0] as RedisServer).port })
     await otherPromoter.subscribe(FIRST_RELEASE.promoterChannel, () => {})
     await formerPrimary.kill()

@@ -3,7 +3,7 @@
 
 import { statSync } from 'node:fs'
 import { createLocksmith } from 'halocksmith'
-import { BareRedis } from '../../../../scripts/bare-redis.mjs'
+import { BareRedis } from '../../../../scripts/servers/bare-redis.mjs'
 import { withModeOptions } from '../../mode.mjs'
 import { block } from './block.mjs'
 import { args, onMessage, send, serializeError } from './channel.mjs'

@@ -4,7 +4,7 @@
  * `tokens: 'falling'` its tokens decrease. The harness must detect both.
  */
 import { setTimeout as delay } from 'node:timers/promises'
-import { BareRedis } from '../../../../scripts/bare-redis.mjs'
+import { BareRedis } from '../../../../scripts/servers/bare-redis.mjs'
 
 const ACQUIRE = `
   if redis.call('EXISTS', KEYS[1]) == 1 then return nil end

@@ -65,7 +65,7 @@ export class HistoryWriter {
 /**
  * Writes to a key like a resource that checks fencing tokens: the write is rejected if a higher token has already written.
  *
- * @param {import('../../../../scripts/bare-redis.mjs').BareRedis} redis
+ * @param {import('../../../../scripts/servers/bare-redis.mjs').BareRedis} redis
  * @param {string} key
  * @param {number} fencingToken
  * @param {string} value

@@ -6,7 +6,7 @@
 
 import { once } from 'node:events'
 import { writeFileSync } from 'node:fs'
-import { BareRedis } from '../../../../scripts/bare-redis.mjs'
+import { BareRedis } from '../../../../scripts/servers/bare-redis.mjs'
 import { withModeOptions } from '../../mode.mjs'
 import { block } from './block.mjs'
 import { args, disconnect, onMessage, send, serializeError } from './channel.mjs'

@@ -1,6 +1,6 @@
 // @ts-check
 /** Starts a server, then exits in the way that the test requests. */
-import { startRedis } from '../../../../scripts/redis-server.mjs'
+import { startRedis } from '../../../../scripts/servers/redis-server.mjs'
 import { args, onMessage, send } from './channel.mjs'
 
 const server = await startRedis(args)

@@ -2,7 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { afterEach, describe, expect, test } from 'vitest'
 import packageJson from '../../../../../../package.json' with { type: 'json' }
-import { RespParser } from '../../../../../../scripts/resp.mjs'
+import { RespParser } from '../../../../../../scripts/servers/resp.mjs'
 import { RespTransport } from '../../../../../../src/store/redis/clients/builtin/transport.js'
 import type { NodeRedisOptions } from '../../../../../../src/store/redis/clients/node-redis/transport.js'
 import { LIBRARY } from '../../../../../../src/version.js'
