@@ -1,10 +1,10 @@
 /** Acquires and checks a lock, which consists of a lock directory and, where possible, a claim. */
 
-import { resolve } from 'node:path'
+import { dirname, resolve } from 'node:path'
 import { Claim } from './claim.js'
 import { HeldLock } from './held-lock.js'
 import { inspect } from './inspect.js'
-import { LockDirectory } from './lock-directory.js'
+import { LockDirectory, readStats } from './lock-directory.js'
 import { createError, type Settings } from './options.js'
 import { call, hasCode, retryOnce, type Steps } from './steps.js'
 import type { Holder } from './types.js'
@@ -67,9 +67,9 @@ function* acquireOnce(file: string, settings: Settings, isSync: boolean): Steps<
   const directory = getDirectory(file, settings)
   const claim = new Claim(directory)
   try {
-    const holder = yield* claim.tryPublish(settings.metadata)
+    const holder = yield* orHeld(claim.tryPublish(settings.metadata), directory, {})
     if (holder) throw createLockedError(file, holder)
-    if (!(yield* directory.tryCreate(claim))) throw createLockedError(file, {})
+    if (!(yield* orHeld(directory.tryCreate(claim), directory, false))) throw createLockedError(file, {})
     if (settings.signal?.aborted) yield* directory.remove()
     throwIfAborted(settings.signal)
   } catch (error) {
@@ -81,7 +81,22 @@ function* acquireOnce(file: string, settings: Settings, isSync: boolean): Steps<
 
 export function* findHolder(path: string, settings: Settings): Steps<Holder | null> {
   const directory = getDirectory(yield* resolveFile(path, settings), settings)
-  return (yield* retryOnce(() => inspect(directory))).holder
+  const inspection = retryOnce(() => inspect(directory))
+  return (yield* orHeld(inspection, directory, { holder: {} })).holder
+}
+
+/**
+ * Returns `held` instead of throwing `ESTALE`, which NFS reports if another client changes the lock during a call. That does not show that
+ * a holder has ended. If the parent directory fails too, the export is gone, and the caller gets that error.
+ */
+function* orHeld<Result>(steps: Steps<Result>, directory: LockDirectory, held: Result): Steps<Result> {
+  try {
+    return yield* steps
+  } catch (error) {
+    if (!hasCode(error, 'ESTALE')) throw error
+    yield* readStats(dirname(directory.path))
+    return held
+  }
 }
 
 function getDirectory(file: string, { lockfilePath = `${file}.lock`, staleMs }: Settings): LockDirectory {

@@ -10,7 +10,7 @@ import { dirname, join, sep } from 'node:path'
 import { CLAIM_SUFFIX, type ClaimRecord, FORMAT, inspect, OWNER_SUFFIX, toHolder } from './inspect.js'
 import { getIdentity, type Handle, openHandle } from './liveness.js'
 import { createPermissionError, type LockDirectory, readStats } from './lock-directory.js'
-import { call, hasCode, MISSING, orNull, retryOnce, type Steps } from './steps.js'
+import { call, hasCode, orNull, retryOnce, type Steps } from './steps.js'
 import type { Holder } from './types.js'
 
 /** A round is repeated if another process has both published and withdrawn a claim meanwhile, and after an error. */
@@ -18,6 +18,8 @@ const MAX_ROUNDS = 10
 
 /** Claims, what an NFS client keeps of a deleted file until its last reader has closed it, and what file managers leave behind. */
 const REMOVABLE = /\.claim(\.open)?$|^\.nfs|^(\.DS_Store|Thumbs\.db|desktop\.ini)$/
+/** NFS reports `ESTALE` if another client removes the file during the call. */
+const MISSING = ['ENOENT', 'ESTALE']
 
 export class Claim {
   /** Otherwise, the holder has only the lease of the lock directory. */

@@ -4,7 +4,7 @@ import fs, { type Stats, type StatsFs } from 'node:fs'
 import { join } from 'node:path'
 import { attempt, type Evidence, judge, type Verdict } from './liveness.js'
 import { belongsTo, getTombstonePath, type LockDirectory, type ReadFlag, readLease, readStats } from './lock-directory.js'
-import { call, MISSING, orNull, type Steps } from './steps.js'
+import { call, orNull, type Steps } from './steps.js'
 import type { Holder } from './types.js'
 
 /** One line of JSON in a claim. The last complete line counts, and unknown members are ignored. */
@@ -27,7 +27,7 @@ export const CLAIM_SUFFIX = '.claim'
 export const OWNER_SUFFIX = '.owner'
 
 /** These errors show that there is no claim, or none that this process will ever read. After any other, its holder may be alive. */
-const NO_CLAIM = [...MISSING, 'ENOTDIR', 'EISDIR', 'ELOOP', 'ENAMETOOLONG', 'EACCES']
+const NO_CLAIM = ['ENOENT', 'ENOTDIR', 'EISDIR', 'ELOOP', 'ENAMETOOLONG', 'EACCES']
 /** See statfs(2). */
 const NFS_FILE_SYSTEM = 0x6969
 
@@ -70,7 +70,7 @@ function* readClaim(path: string, flag: ReadFlag): Steps<string> {
 function* judgeClaim(record: ClaimRecord, path: string, flag: ReadFlag, directory: LockDirectory): Steps<Verdict> {
   const staleMs = Math.max(directory.staleMs, Number(record.stale) || 0)
   const verdict = yield* judge(record, path, staleMs)
-  return verdict === 'unknown' && (yield* orNull(readLease(path, staleMs, flag), ...MISSING))?.isFresh ? 'alive' : verdict
+  return verdict === 'unknown' && (yield* orNull(readLease(path, staleMs, flag), 'ENOENT'))?.isFresh ? 'alive' : verdict
 }
 
 /** Returns undefined for a damaged claim, and no members for one of a later format. */

@@ -3,7 +3,7 @@
 import fs, { type Stats, type StatsFs } from 'node:fs'
 import { hostname, tmpdir, uptime } from 'node:os'
 import { basename, dirname, join } from 'node:path'
-import { call, hasCode, MISSING, NATIVE, orNull, retryOnce, type Steps } from './steps.js'
+import { call, hasCode, NATIVE, orNull, retryOnce, type Steps } from './steps.js'
 
 interface Identity {
   readonly pid: number
@@ -103,7 +103,7 @@ function* judgeProcess({ pid, tid, start, dir, handle }: Evidence, claimPath: st
   if (hasCode(attempt(() => process.kill(pid, 0)).error, 'ESRCH')) return 'dead'
   const verdict = FLAGS ? yield* judgeOpenFile(claimPath, handle, FLAGS[1]) : judgeThread(pid, tid, start)
   if (verdict !== 'alive' || typeof dir !== 'string') return verdict
-  const found = yield* orNull(call<Stats>('stat', dirname(claimPath)), ...MISSING)
+  const found = yield* orNull(call<Stats>('stat', dirname(claimPath)), 'ENOENT')
   const isFound = (stats: Stats | null): boolean => found !== null && stats?.ino === found.ino && stats.dev === found.dev
   if (isId(handle)) {
     // A copy has another inode, and a renamed directory is no longer at the holder's path.
@@ -118,7 +118,7 @@ function* judgeProcess({ pid, tid, start, dir, handle }: Evidence, claimPath: st
     if (isHeld !== null) return isHeld ? 'alive' : 'void'
   }
   // Those entries are hidden from other users. A path that leads elsewhere proves nothing, because the holder may have other mounts.
-  return isFound(yield* orNull(call<Stats>('stat', dir), ...MISSING, 'ENOTDIR', 'EACCES')) ? 'alive' : 'unknown'
+  return isFound(yield* orNull(call<Stats>('stat', dir), 'ENOENT', 'ENOTDIR', 'EACCES')) ? 'alive' : 'unknown'
 }
 
 function judgeThread(pid: number, tid: unknown, start: unknown): Verdict {

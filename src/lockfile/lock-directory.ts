@@ -69,13 +69,13 @@ export class LockDirectory {
     if (lease.isFresh || !lease.stats) return lease
     // An SMB client answers from its cache even after `open`, but listing the parent refreshes it. Node.js 16 has no `statfs`.
     const fileSystem = yield* orNull(call<StatsFs>('statfs', this.path))
-    if (fileSystem && !SMB_FILE_SYSTEMS.includes(fileSystem.type)) return lease
-    yield* orNull(call('readdir', dirname(this.path)))
+    if (!fileSystem || SMB_FILE_SYSTEMS.includes(fileSystem.type >>> 0)) yield* orNull(call('readdir', dirname(this.path)))
+    // On every file system, so that no other call lies between this reading and the removal.
     return yield* this.#readOnce()
   }
 
   *#readOnce(): Steps<Lease> {
-    return (yield* orNull(this.#access(readLease(this.path, this.staleMs)), 'ENOENT')) ?? { stats: null, isFresh: false }
+    return (yield* orNull(readLease(this.path, this.staleMs), 'ENOENT')) ?? { stats: null, isFresh: false }
   }
 
   /** Returns why the directory is no longer as {@link touch} left it. */
@@ -83,7 +83,10 @@ export class LockDirectory {
     try {
       const stats = yield* this.#access(readStats(this.path))
       const isOurs = isSameTime(getMtimeMs(stats), this.#mtimeMs) && (!isTagged(stats) || isSameTime(stats.atimeMs, this.#atimeMs))
-      return isOurs || this.#isRounded(stats) ? undefined : new Error('Unable to update lock within the stale threshold')
+      if (isOurs) return undefined
+      if (!this.#isRounded(stats)) return new Error('Unable to update lock within the stale threshold')
+      this.#aheadMs = 1_000
+      return undefined
     } catch (error) {
       if (hasCode(error, 'ENOENT')) return error as Error
       throw error
@@ -122,14 +125,13 @@ export class LockDirectory {
     return belongsTo(stats, this.tagSeconds) && stats.mtimeMs % 1_000 === 0 && Math.abs(stats.mtimeMs - this.#mtimeMs) < 1_000
   }
 
-  /** Turns `ESTALE` into `ENOENT`, unless the parent directory fails too: a lost export says nothing about the lock. */
+  /** Throws `ENOENT` instead of `ESTALE` if the directory is gone. `ESTALE` alone proves nothing: the export may have been lost for a moment. */
   *#access<Result>(steps: Steps<Result>): Steps<Result> {
     try {
       return yield* steps
     } catch (error) {
-      if (!hasCode(error, 'ESTALE')) throw error
-      yield* readStats(dirname(this.path))
-      throw createError('ENOENT', `ENOENT: another process has removed ${this.path}`, { path: this.path })
+      if (hasCode(error, 'ESTALE')) yield* readStats(this.path)
+      throw error
     }
   }
 }

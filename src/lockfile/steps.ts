@@ -24,9 +24,6 @@ const WINDOWS_RETRY_MS = 10
 /** Only an asynchronous call renews the budget, so that a loop of calls cannot starve the event loop. */
 let syncUntilMs = 0
 
-/** A file is missing. NFS reports `ESTALE` if another client removes it during the call. */
-export const MISSING = ['ENOENT', 'ESTALE']
-
 export function hasCode(error: unknown, ...codes: readonly string[]): boolean {
   const { code, errno } = (error ?? {}) as NodeJS.ErrnoException
   // Node.js has no code for this error.

@@ -34,6 +34,7 @@ function createCachingFs(type: number | undefined) {
 
 test.each([
   ['on SMB', SMB2],
+  ['on SMB with a signed type', SMB2 | 0],
   ['without statfs', undefined],
 ])('does not take a lock that is stale only in the cache, %s', (_, type) => {
   fs.mkdirSync(`${file}.lock`)
@@ -59,6 +60,15 @@ test.each([
   fs.utimesSync(`${file}.lock`, atimeMs / 1_000 + atimeShift, Math.round(mtimeMs / 1_000) + mtimeShift)
   vi.advanceTimersByTime(5_000)
   expect(release.signal.aborted).toBe(isLost)
+})
+
+test('adds a second to its renewals once the mtime has turned out to be truncated', () => {
+  vi.useFakeTimers({ toFake: ['Date', 'setTimeout', 'clearTimeout'] })
+  using _ = lockSync(file)
+  const { atimeMs, mtimeMs } = fs.statSync(`${file}.lock`)
+  fs.utimesSync(`${file}.lock`, atimeMs / 1_000, Math.floor(mtimeMs / 1_000))
+  vi.advanceTimersByTime(5_000)
+  expect(fs.statSync(`${file}.lock`).mtimeMs - Date.now()).toBeGreaterThan(900)
 })
 
 test.each([

@@ -63,15 +63,22 @@ describe.skipIf(process.platform === 'win32')('ESTALE', () => {
     expect(() => lockSync(file, options)).toThrow(expect.objectContaining({ code: 'ELOCKED' }))
   })
 
-  test("of the lease of another machine's claim counts as a missing claim", () => {
-    abandonLock()
-    expect(checkSync(file, { fs: failOn(['open', 'stat'], (path) => path.endsWith('.claim')) })).toBe(false)
+  test.each(READS)('of %s does not take the lock from a blocked holder, whose lease has expired', (name) => {
+    using _ = lockSync(file)
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 60_000 })
+    expect(() => lockSync(file, { fs: failOn([name], isInOwner) })).toThrow(expect.objectContaining({ code: 'ELOCKED' }))
+    expect(checkSync(file)).toBe(true)
   })
 
-  test('of the lock directory counts as a missing directory, which does not admit a second holder', () => {
+  test("of the lease of another machine's claim does not show that its holder has ended", () => {
+    abandonLock()
+    expect(checkSync(file, { fs: failOn(['open', 'stat'], (path) => path.endsWith('.claim')) })).toBe(true)
+  })
+
+  test('of the lock directory counts as a held lock', () => {
     const options = { fs: failOn(READS, isLockDirectory) }
     fs.mkdirSync(`${file}.lock`)
-    expect(checkSync(file, options)).toBe(false)
+    expect(checkSync(file, options)).toBe(true)
     expect(() => lockSync(file, options)).toThrow(expect.objectContaining({ code: 'ELOCKED' }))
     expect(list()).toEqual(['data', 'data.lock'])
   })
@@ -94,11 +101,24 @@ describe.skipIf(process.platform === 'win32')('ESTALE', () => {
   })
 
   test('of the lock directory at the release is reported as a loss', () => {
-    let isRemoved = false
-    const release = lockSync(file, { fs: failOn(READS, (path) => isRemoved && isLockDirectory(path)) })
-    isRemoved = true
+    let failureCount = 0
+    const isStale = removing((path) => isLockDirectory(path) && failureCount > 0)
+    const release = lockSync(file, { fs: failOn(READS, (path) => isStale(path) && failureCount-- > 0) })
+    failureCount = 2
     release()
-    expect(release.signal.reason).toMatchObject({ code: 'ECOMPROMISED', message: expect.stringContaining('has removed') })
+    expect(release.signal.reason).toMatchObject({ code: 'ECOMPROMISED', message: expect.stringContaining('ENOENT') })
+  })
+
+  test('of a lock directory that still exists ends neither an acquisition nor a hold', () => {
+    vi.useFakeTimers({ toFake: ['Date', 'setTimeout', 'clearTimeout'] })
+    let failureCount = 1
+    const isStale = (path: string) => isLockDirectory(path) && failureCount-- > 0
+    let isRenewing = false
+    const failing = { ...failOn(['utimes'], isStale), ...failOn(['open', 'stat'], (path) => isRenewing && isStale(path)) }
+    using release = lockSync(file, { fs: failing, onCompromised() {} })
+    ;[isRenewing, failureCount] = [true, 2]
+    vi.advanceTimersByTime(60_000)
+    expect([release.signal.aborted, checkSync(file)]).toEqual([false, true])
   })
 
   test('of the whole mount reaches the caller, and does not end a hold before stale', () => {
