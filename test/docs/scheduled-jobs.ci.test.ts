@@ -1,7 +1,7 @@
 // Runs the job in local time of docs/scheduled-jobs.md with Croner, on two instances and with fake timers.
 
 import { createRequire } from 'node:module'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { createLocksmith } from '../../src/index.js'
 import { TestStore } from '../../src/testing/index.js'
 import { locatePackage } from '../package/project.js'
@@ -9,6 +9,9 @@ import { getGuideExample } from '../support/guides.js'
 
 const DAY_MS = 86_400_000
 const code = getGuideExample('scheduled-jobs', 'Local time and late retries', { "import { Cron } from 'croner'": '' })
+
+// The first run installs the package.
+beforeAll(() => locatePackage('croner'), 600_000)
 
 /** Starts both instances at noon UTC of `date`. */
 async function startInstances(date: string) {

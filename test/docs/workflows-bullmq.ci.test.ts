@@ -1,6 +1,6 @@
 // Runs the checkout of docs/workflows.md with BullMQ and PostgreSQL, and the page's commands. test/recipes runs it in a fleet.
 
-import { expect, test } from 'vitest'
+import { beforeAll, expect, test } from 'vitest'
 import { locatePackage } from '../package/project.js'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { getGuideBlock, getGuideExample, replaceInExample } from '../support/guides.js'
@@ -17,6 +17,9 @@ const startProgram = usePrograms()
 const HEADING = 'BullMQ'
 const CHARGE = 'delay(500, undefined, { signal })'
 let queueCount = 0
+
+// The first run installs the package.
+beforeAll(() => locatePackage('bullmq'), 600_000)
 
 /** Creates the table, starts the run `run-42`, and then the worker. */
 async function startCheckout(workerChanges: Record<string, string> = {}) {

@@ -46,13 +46,15 @@ export class ProjectCopy {
   /**
    * Removes the previous fault, plants this one, and builds the package.
    *
-   * @param {Fault} fault
+   * @param {Fault} [fault]
    */
-  async plant({ file, code, replacement }) {
+  async plant(fault) {
     if (this.#original) await writeFile(this.#original.path, this.#original.text)
-    const path = join(this.dir, file)
-    this.#original = { path, text: await readFile(path, 'utf8') }
-    await writeFile(path, this.#original.text.split(code).join(replacement))
+    if (fault) {
+      const path = join(this.dir, fault.file)
+      this.#original = { path, text: await readFile(path, 'utf8') }
+      await writeFile(path, this.#original.text.split(fault.code).join(fault.replacement))
+    }
     await this.run(['test/mutants/planted/rebuild.mjs'])
   }
 

@@ -1,5 +1,5 @@
 // @ts-check
-/** Plants each fault of faults.mjs in a copy of the project, and expects its test to fail. */
+/** Plants each fault of faults.mjs in a copy of the project, and expects its test to fail only then. */
 
 import { availableParallelism } from 'node:os'
 import { ProjectCopy } from './copy.mjs'
@@ -43,6 +43,9 @@ export async function runPlantedFaults(only) {
  */
 async function isFound(copy, fault) {
   try {
+    await copy.plant()
+    const unrelated = await copy.findFailure(fault.foundBy)
+    if (unrelated) throw new Error(`"${unrelated.title}" fails without the fault: ${unrelated.message}`)
     await copy.plant(fault)
     const failure = await copy.findFailure(fault.foundBy)
     if (failure) console.log(`found      ${fault.name}\n  ${failure.title}\n  ${failure.message}`)

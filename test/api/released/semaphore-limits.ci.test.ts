@@ -1,5 +1,3 @@
-// Repeats test/stores/redis/contention/limits.ci.test.ts with the first two releases.
-
 import { beforeAll, describe, expect, inject, test } from 'vitest'
 import { checkIntervals, readHoldRecords } from '../../support/histories/history.js'
 import { useObserver } from '../../support/observer.js'
