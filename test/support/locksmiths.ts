@@ -35,7 +35,8 @@ export async function waitForWaiters(locksmith: Locksmith, name: string, count =
       if (pending.length !== count) throw new Error(`found ${pending.length}`)
       return pending
     },
-    { description: `${count} waiters for ${JSON.stringify(name)}` },
+    // The waiter may be a process that has yet to start.
+    { description: `${count} waiters for ${JSON.stringify(name)}`, timeoutMs: 30_000 },
   )
 }
 

@@ -1,3 +1,5 @@
+// Needs every server and an idle machine, because it runs the whole benchmark.
+
 import { execFile } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { dirname } from 'node:path'
