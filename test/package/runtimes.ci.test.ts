@@ -1,5 +1,6 @@
 import { mkdtempSync } from 'node:fs'
 import { afterAll, beforeAll, describe, inject, type TestContext, test, vi } from 'vitest'
+import { openDatabase } from '../../src/store/sqlite/driver.js'
 import { getRuntimeCommand, getSqliteDriver, RUNTIMES } from './command.js'
 import type { Runtime } from './install-runtimes.js'
 import { createProject } from './project.js'
@@ -78,6 +79,20 @@ test.concurrent.for(RUNTIMES)('on SQLite, every runtime takes over from a killed
     expect(await remote.call('acquire', name, { waitMs: WAIT_MS }), name).toBeGreaterThan(token)
   })
   await Promise.all([...takeovers, holder.kill()])
+})
+
+test.concurrent.for(RUNTIMES)('on SQLite, a new process waits for a locked database on %s', async (runtime, context) => {
+  const { expect } = context
+  const url = newFileUrl()
+  await spawnRemote('Node.js 20', { url }, context).call('acquire', 'other', { waitMs: WAIT_MS })
+  const writer = openDatabase(`${url.slice('file:'.length)}/locks.db`)
+  context.onTestFinished(() => writer.close())
+  writer.exec('PRAGMA busy_timeout = 10000; BEGIN IMMEDIATE')
+  const remote = spawnRemote(runtime, { url }, context)
+  // A permanent error would quote SQLite's message.
+  await expect(remote.call('acquire', 'k', { waitMs: 300 })).rejects.toThrow(/LOCK_UNAVAILABLE(?!.*database is locked$)/)
+  writer.exec('COMMIT')
+  expect(await remote.call('acquire', 'k', { waitMs: WAIT_MS })).toBeGreaterThan(0)
 })
 
 test.concurrent.for(RUNTIMES)('renewInThread keeps a lock while the event loop is blocked on %s', async (runtime, context) => {

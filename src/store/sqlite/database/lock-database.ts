@@ -153,7 +153,10 @@ function initialize(db: SqliteConnection, dir: string, kind: DirectoryKind, boot
   db.exec('COMMIT')
   // WAL mode needs shared memory, which does not work across operating systems.
   const journalMode = kind === 'shared' ? 'TRUNCATE' : 'WAL'
-  db.exec(`PRAGMA ${db.schema}.journal_mode = ${journalMode}; PRAGMA ${db.schema}.synchronous = NORMAL; BEGIN IMMEDIATE`)
+  // These need locks. On Deno, an error of `exec()` has no result code, so a locked database would count as a permanent error.
+  db.prepare(`PRAGMA ${db.schema}.journal_mode = ${journalMode}`).all()
+  db.exec(`PRAGMA ${db.schema}.synchronous = NORMAL`)
+  db.prepare('BEGIN IMMEDIATE').run()
   // Another process may have created the tables in the meantime.
   if (isEmpty && checkFormat(db, dir)) db.exec(getSchemaSql(db.schema))
   const livenessFiles = new LivenessFiles(dir, '')
