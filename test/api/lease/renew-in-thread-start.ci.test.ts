@@ -15,13 +15,21 @@ describeEachStore(
     })
 
     if (store.redis)
-      test('keeps the order and the context of delayed requests, aborts one at once, and does not delay a long lease of another name', async () => {
-        expect(await run('order')).toEqual(['rejected', 'another name', 'loaded', 'with a signal', 'plain', 'long lease'])
+      test.each([
+        ['a restored lock', 'restore'],
+        ["a rate limiter's slot", 'limiter'],
+      ])('keeps %s in the same way', async (_, scenario) => {
+        expect(await run(scenario)).toBe(1)
       })
 
     if (store.redis)
-      test('publishes the end of an aborted request, and delays neither its successor nor a rate limiter', async () => {
-        expect(await run('undelayed')).toEqual(['slow-abort aborted', 'fixed lease', 'limiter'])
+      test('keeps the order and the context of delayed holders, and delays neither a default nor a fixed lease', async () => {
+        expect(await run('order')).toEqual(['default lease', 'fixed lease', 'loaded', 'with a signal', 'plain'])
+      })
+
+    if (store.redis)
+      test('a signal ends the wait at once, and releases the lock', async () => {
+        expect(await run('abort')).toEqual(['rejected', 'next holder'])
       })
 
     if (store.redis)

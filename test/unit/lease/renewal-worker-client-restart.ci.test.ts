@@ -1,13 +1,13 @@
 import type { EventEmitter } from 'node:events'
-import type { WorkerOptions } from 'node:worker_threads'
+import { receiveMessageOnPort, type WorkerOptions } from 'node:worker_threads'
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { Lease } from '../../../src/lease/lease.js'
+import { Lease, type LeaseTerms } from '../../../src/lease/lease.js'
 import { RenewalWorkerClient } from '../../../src/lease/renewal-worker-client.js'
 import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
 import { ALL_STORES } from '../../../src/store/all-stores.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { WORKER_VERSION } from '../../../src/version.js'
-import { processWarnings } from '../../../src/warnings.js'
+import { Warnings } from '../../../src/warnings.js'
 import { createSharedGrant } from '../../support/lease/shared-grants.js'
 
 /** RenewalWorkerClient: how the worker is started and restarted. `Worker` is replaced with a fake, so no thread runs. */
@@ -39,27 +39,33 @@ const { storeConfig: source } = resolveLocksmithOptions(ALL_STORES, {
   renewInThread: true,
 }).renewInThread
 
+let onWarning = vi.fn()
 let clock: FakeClock
 let client: RenewalWorkerClient
 
 beforeEach(() => {
-  vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onWarning = vi.fn()
   clock = new FakeClock()
-  client = new RenewalWorkerClient(source!, 's', clock, processWarnings, { setUpMs: 0, hasPendingClaims: () => false })
-  const terms = { name: 'a', claimId: 's.1', info: '', ttlMs: 1e6, autoExtend: true, maxHoldMs: Number.POSITIVE_INFINITY, minHoldMs: 0 }
-  client.track(new Lease(terms, { sharedGrant: createSharedGrant(clock.now(), { id: 's.1', ttlMs: 1e6 }), fencingToken: 7 }, clock))
+  client = new RenewalWorkerClient(source!, 's', clock, new Warnings(onWarning))
+  track({ ttlMs: 1e6 })
 })
 afterEach(async () => {
   await client.close()
   workers.length = 0
-  vi.restoreAllMocks()
 })
 
-/** Replaces the client with one that expects its worker to need ten seconds. */
-async function slowDown(hasPendingClaims = () => false): Promise<void> {
-  await client.close()
-  workers.length = 0
-  client = new RenewalWorkerClient(source!, 's', clock, processWarnings, { setUpMs: 10_000 / source!.startFactor, hasPendingClaims })
+function track(overrides: Partial<LeaseTerms> = {}): Lease {
+  const terms = { name: 'a', claimId: 's.1', info: '', ttlMs: 5_000, autoExtend: true, maxHoldMs: Number.POSITIVE_INFINITY, minHoldMs: 0 }
+  const sharedGrant = createSharedGrant(clock.now(), { id: 's.1', ttlMs: 1e6 })
+  const lease = new Lease({ ...terms, ...overrides }, { sharedGrant, fencingToken: 7 }, clock)
+  client.track(lease)
+  return lease
+}
+
+/** Returns the unread messages of the newest worker. */
+function readMessages(): unknown[] {
+  const received = receiveMessageOnPort(workers.at(-1)?.options.workerData.port)
+  return received === undefined ? [] : [received.message, ...readMessages()]
 }
 
 function crashWorker(times: number): void {
@@ -85,47 +91,61 @@ test.each([
   expect(workers).toHaveLength(4 + restartCount)
 })
 
-test('starts the worker before a request only if it could need half of the lease', async () => {
-  await slowDown()
-  expect(client.prepare(20_001)).toBeUndefined()
-  expect(workers).toHaveLength(0)
-  const loading = client.prepare(20_000)
-  expect(loading).toBeInstanceOf(Promise)
-  expect(client.prepare(1)).toBe(loading)
-  expect(client.prepare(20_001)).toBeUndefined()
-  workers[0]!.emit('message', 'loaded')
-  await loading
-  expect(client.prepare(1)).toBeUndefined()
-  expect(workers).toHaveLength(1)
+test.each([
+  ['has the default length', { ttlMs: 30_000 }],
+  ['has a fixed length', { autoExtend: false }],
+  ['lasts until maxHoldMs', { maxHoldMs: 5_000 }],
+  ['must expire in a stall', { role: { expiresIfStalled: true } }],
+] as const)('a holder does not wait for the worker if its lease %s', (_, terms) => {
+  expect(client.whenReady(track(terms))).toBeUndefined()
+  expect(readMessages()).not.toContain('load')
 })
 
 test.each([
-  ['the worker exits', () => crashWorker(1)],
-  ['the client is closed', () => client.close()],
-  ['five times the expected duration has passed', () => clock.advance(50_100)],
-])('ends the wait for the worker when %s', async (_, end) => {
-  await slowDown()
-  const loading = client.prepare(1_000)
-  await clock.advance(49_900)
-  expect(client.prepare(1_000)).toBe(loading)
+  ['the worker has loaded its driver', () => workers[0]!.emit('message', 'loaded'), undefined],
+  ['the client is closed', () => client.close(), undefined],
+  ['the last restart has failed', () => crashWorker(4), 'it exited unexpectedly'],
+  ['30 seconds have passed', () => clock.advance(1), 'it has not loaded its driver within 30000 ms'],
+])('a holder with a shorter lease waits until %s', async (_, end, reason) => {
+  const onReady = vi.fn()
+  const ready = client.whenReady(track({ ttlMs: 29_999 }))?.then(onReady)
+  await clock.advance(29_999)
+  expect(onReady).not.toHaveBeenCalled()
   await end()
-  await expect(loading).resolves.toBeUndefined()
+  await ready
+  expect(onReady).toHaveBeenCalledOnce()
+  expect(client.whenReady(track())).toBeUndefined()
+  await clock.advance(60_000)
+  expect(onWarning.mock.calls).toMatchObject(reason ? [[{ message: expect.stringContaining(reason) }]] : [])
 })
 
-test('keeps the worker while a claim is pending, and expects the next one to start as fast as the last', async () => {
-  let hasPendingClaims = true
-  await slowDown(() => hasPendingClaims)
-  const onExit = vi.fn()
-  const loading = client.prepare(1_000)
-  workers[0]!.on('exit', onExit)
-  await clock.advance(300)
+test('holders keep waiting through a restart, and each worker is asked once to load its driver', async () => {
+  const onReady = vi.fn()
+  const ready = Promise.all([client.whenReady(track()), client.whenReady(track())]).then(onReady)
+  expect(readMessages().filter((message) => message === 'load')).toHaveLength(1)
+  crashWorker(1)
+  expect(readMessages()).toContain('load')
   workers[0]!.emit('message', 'loaded')
-  await loading
-  await clock.advance(600_000)
-  expect(onExit).not.toHaveBeenCalled()
-  hasPendingClaims = false
-  await clock.advance(60_000)
-  expect(onExit).toHaveBeenCalledOnce()
-  expect(client.prepare(601)).toBeUndefined()
-  expect(client.prepare(600)).toBeInstanceOf(Promise)
+  await clock.advance(1_000)
+  expect(onReady).not.toHaveBeenCalled()
+  workers[1]!.emit('message', 'loaded')
+  await ready
+})
+
+test('a holder waits again after an idle worker was stopped', async () => {
+  workers[0]!.emit('message', 'loaded')
+  client.untrack('s.1')
+  await clock.advance(120_000)
+  expect(client.whenReady(track())).toBeInstanceOf(Promise)
+  expect(workers).toHaveLength(2)
+})
+
+test('the wait counts toward neither maxHoldMs nor minHoldMs', async () => {
+  const lease = track({ maxHoldMs: 8_000, minHoldMs: 2_000 })
+  const ready = client.whenReady(lease)
+  await clock.advance(1_500)
+  workers[0]!.emit('message', 'loaded')
+  await ready
+  expect(lease.keepMs).toBe(2_000)
+  expect(readMessages().at(-1)).toMatchObject({ endsMs: clock.now() + 8_000 })
 })

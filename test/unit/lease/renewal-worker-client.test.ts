@@ -25,7 +25,7 @@ let client: RenewalWorkerClient
 
 beforeEach(() => {
   clock = new FakeClock()
-  client = new RenewalWorkerClient(source!, 's', clock, processWarnings, { setUpMs: 0, hasPendingClaims: () => false })
+  client = new RenewalWorkerClient(source!, 's', clock, processWarnings)
   process.on('worker', onWorker)
 })
 afterEach(async () => {

@@ -10,7 +10,7 @@ const gate = new Int32Array(new SharedArrayBuffer(4))
 
 threads.Worker = class extends threads.Worker {
   constructor(file, options) {
-    // On a slow machine, the request waits for this message.
+    // The holder waits for this message.
     const code = `
       const { parentPort, workerData } = require('node:worker_threads')
       parentPort.postMessage('loaded')

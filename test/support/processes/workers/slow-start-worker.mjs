@@ -1,5 +1,4 @@
-// A process that gets little CPU time while it starts: `createLocksmith()` is slow, and the thread of `renewInThread` takes longer than a
-// lease to load its driver. It runs one scenario, and sends the result.
+// A process in which the thread of `renewInThread` takes longer than a lease to load its driver. It runs one scenario, and sends the result.
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { createRequire } from 'node:module'
@@ -7,7 +6,6 @@ import threads from 'node:worker_threads'
 import { args, send } from './channel.mjs'
 
 const TTL_MS = 3_000
-const SET_UP_MS = 400
 const block = (durationMs) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, durationMs)
 
 /** Runs in the thread. MongoDB's driver is loaded by a further thread, and the client for Redis is part of the script. */
@@ -28,15 +26,15 @@ threads.Worker = new Proxy(threads.Worker, {
 })
 
 const require = createRequire(import.meta.url)
-const { createLocksmith, onLockEvent } = require('halocksmith')
-const locksmith = createLocksmith({
-  url: args.url,
-  renewInThread: true,
-  get ttlMs() {
-    block(SET_UP_MS)
-    return TTL_MS
-  },
-})
+const { createLocksmith } = require('halocksmith')
+const { createRateLimiter } = require('halocksmith/rate-limit')
+const locksmith = createLocksmith({ url: args.url, renewInThread: true, ttlMs: TTL_MS })
+
+/** Blocks the event loop for longer than a lease. Resolves to the number of holders that the store then has. */
+async function blockAndCount(name) {
+  block(TTL_MS + 200)
+  return (await locksmith.query({ name })).held.length
+}
 
 const SCENARIOS = {
   /** The wait for the thread is longer than `waitMs`. */
@@ -46,35 +44,37 @@ const SCENARIOS = {
       return lock.state
     }),
 
+  async restore() {
+    const other = createLocksmith({ url: args.url, ttlMs: TTL_MS })
+    const lock = await locksmith.restore((await other.acquire('slow-restore')).serialize())
+    return blockAndCount(lock.name).finally(() => other.close())
+  },
+
+  limiter: () =>
+    createRateLimiter(locksmith, 'slow', { maxCalls: 1, windowMs: 300, concurrency: 1 }).using(() => blockAndCount('slow:concurrency')),
+
   async order() {
-    const [order, aborting] = [[], new AbortController()]
+    const order = []
     const labels = new AsyncLocalStorage()
     process.on('worker', (worker) => worker.on('message', (message) => order.push(message)))
-    onLockEvent('halocksmith:granted', () => order.push(labels.getStore()))
-    const request = (label, options, name = 'slow-order') => labels.run(label, () => locksmith.using(name, options, () => {}))
-    const requests = [
+    const semaphore = locksmith.semaphore('slow-order', 4)
+    const request = (label, options) => labels.run(label, () => semaphore.using(options, () => order.push(labels.getStore())))
+    await Promise.all([
       request('with a signal', { signal: new AbortController().signal }),
-      request('aborted', { signal: aborting.signal }).catch((reason) => order.push(reason)),
-      request('plain'),
-      request('long lease', { ttlMs: 600_000 }),
-      request('another name', { ttlMs: 600_000 }, 'slow-other'),
-    ]
-    aborting.abort('rejected')
-    await Promise.all(requests)
+      request('plain', {}),
+      request('default lease', { ttlMs: 30_000 }).then(() => request('fixed lease', { autoExtend: false })),
+    ])
     return order
   },
 
-  /** Nothing here may wait for the thread. */
-  async undelayed() {
+  async abort() {
     const [log, aborting] = [[], new AbortController()]
-    process.on('worker', (worker) => worker.on('message', (message) => log.push(message)))
-    onLockEvent('halocksmith:ungranted', ({ name, reason }) => log.push(`${name} ${reason}`))
-    const aborted = locksmith.acquire('slow-abort', { signal: aborting.signal }).catch(() => {})
-    aborting.abort()
-    await aborted
-    await locksmith.using('slow-abort', { autoExtend: false }, () => log.push('fixed lease'))
-    const limiter = require('halocksmith/rate-limit').createRateLimiter(locksmith, 'slow', { maxCalls: 1, windowMs: 300, concurrency: 1 })
-    await limiter.using(() => log.push('limiter'))
+    process.on('worker', (worker) => {
+      worker.on('message', (message) => log.push(message))
+      setImmediate(() => aborting.abort('rejected'))
+    })
+    await locksmith.using('slow-abort', { signal: aborting.signal }, () => log.push('started')).catch((reason) => log.push(reason))
+    await locksmith.using('slow-abort', { autoExtend: false }, () => log.push('next holder'))
     return log
   },
 
@@ -83,6 +83,7 @@ const SCENARIOS = {
     locksmith.using('slow-outer', { ttlMs: 600_000 }, async (lock) => {
       const request = () => locksmith.acquire('slow-inner').catch((error) => error.code)
       const before = request()
+      while ((await locksmith.query({ name: 'slow-inner' })).held.length === 0);
       void locksmith.close()
       return [await before, await request(), lock.state]
     }),
