@@ -35,7 +35,7 @@ export class ClaimCanceller {
   cancel({ sentAtMs, inDoubt, sharedGrant, request: { name, id, ttlMs } }: QueueSlot): void {
     if (sentAtMs === undefined) return
     this.namesById.set(id, name)
-    this.context.releaser.cancel(name, id, Math.max(ttlMs, this.context.store.claimWindowMs), inDoubt, sharedGrant?.releaseOptions)
+    this.context.releaser.cancel(name, id, Math.max(ttlMs, this.context.store.claimWindowMs), inDoubt, sharedGrant?.getReleaseOptions?.())
   }
 
   /**

@@ -6,6 +6,7 @@
  * retried and thus arrive last.
  */
 
+import { startCountdown } from '../store/release-countdown.js'
 import { type ReleaseRetryResult, releaseWithRetry } from '../store/release-with-retry.js'
 import { type CachedResult, type LockStore, type ReleaseOptions, StoreFailure } from '../store/store.js'
 import { CompactingMap } from '../util/collections/compacting-map.js'
@@ -45,6 +46,7 @@ export class Releaser {
     const { terms, sharedGrant, id } = lease
     const { name } = terms
     const options = buildReleaseOptions(sharedGrant, keepMs, outcome)
+    const getOptions = options && startCountdown(options, clock)
     const endMs = lease.belongsTo === 'process' ? lease.deadlineMs : Number.POSITIVE_INFINITY
     let timer: Timer | undefined
     const releasing = new Promise<ReleaseRetryResult>((resolve, reject) => {
@@ -57,7 +59,7 @@ export class Releaser {
         timer?.cancel()
         this.warnIfNotCached(name, result)
         this.releases.delete(handle)
-        if (status === 'unanswered') void this.send(name, id, getLatestExpiryMs(lease, nowMs), options)
+        if (status === 'unanswered') void this.send(name, id, getLatestExpiryMs(lease, nowMs), getOptions?.())
         else this.lastReplyAtMs = clock.now()
         // If the lock is absent although its lease is certainly still valid, an earlier attempt released it and the reply was lost.
         const wasReleased = status === 'absent' && isInDoubt && clock.now() + missedMs(clock, sharedGrant.validFromMs) < lease.deadlineMs
@@ -90,10 +92,10 @@ export class Releaser {
    *
    * @param options those of the release. The second cancellation may overtake it, and must not drop its result, minimum hold or token
    */
-  finishGrant({ terms, sharedGrant }: Lease, untilMs: number, options = CANCEL): void {
+  finishGrant({ terms, sharedGrant }: Lease, untilMs: number, options?: ReleaseOptions): void {
     sharedGrant.finish()
-    sharedGrant.releaseOptions = options
-    if (sharedGrant.inDoubt) void this.send(terms.name, sharedGrant.id, untilMs, options)
+    sharedGrant.getReleaseOptions = options && startCountdown(options, this.clock)
+    if (sharedGrant.inDoubt) void this.send(terms.name, sharedGrant.id, untilMs, options ?? CANCEL)
   }
 
   /** Removes the queue entry or grant of an abandoned request. */

@@ -4,7 +4,8 @@
  */
 
 import type { HandoffLimits } from '../options/locksmith.js'
-import { type ClaimRequest, type Grant, HANDOFF_TOKENS, type ReleaseOptions, SPARE_TOKENS, VERIFY_TTL_MS } from '../store/store.js'
+import type { ReleaseCountdown } from '../store/release-countdown.js'
+import { type ClaimRequest, type Grant, HANDOFF_TOKENS, SPARE_TOKENS, VERIFY_TTL_MS } from '../store/store.js'
 import { deadlineMs, minStartingLeaseMs } from '../util/time/lease-timing.js'
 import { TokenRange } from './token-ranges.js'
 
@@ -30,8 +31,8 @@ export class SharedGrant {
   info: string | undefined
   /** The outcome of a request with this id is unknown: it got no reply and may still reach the store. The release cancels it. */
   inDoubt: boolean
-  /** Set once the grant has ended. Every later cancellation of its id repeats them. */
-  releaseOptions: ReleaseOptions | undefined
+  /** The options of the release, if it had any. Every later cancellation of its id repeats them. */
+  getReleaseOptions: ReleaseCountdown | undefined
   /** Reserved tokens, used by semaphores, readers and quorum stores. */
   tokenRange: TokenRange | undefined
   /**

@@ -4,6 +4,7 @@ import { sleep } from '../util/async/timeout.js'
 import { withProcessAlive } from '../util/process/keep-alive.js'
 import type { Clock } from '../util/time/clock.js'
 import { retryDelayMs } from '../util/time/lease-timing.js'
+import { startCountdown } from './release-countdown.js'
 import { type CachedResult, type LockStore, type ReleaseOptions, type ReleaseReply, StoreFailure } from './store.js'
 
 export interface ResultWithFallback extends CachedResult {
@@ -37,14 +38,16 @@ export function releaseWithRetry(
   options?: ReleaseOptions,
   isAwaited = false,
 ): Promise<ReleaseRetryResult> {
+  const getOptions = options && startCountdown(options, clock)
   // The first attempt nearly always succeeds, so that path allocates only one promise.
   return store.release(name, id, options).then(toConfirmedResult, (error) => {
-    const retries = retryRelease(() => store.release(name, id, options), clock, untilMs, error).catch(async (failure) => {
-      if (options?.outcome === undefined) throw failure
+    const retries = retryRelease(() => store.release(name, id, getOptions?.()), clock, untilMs, error).catch(async (failure) => {
+      const latest = getOptions?.()
+      if (latest?.outcome === undefined) throw failure
       // The result may have caused the failure: it can be too large, or another application may use its key.
-      const { fallbackText, keepMs }: ResultWithFallback = options.outcome
+      const { fallbackText, keepMs }: ResultWithFallback = latest.outcome
       const outcome = fallbackText === undefined ? undefined : { text: fallbackText, keepMs }
-      const retried = await releaseWithRetry(store, clock, name, id, untilMs, { ...options, outcome }).catch(() => Promise.reject(failure))
+      const retried = await releaseWithRetry(store, clock, name, id, untilMs, { ...latest, outcome }).catch(() => Promise.reject(failure))
       return { ...retried, isInDoubt: true, resultFailure: failure, hasFallback: outcome !== undefined && !retried.resultFailure }
     })
     return isAwaited ? withProcessAlive(() => retries) : retries

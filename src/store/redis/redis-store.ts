@@ -7,6 +7,7 @@
 import { getSessionId } from '../../util/claim-id.js'
 import { type Clock, systemClock } from '../../util/time/clock.js'
 import type { PoolRequest } from '../pools.js'
+import { startCountdown } from '../release-countdown.js'
 import {
   ALL_CAPABILITIES,
   type ClaimReply,
@@ -64,6 +65,7 @@ export class RedisStore implements LockStore {
   readonly checkEveryMs: number
   readonly verifyEveryMs: number
   readonly hasPools = true
+  private readonly waiterLifeMs: number
   private readonly client: RedisClient
   private readonly keys: Keyspace
   /** Whether a library adds its key prefix to the keys of a script depends on its version. None adds it to the pattern of SCAN. */
@@ -86,10 +88,11 @@ export class RedisStore implements LockStore {
     this.claimWindowMs = options.claimWindowMs ?? 5_000
     this.checkEveryMs = options.checkEveryMs ?? (hasNotifications ? 2_000 : 200)
     this.verifyEveryMs = options.checkEveryMs ?? 2_000
+    this.waiterLifeMs = options.waiterLifeMs ?? 10_000
     const script = scriptFor({
       inboxPrefix: this.keys.inboxPrefix,
       claimWindowMs: this.claimWindowMs,
-      waiterLifeMs: options.waiterLifeMs ?? 10_000,
+      waiterLifeMs: this.waiterLifeMs,
       // halocksmith 2 supported neither a Cluster nor a quorum.
       oldPrefix: this.client.isCluster || options.voter !== undefined ? undefined : options.prefix,
       protocol,
@@ -178,8 +181,11 @@ export class RedisStore implements LockStore {
   }
 
   release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
-    const reply = this.send(name, operations.encodeRelease(id, options))
-    return options?.outcome === undefined ? reply : reply.catch((error) => Promise.reject(toPermanentIfOutOfMemory(error)))
+    if (options === undefined) return this.send(name, operations.encodeRelease(id))
+    const getOptions = startCountdown(options, this.clock)
+    const getText = () => operations.encodeRelease(id, getOptions()).text
+    const reply = this.send(name, { ...operations.encodeRelease(id, options), getText })
+    return options.outcome === undefined ? reply : reply.catch((error) => Promise.reject(toPermanentIfOutOfMemory(error)))
   }
 
   forceRelease(name: string, id?: string): Promise<number> {
@@ -239,8 +245,9 @@ export class RedisStore implements LockStore {
   private send<T>(name: string, operation: operations.Operation<T>): Promise<T> {
     const key = this.keys.stateKey(name)
     if (this.voter === undefined) return this.pipeline.submit(key, operation)
+    const [{ text, getText }, proposedUs] = [operation, this.voter.getProposedUs()]
     // The quorum handles a node's failures itself, so the pipeline must not resend.
-    return this.pipeline.submit(key, { ...operation, text: `${this.voter.getProposedUs()} ${operation.text}`, retryable: false })
+    return this.pipeline.submit(key, { ...operation, getText: () => `${proposedUs} ${getText?.() ?? text}`, retryable: false })
   }
 
   /** Determines which key of a lock has the wrong type, because the WRONGTYPE error does not name the key. */
@@ -256,8 +263,9 @@ export class RedisStore implements LockStore {
   }
 
   private async inspect(name: string, filter: StoreFilter): Promise<StoreSnapshot> {
+    const isForOwner = filter.infoIncludes !== undefined
     try {
-      return await this.send(name, operations.encodeInspect(name, filter.holdersOnly === true, filter.infoIncludes !== undefined))
+      return await this.send(name, operations.encodeInspect(name, filter.holdersOnly === true, isForOwner, this.waiterLifeMs))
     } catch (error) {
       // When listing all locks, skip names whose keys hold foreign data.
       if (filter.name === undefined && error instanceof StoreFailure && error.kind === 'conflict') return replies.EMPTY_SNAPSHOT

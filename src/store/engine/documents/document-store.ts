@@ -7,6 +7,7 @@ import { forEachYielding, TickBudget, yieldToEventLoop } from '../../../util/asy
 import { getSessionId } from '../../../util/claim-id.js'
 import type { Clock } from '../../../util/time/clock.js'
 import { type PoolRequest, poolingStores } from '../../pools.js'
+import { startCountdown } from '../../release-countdown.js'
 import {
   ALL_CAPABILITIES,
   type ClaimReply,
@@ -199,10 +200,11 @@ export class DocumentStore implements LockStore {
   }
 
   release(name: string, id: string, options: ReleaseOptions = {}): Promise<ReleaseReply> {
-    const release: Operation<ReleaseReply> = (lock, nowMs) => {
+    const getOptions = startCountdown(options, this.clock)
+    const release: Operation<ReleaseReply> = (lock, nowMs, _state, { interval }) => {
       this.blockingSessions.delete(id)
       this.localTimes.removeWaiter(id)
-      return lock.release(id, options, nowMs)
+      return lock.release(id, getOptions(interval?.localMs ?? this.backend.toLocalTime?.(nowMs)), nowMs)
     }
     // A withdrawal writes even if it finds nothing.
     const releasing = this.updateEntry(name, release, ({ status }) => status === 'absent' && !options.withdraw)

@@ -46,9 +46,9 @@ export function buildScriptCommand(
   args[1] = sendFullScript ? script.source : script.sha1
   args[2] = String(count)
   for (let i = 0; i < count; i++) {
-    const { key, text } = operations[i] as ScriptOperation
+    const { key, text, getText } = operations[i] as ScriptOperation
     args[3 + i] = key
-    args[3 + count + i] = text
+    args[3 + count + i] = getText?.() ?? text
   }
   if (declareAllKeys) declareKeys(args, operations, script)
   return args

@@ -130,11 +130,12 @@ export class ScriptPipeline {
    * Sends an operation in one batch with the others of this tick, and resolves to its parsed reply. Operations that replicas must
    * acknowledge are sent in a separate call, so that they do not delay the others.
    */
-  submit<T>(key: string, { kind, retryable, text, replicaAck, parse }: Operation<T>): Promise<T> {
+  submit<T>(key: string, { kind, retryable, text, getText, replicaAck, parse }: Operation<T>): Promise<T> {
     if (this.closed) return Promise.reject(closedFailure())
     return new Promise((resolve, reject) => {
       if (!this.isFlushScheduled) this.tickStartMs = this.clock.now()
-      const operation: ScriptOperation = { key, kind, retryable, text, replicaAck, parse, startedAtMs: this.tickStartMs, resolve, reject }
+      const startedAtMs = this.tickStartMs
+      const operation: ScriptOperation = { key, kind, retryable, text, getText, replicaAck, parse, startedAtMs, resolve, reject }
       if (this.ackQueue.accepts(operation)) this.ackQueue.add(operation)
       else this.pending.push(operation)
       this.loneCount = this.isFlushScheduled || this.inFlight.first !== undefined ? 0 : this.loneCount + 1

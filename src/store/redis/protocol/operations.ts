@@ -27,6 +27,8 @@ export interface Operation<T> {
   readonly retryable: boolean
   /** The script's argument: the opcode and its fields. */
   readonly text: string
+  /** Replaces `text` when the operation is sent, which may be seconds after it was submitted. */
+  readonly getText?: (() => string) | undefined
   /** Set if replicas must acknowledge the operation. */
   readonly replicaAck?: ReplicaAck | undefined
   /** Converts the reply to the result. @throws StoreFailure if the reply is malformed, or too few replicas acknowledged the write */
@@ -113,9 +115,9 @@ export function encodeForget(expected?: string): Operation<number> {
   }
 }
 
-export function encodeInspect(name: string, holdersOnly: boolean, isForOwner = false): Operation<StoreSnapshot> {
+export function encodeInspect(name: string, holdersOnly: boolean, isForOwner = false, waiterLifeMs?: number): Operation<StoreSnapshot> {
   const text = holdersOnly ? `Q ${isForOwner ? 'o' : 'h'}` : 'Q'
-  return { kind: 'inspect', retryable: true, text, parse: (reply) => replies.parseInspectReply(name, reply) }
+  return { kind: 'inspect', retryable: true, text, parse: (reply) => replies.parseInspectReply(name, reply, waiterLifeMs) }
 }
 
 /** The result is false if the user may not publish. */

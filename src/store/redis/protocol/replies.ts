@@ -230,8 +230,12 @@ export function parseScanReply(reply: unknown): { cursor: string; keys: string[]
 /** Shared by all locks without holders or waiters, because a query may find very many of them. */
 export const EMPTY_SNAPSHOT: StoreSnapshot = { held: [], pending: [] }
 
-/** Lists holders and waiters from the raw contents of a lock's keys. Skips expired leases and foreign entries. */
-export function parseInspectReply(name: string, reply: OperationReply): StoreSnapshot {
+/**
+ * Lists holders and waiters from the raw contents of a lock's keys. Skips expired leases and foreign entries.
+ *
+ * @param waiterLifeMs a waiter that has not polled for longer is skipped too. The script removes it only at the head of the queue
+ */
+export function parseInspectReply(name: string, reply: OperationReply, waiterLifeMs = Number.POSITIVE_INFINITY): StoreSnapshot {
   if (reply.fields.length === 1 && parseInteger(reply.fields[0]) === 0) return EMPTY_SNAPSHOT
   const nowMs = reply.serverNowMs
   const { state, members, waiters } = splitInspectReply(reply.fields)
@@ -252,11 +256,11 @@ export function parseInspectReply(name: string, reply: OperationReply): StoreSna
   const pending: WaiterRecord[] = []
   for (const member of members) {
     const id = member.slice(member.indexOf(' ') + 1)
-    const match = /^([xc]) (\d+) (\d+) \d+ (-?\d+) \d+ \d+ (\d+) \S+ (.*)$/s.exec(waiters.get(id) ?? '')
+    const match = /^([xc]) (\d+) (\d+) \d+ (-?\d+) \d+ (\d+) (\d+) \S+ (.*)$/s.exec(waiters.get(id) ?? '')
     if (match === null) continue
-    const [, mode, , , , , info = ''] = match
-    const [permits, waiterLimit, priority, sinceMs] = match.slice(2, 6).map(parseDigits) as [number, number, number, number]
-    if (![permits, waiterLimit, Math.abs(priority), sinceMs].every(isNatural)) continue
+    const [, mode, , , , , , info = ''] = match
+    const [permits, waiterLimit, priority, seenMs, sinceMs] = match.slice(2, 7).map(parseDigits) as [number, number, number, number, number]
+    if (![permits, waiterLimit, Math.abs(priority), sinceMs].every(isNatural) || nowMs - seenMs > waiterLifeMs) continue
     const claim = toClaimRecord(name, id, mode as string, permits, waiterLimit, nowMs - sinceMs, info)
     pending.push({ ...claim, priority, position: pending.length + 1 })
   }

@@ -15,6 +15,7 @@ import { sleep } from '../../../util/async/timeout.js'
 import { getSessionId } from '../../../util/claim-id.js'
 import { getMajorityValue, majoritySize } from '../../../util/majority.js'
 import { type Clock, systemClock } from '../../../util/time/clock.js'
+import { startCountdown } from '../../release-countdown.js'
 import {
   ALL_CAPABILITIES,
   type ClaimReply,
@@ -219,26 +220,26 @@ export class QuorumStore implements LockStore {
     this.restorer.onEnded(id)
     const proposedUs = this.hybridClock.next()
     const ttlMs = tally?.request.ttlMs ?? this.claimWindowMs
+    const getOptions = startCountdown(options, this.clock)
     // Until a majority has confirmed the release, another process can restore the lock. A much later release would take it away.
-    const repeat = (index: number, nodeOptions: ReleaseOptions) =>
+    const repeat = (index: number) =>
       releasing
         .then(
           () => Math.max(ttlMs, this.getRemainingMs(attempt)),
           () => ttlMs,
         )
-        .then((leaseMs) => this.releaseOnNode(index, name, id, leaseMs, nodeOptions))
+        .then((leaseMs) => this.releaseOnNode(index, name, id, leaseMs, { ...getOptions(), withdraw: true }))
     const releasing: Promise<ReleaseReply> = pollQuorum<QuorumNode, ReleaseReply, ReleaseReply>(
       this.nodes,
       async (node, index) => {
         if (tally !== undefined && !tally.sent[index]) return { status: 'absent' }
         // Where the claim is not granted, cancel its queue entry and any request that may still arrive.
         const withdraw = options.withdraw === true || (tally !== undefined && !tally.isGrantedBy(index))
-        const nodeOptions = { ...options, withdraw }
         try {
-          return await node.request(proposedUs, (store) => store.release(name, id, nodeOptions))
+          return await node.request(proposedUs, (store) => store.release(name, id, { ...getOptions(), withdraw }))
         } catch (error) {
           // An earlier request may still arrive. Cancel again: a cancellation that finds nothing leaves a tombstone that rejects it.
-          void repeat(index, { ...nodeOptions, withdraw: true })
+          void repeat(index)
           throw error
         } finally {
           // The release removed the grant, so this cancellation finds nothing and leaves a tombstone that rejects a late request.

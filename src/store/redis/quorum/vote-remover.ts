@@ -6,6 +6,7 @@
  */
 
 import type { Clock, Timer } from '../../../util/time/clock.js'
+import { type ReleaseCountdown, startCountdown } from '../../release-countdown.js'
 import type { ReleaseOptions } from '../../store.js'
 import type { HybridClock } from './hybrid-clock.js'
 import { asStoreFailure } from './poll.js'
@@ -21,7 +22,7 @@ const QUARANTINED_RETRY_MS = 30_000
 interface Removal {
   readonly name: string
   readonly id: string
-  readonly options: ReleaseOptions
+  readonly getOptions: ReleaseCountdown
   readonly startedAtMs: number
   readonly retryForMs: number
 }
@@ -40,7 +41,8 @@ export class VoteRemover {
 
   /** Resolves after the first attempt, and never rejects. @param leaseMs for how long the node may still have the vote */
   async remove(name: string, id: string, leaseMs: number, options: ReleaseOptions): Promise<void> {
-    const removal = { name, id, options, startedAtMs: this.clock.now(), retryForMs: Math.max(leaseMs, this.node.store.claimWindowMs) }
+    const getOptions = startCountdown(options, this.clock)
+    const removal = { name, id, getOptions, startedAtMs: this.clock.now(), retryForMs: Math.max(leaseMs, this.node.store.claimWindowMs) }
     if (await this.send(removal)) return
     // The votes with the shortest leases do the least harm.
     if (this.pending.push(removal) > MAX_PENDING) this.pending.sort((a, b) => b.retryForMs - a.retryForMs).splice(MAX_PENDING / 2)
@@ -72,12 +74,11 @@ export class VoteRemover {
   }
 
   /** Resolves to false if the release must be repeated. If the node rejects it, the claim expires there. */
-  private async send({ name, id, options, startedAtMs, retryForMs }: Removal): Promise<boolean> {
+  private async send({ name, id, getOptions, startedAtMs, retryForMs }: Removal): Promise<boolean> {
     const elapsedMs = this.clock.now() - startedAtMs
     if (this.isClosed || elapsedMs >= retryForMs) return true
-    const keepMs = Math.max(0, Math.ceil((options.keepMs ?? 0) - elapsedMs))
     try {
-      await this.node.request(this.hybridClock.next(), (store) => store.release(name, id, { ...options, keepMs }))
+      await this.node.request(this.hybridClock.next(), (store) => store.release(name, id, getOptions()))
       return true
     } catch (error) {
       const { kind, replyCode } = asStoreFailure(error)

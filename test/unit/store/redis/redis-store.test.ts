@@ -238,3 +238,14 @@ describe('the connection', () => {
     expect(store.hasAnswered).toBe(true)
   })
 })
+
+test.each([
+  ['a server', {}, ''],
+  ['a node of a quorum', { voter: { key: 'v', getProposedUs: () => 7 } }, '7 '],
+])('subtracts the wait for the connection to %s from the durations of a release', async (_, options, prefix) => {
+  client.isUp = false
+  void createStore(options).release('k', 's.1', { keepMs: 3_000, outcome: { text: 'done', keepMs: 9_000 } })
+  await clock.advance(1_000)
+  await client.up()
+  expect(client.take('EVALSHA').args.at(-1)).toBe(`${prefix}D 8010 12 s.1 2010 0 0done`)
+})

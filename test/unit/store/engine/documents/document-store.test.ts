@@ -477,3 +477,16 @@ test.each([true, false])('tells the backend whether a session is idle: %s', asyn
   await documents.store.listen('a', { ...createSpyListener(), isIdle: () => isIdle })
   expect(listen.mock.lastCall?.[1].isIdle?.()).toBe(isIdle)
 })
+
+test('subtracts the wait for the database from the time for which a result is cached', async () => {
+  const { store, clock } = documents
+  await subscribe('a')
+  await store.acquire(claim('a.1'))
+  const { update } = MemoryBackend.prototype
+  using _ = vi.spyOn(MemoryBackend.prototype, 'update').mockImplementationOnce(async function (this: MemoryBackend, ...args) {
+    await clock.advance(4_000)
+    return update.apply(this, args)
+  })
+  await store.release('k', 'a.1', { outcome: { text: 'done', keepMs: 9_000 } })
+  expect(await store.getResultTtlMs('k')).toBe(5_040)
+})

@@ -221,7 +221,7 @@ describe('an inspect reply', () => {
   const COUNTED = 'c2 50700 1000 49700000 ["h",1]'
   const WAITER = 'c 2 5 30000 -3 1700000000000001 49000 48000 p ["h",2]'
   const inspect = (state: unknown[], queue: unknown[] = [], waiters: unknown[] = []) =>
-    parseInspectReply('a', createReply(0, state.length, ...state, queue.length, ...queue, ...waiters))
+    parseInspectReply('a', createReply(0, state.length, ...state, queue.length, ...queue, ...waiters), 10_000)
 
   test('lists holders and waiters', () => {
     expect(inspect([...SUMMARY, 's1.1', 'x["h",1]'], ['1700000000000001 s2.1'], ['s2.1', WAITER])).toEqual({
@@ -261,6 +261,12 @@ describe('an inspect reply', () => {
     const { held, pending } = inspect(state, ['1700000000000001 s2.1', '1700000000000002 s2.2'], ['s2.2', WAITER])
     expect(held).toEqual([])
     expect(pending.map(({ id, position }) => [id, position])).toEqual([['s2.2', 1]])
+  })
+
+  test('omits a waiter that the script would drop, because it has stopped polling', () => {
+    const waiters = ['s2.1', WAITER.replace('49000', '39999'), 's2.2', WAITER.replace('49000', '40000')]
+    const { pending } = inspect([], ['1700000000000001 s2.1', '1700000000000002 s2.2'], waiters)
+    expect(pending).toMatchObject([{ id: 's2.2', position: 1 }])
   })
 
   test('omits an expired exclusive holder', () => {

@@ -33,14 +33,15 @@ test.each([200, 2_000])('%i missed releases cost one timer and 200 attempts a se
   expect([clock.pending, released.size]).toEqual([0, count])
 })
 
-test('repeats a release with the rest of its minimum hold, and only within its lease', async () => {
+test('repeats a release with the rest of its durations, and only within its lease', async () => {
   const { clock, node, released, remover } = setUp()
   await remover.remove('k', 's.1', 8_000, {})
-  await remover.remove('k', 's.2', HOUR_MS, { keepMs: 60_000 })
+  await remover.remove('k', 's.2', HOUR_MS, { keepMs: 60_000, outcome: { text: 'done', keepMs: 20_000 } })
   await clock.advance(9_500)
   node.isUp = true
   await clock.advance(500)
-  expect([...released]).toEqual([['s.2', { keepMs: 50_000 }]])
+  // A hundredth of the delay allows for clock drift.
+  expect([...released]).toEqual([['s.2', { keepMs: 50_100, outcome: { text: 'done', keepMs: 10_100 } }]])
 })
 
 test('keeps the releases with the longest leases if there are too many', async () => {
