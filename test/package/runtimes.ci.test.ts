@@ -6,6 +6,7 @@ import type { Runtime } from './install-runtimes.js'
 import { createProject } from './project.js'
 import { HOLDER_UPTIME_MS, Remote, WAIT_MS } from './remote.js'
 import { requirePostgres, requireRedis } from './required-servers.js'
+import { run } from './run.js'
 
 // Processes of different runtimes that share locks.
 
@@ -93,6 +94,11 @@ test.concurrent.for(RUNTIMES)('on SQLite, a new process waits for a locked datab
   await expect(remote.call('acquire', 'k', { waitMs: 300 })).rejects.toThrow(/LOCK_UNAVAILABLE(?!.*database is locked$)/)
   writer.exec('COMMIT')
   expect(await remote.call('acquire', 'k', { waitMs: WAIT_MS })).toBeGreaterThan(0)
+})
+
+test.concurrent.for(['Node.js 24', 'Deno'] as const)('on SQLite, a probe does not fail a new process on %s', async (runtime, context) => {
+  const output = await run(projects.get(runtime)!, ...getRuntimeCommand(runtime, true), 'probed-liveness-file.mjs', newFileUrl())
+  context.expect(output).toBe('held\n')
 })
 
 test.concurrent.for(RUNTIMES)('renewInThread keeps a lock while the event loop is blocked on %s', async (runtime, context) => {

@@ -27,7 +27,10 @@ export class LivenessFiles {
     this.ownFile = openDatabase(file)
     copyDirectoryPermissions(this.dir, file)
     // The file is never written, so it needs no journal file.
-    this.ownFile.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE')
+    this.ownFile.exec('PRAGMA journal_mode = MEMORY')
+    // A peer's probe can cause SQLITE_BUSY, and Deno reports no result code from `exec()`. Elsewhere, a statement can outlast `close()`.
+    if ('Deno' in globalThis) this.ownFile.prepare('BEGIN EXCLUSIVE').run()
+    else this.ownFile.exec('BEGIN EXCLUSIVE')
   }
 
   /** Whether this process's file still exists. A cleanup of the directory may have deleted it. */
