@@ -51,7 +51,10 @@ const PERMANENT_ERRORS: readonly MysqlErrorClass[] = [
 const ERROR_CLASSES: readonly MysqlErrorClass[] = [
   ...PERMANENT_ERRORS.map((errorClass) => ({ ...errorClass, isPermanent: true })),
   ...createTlsErrorClasses('ssl-mode and the certificates').map((errorClass) => ({ ...errorClass, isOutageAfterLogin: true as const })),
-  { codes: [1205], text: 'another session, such as a backup, has locked the table. See docs/mysql.md#backups' },
+  {
+    codes: [1205],
+    text: 'the server is overloaded, or another session has locked a row or the table. For backups, see docs/mysql.md#backups',
+  },
   { codes: [READ_ONLY, 1792, 1836], text: 'the server is read-only. If it is a replica, connect to the primary' },
   { codes: [1040, 1203], text: 'a connection limit was reached. Check max_connections and the limits of the user' },
   { codes: [1226], text: 'the user has reached a limit on connections, or on statements per hour. Raise it with ALTER USER' },

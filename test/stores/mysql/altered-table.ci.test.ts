@@ -2,7 +2,7 @@ import { createPool } from 'mysql2/promise'
 import { beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { guard } from '../../../src/fence/index.js'
 import { systemClock } from '../../../src/util/time/clock.js'
-import { useLocksmiths } from '../../support/locksmiths.js'
+import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
 import { expectPermanentError } from '../../support/servers/postgres-locks.js'
 import { MYSQL_SERVERS, type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
@@ -135,6 +135,20 @@ describe.each(MYSQL_SERVERS)('%s', (name) => {
     const [lock, pool] = [await create().acquire('k'), createPool(target.url)]
     onTestFinished(() => pool.end())
     await expectPermanentError(() => transactOnPool(pool)(({ handle }) => guard(lock, handle)), /guard\(\) needs row locks/)
+  })
+
+  test.each([
+    ['the engine MEMORY', alter(`${SHORT_NAME}, MODIFY value VARBINARY(9000), ENGINE=MEMORY`)],
+    ['the engine MyISAM', alter(`${SHORT_NAME}, ENGINE=MyISAM`)],
+    ['missing privileges', 'REVOKE SELECT, UPDATE ON halocksmith FROM app'],
+  ])('guard() works after the statement that is advised for %s', async (_, change) => {
+    await createTable(change)
+    const pool = createPool({ uri: restricted.url.replace(/\?.*/, ''), ...(name === 'mysql-9' && { ssl: { rejectUnauthorized: false } }) })
+    onTestFinished(() => pool.end())
+    const write = () => create({ url: target.url }).using('k', (lock) => transactOnPool(pool)(({ handle }) => guard(lock, handle)))
+    const { message } = await getRejection(write())
+    await query(`${/ALTER .*InnoDB|GRANT .*<user>/.exec(message)}`.replace('…', 'halocksmith').replace('<user>', 'app'))
+    await write()
   })
 
   test('doctor reports a name that is not unique, and warns if it is not the primary key', async () => {

@@ -114,7 +114,10 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
     const backend = openBackend(target.server.url({ port: proxy.port }))
     await backend.read(['k'])
     await backup.query(sql)
-    expect(await getRejection(backend.read(['k']))).toMatchObject({ kind: 'unreachable', message: expect.stringContaining('backup') })
+    expect(await getRejection(backend.read(['k']))).toMatchObject({
+      kind: 'unreachable',
+      message: expect.stringMatching(/overloaded.*a row or the table.*backup/),
+    })
     await backup.query('UNLOCK TABLES')
     await backend.read(['k'])
     expect(proxy.acceptedCount).toBe(1)

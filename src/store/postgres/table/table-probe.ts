@@ -12,7 +12,7 @@ const RECREATE = 'Stop all processes that use it, and drop it or create it as do
 /** By the SQLSTATE that the probe raises. */
 const DEFECTS: Readonly<Record<string, string>> = {
   HL002: `needs a unique key on (name, part) that is not deferrable. ${RECREATE}`,
-  HL003: 'has rows in a table that inherits from it, where its key does not apply. Run ALTER TABLE … NO INHERIT on that table',
+  HL003: 'has rows in a table that inherits from it, where its key does not apply. Run ALTER TABLE <that table> NO INHERIT <lock table>',
   HL004: `does not keep the rows that are written to it, because of a trigger, a rule or the type of a column. ${RECREATE}`,
 }
 

@@ -193,7 +193,7 @@ describe('the error says what to do', () => {
   }
   /** Runs the statement that the message suggests. */
   async function applyRemedy({ message }: Error, pattern: RegExp, role: string): Promise<void> {
-    await postgres.server.query(pattern.exec(message)![0].replace('<role>', role))
+    await postgres.server.query(pattern.exec(message)![0].replaceAll('<role>', role))
   }
 
   test('in a read-only transaction', async () => {
@@ -208,6 +208,20 @@ describe('the error says what to do', () => {
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'k', cause: { code: '42501' } })
     await applyRemedy(error, /GRANT .*<role>/, role)
     await lockUntilCommit(locksmith, await beginAsRole())
+  })
+
+  test('for each of two roles under row-level security', async () => {
+    const lock = await open().acquire('k')
+    await postgres.server.query('GRANT SELECT, UPDATE ON locks TO PUBLIC; ALTER TABLE locks ENABLE ROW LEVEL SECURITY')
+    for (const { role, beginAsRole } of [await createRole(), await createRole()]) {
+      const hidden = await beginAsRole()
+      const error = await getRejection(guard(lock, hidden))
+      await hidden.query('ROLLBACK')
+      await applyRemedy(error, /CREATE POLICY .*\(false\)/, role)
+      const client = await beginAsRole()
+      await guard(lock, client)
+      await client.query('ROLLBACK')
+    }
   })
 
   test.each([
