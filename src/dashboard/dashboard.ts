@@ -23,8 +23,9 @@ interface HttpReply {
   readonly body?: string
 }
 
+/** Has no command to copy: a correct one names the store and the holder, and this reply precedes the check of the token. */
 const CSRF_MESSAGE =
-  'Cross-origin release requests are not allowed. If this request came from the dashboard, a proxy is rewriting the Host header. Set "proxy_set_header Host $http_host" in nginx or "ProxyPreserveHost On" in Apache, or run "halocksmith release NAME"'
+  'Cross-origin release requests are not allowed. If this request came from the dashboard, a proxy is rewriting the Host header. Set "proxy_set_header Host $http_host" in nginx or "ProxyPreserveHost On" in Apache, or use the command line'
 
 /** Security headers. They forbid external resources, inline scripts and framing (clickjacking). */
 const SECURITY_HEADERS = {

@@ -5,7 +5,8 @@ import { hasPosixProcesses, type Platform } from './platform.js'
 /** Control characters, bidirectional formatting characters and invisible characters. */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: matching them is the purpose
 const UNSAFE_CHARACTERS = /[\u0000-\u001f\u007f-\u009f\u061c\u200b\u200e\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g
-const SAFE_WORD = /^[\w@%+=:,./-]+$/
+/** zsh expands a word that starts with `=`. */
+const SAFE_WORD = /^(?!=)[\w@%+=:,./-]+$/
 
 /** Escapes an untrusted string, such as a lock name. Its control characters could move the cursor or recolor the screen. */
 export function escapeControls(text: string): string {

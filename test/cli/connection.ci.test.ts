@@ -15,7 +15,7 @@ describe('the URL', () => {
     ['comes from HALOCKSMITH_URL in preference to REDIS_URL', () => ({ HALOCKSMITH_URL: redis.url, REDIS_URL: 'redis://127.0.0.1:1' })],
     ['falls back to REDIS_URL', () => ({ HALOCKSMITH_URL: '', REDIS_URL: redis.url })],
   ])('%s', async (_, env) => {
-    expect(await start(['ls'], { env: env() }).exited).toMatchObject({ code: 0, out: 'no locks\n' })
+    expect(await start(['ls'], { env: env() }).exited).toMatchObject({ code: 0, out: expect.stringMatching(/^no locks in Redis .*\n$/) })
   })
 
   test('is read from the first line of stdin with --url -, and the command gets the rest', async () => {
@@ -33,7 +33,7 @@ describe('the URL', () => {
   test('can be combined with --prefix, which selects a separate set of locks', async () => {
     await start(['run', '--prefix', 'mine:', ...HOLD]).waitForOutput(/ready/)
     expect(await redis.keys('mine:*')).toContain('mine:{x}')
-    expect((await call('ls')).out).toBe('no locks\n')
+    expect((await call('ls')).out).toMatch(/^no locks in Redis .*\n$/)
     expect((await call('ls', '--prefix=mine:')).out).toContain('\nx ')
   })
 })

@@ -5,7 +5,7 @@ import { useCli } from '../support/processes/cli.js'
 import { usePostgres } from '../support/servers/postgres.js'
 import { useRedis } from '../support/servers/redis.js'
 
-const SKIPPED = /The job is skipped until .*\d\d:\d\d:\d\d \(in 21h 3\dm\)\. To run it sooner: halocksmith forget report\n$/
+const SKIPPED = /The job is skipped until .*\d\d:\d\d:\d\d \(in 21h 3\dm\)\. To run it sooner: halocksmith forget --url \S+ report\n$/
 
 const redis = useRedis()
 const cli = useCli(redis)
@@ -43,7 +43,7 @@ describe.each([
     const runEvery = (interval: string) => call('run', '--every', interval, 'sync', '--', 'echo', 'ran')
     expect(await Promise.all(['24h', '1h'].map(runEvery))).toMatchObject([
       { code: 0, out: '', err: '' },
-      { code: 0, out: '', err: expect.stringMatching(/longer interval than 1h.*halocksmith forget sync\n$/) },
+      { code: 0, out: '', err: expect.stringMatching(/longer interval than 1h.*halocksmith forget --url \S+ sync\n$/) },
     ])
   })
 })

@@ -15,7 +15,7 @@ afterEach(() => void held.splice(0))
 test('lists holders, waiters and durations', async () => {
   const locksmith = makeLocksmith({ name: 'worker 7' })
   held.push(await locksmith.acquire('orders:1', { metadata: { job: 'import' } }))
-  await start(['run', 'orders:2', '--', 'sh', '-c', 'echo ready; exec sleep 30']).waitForOutput(/ready/)
+  await start(['run', 'orders:2', '--', 'sh', '-c', 'echo ready; exec sleep 300']).waitForOutput(/ready/)
   start(['run', 'orders:1', '--', 'true'])
   await waitForWaiters(locksmith, 'orders:1')
 
@@ -26,7 +26,12 @@ test('lists holders, waiters and durations', async () => {
   expect(lines[1]).toMatch(/^orders:1 +worker 7 \(\S+:\d+\) +\d+m?s +\d+s +1 +\d\d:\d\d:\d\d$/)
   expect(lines[2]).toMatch(/^orders:2 +\S+:\d+ +\d+m?s +\d+s +0 +\d\d:\d\d:\d\d$/)
   expect((await call('ls', 'orders:2')).out.split('\n')).toHaveLength(3)
-  expect(await call('ls', 'nothing')).toEqual({ code: 0, signal: null, out: 'no locks\n', err: '' })
+  expect(await call('ls', 'nothing')).toEqual({
+    code: 0,
+    signal: null,
+    out: expect.stringMatching(/^no locks starting with "nothing" in Redis .*\n$/),
+    err: '',
+  })
 
   const showOutput = (await call('show', 'orders:1')).out
   expect(showOutput).toMatch(
@@ -66,7 +71,7 @@ test('exits cleanly when the reader closes the pipe early', async () => {
 
 describe('release', () => {
   test('succeeds for a lock that is not held', async () => {
-    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'x is not held\n' })
+    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: expect.stringMatching(/^x is not held in Redis .*\n$/) })
   })
 
   test('notifies the holder', async () => {
@@ -80,7 +85,7 @@ describe('release', () => {
     const locks = await Promise.all(workers.map((worker) => worker.semaphore('x', 3).acquire()))
     const states = () => locks.map(({ signal }) => signal.aborted)
     const releaseHolder = (holder: string | number) => call('release', '--yes', '--holder', String(holder), 'x')
-    const ambiguous = /^halocksmith: nothing was released: 2 holders match "second"\. Pass a fencing token from halocksmith show x\n$/
+    const ambiguous = /^halocksmith: nothing was released: 2 holders match "second" in .*\. Pass a fencing token\. .* show --url \S+ x\n$/
     expect(await releaseHolder('second')).toMatchObject({ code: 1, err: expect.stringMatching(ambiguous) })
     expect(await releaseHolder('third')).toMatchObject({ code: 1, err: expect.stringMatching(/no holder matches "third"/) })
     expect(states()).toEqual([false, false, false])

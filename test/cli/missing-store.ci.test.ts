@@ -26,15 +26,15 @@ const { start, call, shell } = useCli(backend)
 const HINT = 'If you expected locks, check the URL and the working directory'
 
 test.each([
-  ['ls', 'no locks'],
+  ['ls', 'no locks in STORE'],
   ['ls --json', JSON.stringify({ held: [], pending: [] }, null, 2)],
-  ['show x', 'x has no holders or waiters'],
-  ['top', 'no locks'],
-  ['release --yes x', 'x is not held'],
+  ['show x', 'x has no holders or waiters in STORE'],
+  ['top', 'no locks in STORE'],
+  ['release --yes x', 'x is not held in STORE'],
 ])('%s reports the absolute path of a missing directory', async (command, output) => {
   expect(await shell(`cd "${parent}" && halocksmith ${command} --url file:app/locks`).exited).toMatchObject({
     code: 0,
-    out: `${output}\n`,
+    out: `${output.replace('STORE', `SQLite ${dir}, prefix "__halocksmith:"`)}\n`,
     err: `halocksmith: there is no lock directory at ${dir}. ${HINT}\n`,
   })
   expect(readdirSync(parent)).toEqual([])

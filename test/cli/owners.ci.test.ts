@@ -89,5 +89,7 @@ test('ls and show explain the turn of an idempotent request, and nothing advises
   await Promise.all([locksmith.forceRelease(name), blocker.release()])
   await locksmith.forceRelease('cart:7')
   await locksmith.acquire('cart:7', { owner: 'run-42', ttlMs, waitMs: ttlMs, idempotent: true })
-  expect((await call('show', name)).out).toBe(`${name} has no holders or waiters\n`)
+  expect((await call('show', name)).out).toBe(
+    `${name} has no holders or waiters in Redis 127.0.0.1:${redis.port}, prefix "__halocksmith:"\n`,
+  )
 })

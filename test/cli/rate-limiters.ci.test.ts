@@ -9,6 +9,7 @@ import { useRedis } from '../support/servers/redis.js'
 const redis = useRedis()
 const createTestLocksmith = useLocksmiths(redis)
 const { call, start } = useCli(redis)
+const getStore = () => `Redis 127.0.0.1:${redis.port}, prefix "__halocksmith:"`
 const getOutput = async (...args: string[]) => (await call(...args)).out
 
 async function useLimiter(name: string) {
@@ -27,7 +28,7 @@ test('show finds a limiter without a scan, and keeps the entries of its JSON', a
 test("the name of a limiter's lock, and a prefix of only some of them, select locks", async () => {
   await useLimiter('llm')
   const [details, some, all] = await Promise.all([getOutput('show', 'llm:calls'), getOutput('ls', 'llm:c'), getOutput('top', 'llm:')])
-  expect(details).toMatch(/^llm:calls.*\nSTATE.*\nholds +owner rate-limit, acquired by .*\n.*: halocksmith show llm\n$/)
+  expect(details).toMatch(/^llm:calls.*\nSTATE.*\nholds +owner rate-limit, acquired by .*\n.*: halocksmith show --url \S+ llm\n$/)
   expect(some).toMatch(/^NAME.*\nllm:calls .*1 of 5 permits.*\n$/)
   expect(all).toMatch(/^NAME.*\nllm +1 of 5 calls, 4,000 of 9,000 weight\n$/)
 })
@@ -39,7 +40,7 @@ test("show accepts a name that is too long to be a limiter's", async () => {
 test("release says that it resets a quota, and changes nothing by the limiter's name", async () => {
   await useLimiter('llm')
   expect(await getOutput('release', '--yes', 'llm')).toBe(
-    'llm is not held. To reset the rate limiter of that name: halocksmith reset llm\n',
+    `llm is not held in ${getStore()}. To reset the rate limiter of that name: halocksmith reset --url ${redis.url} llm\n`,
   )
   expect(await getOutput('release', '--yes', 'llm:calls')).toBe('released llm:calls: this resets the used quota of rate limiter "llm"\n')
   expect(await getOutput('show', 'llm')).toMatch(/^llm: 4,000 of 9,000 weight\n/)
@@ -51,7 +52,9 @@ test('release says that the pause of the other quota remains, and reset ends it'
   expect(await getOutput('show', 'llm')).toMatch(
     /^llm: 1 of 5 calls, 4,000 of 9,000 weight, paused for .*\nPROCESS.* PAUSE\n.* until .*\n$/,
   )
-  expect(await getOutput('release', '--yes', 'llm:calls')).toMatch(/ and ends the pause .*\nAnother pause .*: halocksmith reset llm\n$/)
+  expect(await getOutput('release', '--yes', 'llm:calls')).toMatch(
+    / and ends the pause .*\nAnother pause .*: halocksmith reset --url \S+ llm\n$/,
+  )
   await call('reset', '--yes', 'llm')
   expect(await limiter.status()).toEqual({ calls: 0, weight: 0, waiting: 0, retryAfterMs: 0 })
 })
@@ -59,7 +62,10 @@ test('release says that the pause of the other quota remains, and reset ends it'
 test("reset needs a confirmation, and does not release an application's own lock", async () => {
   await createTestLocksmith().acquire('mail:calls')
   expect(await call('reset', 'mail')).toMatchObject({ code: 64, err: expect.stringContaining('--yes') })
-  expect(await call('reset', '--yes', 'mail')).toMatchObject({ code: 0, out: 'no rate limiter named "mail" has used quota or a pause\n' })
+  expect(await call('reset', '--yes', 'mail')).toMatchObject({
+    code: 0,
+    out: `no rate limiter named "mail" has used quota or a pause in ${getStore()}\n`,
+  })
   expect((await createTestLocksmith().query({ name: 'mail:calls' })).held).toHaveLength(1)
 })
 

@@ -139,7 +139,7 @@ test.each([
   await using(() => {})
   screen.type('y', 'Enter')
   await screen.shows(/^code 0/m)
-  expect((await call('ls')).out).toBe('no locks\n')
+  expect((await call('ls')).out).toMatch(/^no locks in Redis .*\n$/)
 })
 
 describe('top', () => {

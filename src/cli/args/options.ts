@@ -47,9 +47,8 @@ export function parseCommandLine(args: readonly string[], specs: OptionSpecs): P
   for (const token of tokens) {
     if (token.kind === 'positional') {
       // No subcommand takes two positionals, so this is probably the start of the user's command, with `--` missing. Return the remaining
-      // arguments unparsed, so that the error message can show the corrected command line.
-      if (positionals.length > 0 && separatorIndex === -1)
-        return { values, positionals: [...positionals, ...ownArgs.slice(token.index)], rest: undefined }
+      // arguments unparsed, so that the error message can show the corrected command line. A later `--` belongs to that command.
+      if (positionals.length > 0) return { values, positionals: [...positionals, ...args.slice(token.index)], rest: undefined }
       positionals.push(token.value)
     }
     if (token.kind !== 'option') continue

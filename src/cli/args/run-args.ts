@@ -1,8 +1,7 @@
 /** Parses and validates the arguments of `halocksmith run` and `halocksmith hold`. */
 
 import { getPosixShell } from '../../util/platform.js'
-import { quoteShellWord } from '../../util/quote.js'
-import { quoteLockName } from '../completion/shell-words.js'
+import { formatCommand } from '../output/advice.js'
 import { EXIT } from '../output/cli-result.js'
 import { type Command, createCmdCommand } from '../process/windows/command-line.js'
 import { parseDuration } from './duration.js'
@@ -67,9 +66,9 @@ function parseNameAndCommand({ values, positionals, rest }: ParsedArgs): { name:
   if (positionals.length === 0 && rest?.[1] === '--')
     return parseNameAndCommand({ values, positionals: rest.slice(0, 1), rest: rest.slice(2) })
   const [name, ...extra] = positionals
-  if (rest === undefined || extra.length > 0) {
-    const command = [...extra, ...(rest ?? [])].map((word) => quoteShellWord(word)).join(' ') || 'COMMAND'
-    throw new UsageError(`missing -- before the command. Use: halocksmith run ${quoteLockName(requireName(name))} -- ${command}`)
+  if (rest === undefined) {
+    const command = extra.length > 0 ? extra : ['COMMAND']
+    throw new UsageError(`missing -- before the command. Use: ${formatCommand('run', values, requireName(name), command)}`)
   }
   if (rest.length === 0 || rest[0] === '') throw new UsageError('missing command after --')
   return { name: requireName(name), command: rest }

@@ -3,12 +3,15 @@
 import { readSync } from 'node:fs'
 import { type LocksmithOptions, resolveLocksmithOptions } from '../../options/locksmith.js'
 import { ALL_STORES } from '../../store/all-stores.js'
+import { parseFileUrl } from '../../store/sqlite/url.js'
 import { findUrlProvider } from '../../store/store-set.js'
 import { monotonicMs } from '../../util/time/native-timers.js'
+import { processWarnings } from '../../warnings.js'
 import { sleepSync } from '../output/terminal.js'
 import type { ParsedArgs } from './options.js'
 import { UsageError } from './usage.js'
 
+const DEFAULT_URL = 'redis://127.0.0.1:6379'
 const NEWLINE = 10
 const MAX_LINE_BYTES = 4_096
 const READ_TIMEOUT_MS = 10_000
@@ -24,6 +27,24 @@ export function getStoreOptions(parsed: ParsedArgs): LocksmithOptions {
     const name = getOptionSource(option, parsed)
     if (name === undefined) throw error
     throw new UsageError(name + message.slice(option.length))
+  }
+}
+
+/**
+ * The inverse of {@link getStoreOptions}. The flags select the same store in any environment and working directory, because advice is
+ * often read in cron's mail or in a log, and followed in another shell.
+ */
+export function toStoreFlags(options: LocksmithOptions): ParsedArgs['values'] {
+  const { nodes, sentinels, sentinelName, prefix } = options
+  const url = (nodes ?? sentinels) ? undefined : String(options.url ?? DEFAULT_URL)
+  const { name, tableOption: path } = findUrlProvider(ALL_STORES, url) ?? {}
+  return {
+    url: name === 'SQLite' ? `file:${parseFileUrl(url, processWarnings)}` : url,
+    nodes: nodes?.join(),
+    sentinels: sentinels?.join(),
+    'sentinel-name': sentinelName,
+    prefix,
+    table: path && (options as Record<string, Record<string, string> | undefined>)[path[0]]?.[path[1]],
   }
 }
 

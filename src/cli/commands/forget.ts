@@ -1,12 +1,12 @@
 /** `halocksmith forget`: clears the cached result of a job, so that it runs again. */
 
-import { getStoreLabel } from '../../labels.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { escapeControls } from '../../util/quote.js'
 import type { ParsedArgs } from '../args/options.js'
 import { requireSingleName } from '../args/usage.js'
 import { type CliResult, EXIT } from '../output/cli-result.js'
+import { formatStore } from './list.js'
 import { reportMissingStore } from './missing-store.js'
 
 export const validateForgetArgs = ({ positionals }: ParsedArgs): string => requireSingleName('forget', positionals)
@@ -16,6 +16,5 @@ export async function forgetCommand(locksmith: Locksmith, parsed: ParsedArgs, op
   const wasCached = !reportMissingStore(options) && (await locksmith.forget(name))
   const label = escapeControls(name)
   const outcome = wasCached ? `cleared the cached result of ${label}` : `${label} has no cached result`
-  // The job may use another store or prefix.
-  return { code: EXIT.success, output: `${outcome} in ${escapeControls(getStoreLabel(locksmith))}` }
+  return { code: EXIT.success, output: `${outcome} in ${formatStore(locksmith)}` }
 }

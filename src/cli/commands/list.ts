@@ -1,6 +1,6 @@
 /** `halocksmith ls` and `halocksmith show`: list the holders and waiters of locks, and the state of rate limiters. */
 
-import { formatCount, getLimiterUsageLabel, getTurn, getUsageLabel, isTurnName } from '../../labels.js'
+import { formatCount, getLimiterUsageLabel, getStoreLabel, getTurn, getUsageLabel, isTurnName } from '../../labels.js'
 import { OTHER_PROCESSES } from '../../limiter-contract.js'
 import {
   countRequests,
@@ -18,8 +18,9 @@ import type { LocksmithOptions } from '../../options/locksmith.js'
 import { escapeControls } from '../../util/quote.js'
 import { formatDuration, formatPastTime } from '../args/duration.js'
 import type { ParsedArgs } from '../args/options.js'
+import { toStoreFlags } from '../args/store-options.js'
 import { requireSingleName, UsageError } from '../args/usage.js'
-import { quoteLockName } from '../completion/shell-words.js'
+import { formatCommand } from '../output/advice.js'
 import { type CliResult, EXIT } from '../output/cli-result.js'
 import { createStyler, formatTable, getDisplayWidth, toSafeJson, truncate } from '../output/table.js'
 import { getTerminalInfo, type TerminalInfo } from '../output/terminal.js'
@@ -45,10 +46,16 @@ export async function listCommand(locksmith: Locksmith, parsed: ParsedArgs, opti
     const rateLimiters = (await listGroups(snapshot, filter.prefix)).filter(isLimiter).map(toLimiterJson)
     return { code: EXIT.success, output: toSafeJson({ ...snapshot, ...(rateLimiters.length > 0 && { rateLimiters }) }) }
   }
-  const groups = await listWithRuns(locksmith, snapshot, filter.prefix)
-  if (groups.length === 0) return { code: EXIT.success, output: 'no locks' }
-  return { code: EXIT.success, output: formatLockTable(groups, getTerminalInfo()).join('\n') }
+  return { code: EXIT.success, output: formatList(locksmith, await listWithRuns(locksmith, snapshot, filter.prefix), filter.prefix) }
 }
+
+export function formatList(locksmith: Locksmith, groups: readonly LockGroup[], prefix: string | undefined): string {
+  if (groups.length > 0) return formatLockTable(groups, getTerminalInfo()).join('\n')
+  return `no locks ${prefix === undefined ? '' : `starting with "${escapeControls(prefix)}" `}in ${formatStore(locksmith)}`
+}
+
+/** An empty answer names the store and the prefix, because the application may use other ones. */
+export const formatStore = (locksmith: Locksmith): string => escapeControls(getStoreLabel(locksmith))
 
 const toLimiterJson = ({ name, limiter }: LimiterGroup) => ({ name, ...limiter })
 
@@ -108,22 +115,22 @@ export async function showCommand(
   }
   const groups = [...(await getLockWithRuns(locksmith, snapshot)), ...(limiter === undefined ? [] : [limiter])]
   const sections = groups.map((group) => formatDetails(group, getTerminalInfo()).join('\n'))
-  const lines = [sections.join('\n\n') || `${escapeControls(name)} has no holders or waiters`]
-  const parent = getLimiterName(snapshot)
-  if (parent !== undefined) lines.push(`This lock is part of a rate limiter. To see its state: ${formatCommand('show', parent)}`)
   // The cached result of a turn records its last attempt, and skips no job.
-  if (skippedForMs > 0 && !isTurnName(name)) lines.push(describeSkippedJob(name, skippedForMs))
+  const isSkipped = skippedForMs > 0 && !isTurnName(name)
+  const location = isSkipped ? '' : ` in ${formatStore(locksmith)}`
+  const lines = [sections.join('\n\n') || `${escapeControls(name)} has no holders or waiters${location}`]
+  const parent = getLimiterName(snapshot)
+  if (parent !== undefined)
+    lines.push(`This lock is part of a rate limiter. To see its state: ${formatCommand('show', toStoreFlags(options), parent)}`)
+  if (isSkipped) lines.push(describeSkippedJob(name, skippedForMs, options))
   return { code: EXIT.success, output: lines.join('\n') }
 }
 
 /** Never includes the cached result, which may be a secret. */
-export function describeSkippedJob(name: string, skippedForMs: number): string {
-  const remedy = `To run it sooner: ${formatCommand('forget', name)}`
+export function describeSkippedJob(name: string, skippedForMs: number, options: LocksmithOptions): string {
+  const remedy = `To run it sooner: ${formatCommand('forget', toStoreFlags(options), name)}`
   return `The job is skipped until ${formatPastTime(-skippedForMs)} (in ${formatDuration(skippedForMs)}). ${remedy}`
 }
-
-/** Returns a command line that the user can copy. */
-export const formatCommand = (command: string, name: string): string => `halocksmith ${command} ${escapeControls(quoteLockName(name))}`
 
 /** Returns the holders and waiters of a lock, or the processes that use a rate limiter. */
 export function formatDetails(group: LockGroup, stream: TerminalInfo): string[] {

@@ -9,10 +9,12 @@ import type { Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { escapeControls } from '../../util/quote.js'
 import type { ParsedArgs } from '../args/options.js'
+import { toStoreFlags } from '../args/store-options.js'
 import { requireNonEmptyName, requireSingleName, UsageError } from '../args/usage.js'
+import { formatCommand } from '../output/advice.js'
 import { type CliResult, EXIT } from '../output/cli-result.js'
 import { isTerminal } from '../output/terminal.js'
-import { describeLimiter, formatCommand, formatDetails, formatHolder, formatOwner, formatProcess, getSoleOwner } from './list.js'
+import { describeLimiter, formatDetails, formatHolder, formatOwner, formatProcess, formatStore, getSoleOwner } from './list.js'
 import { describeMissingStore, queryOrReport, reportMissingStore } from './missing-store.js'
 
 const OWNER_RISK = "An owner's lock is meant to outlive its process. The workflow may still be running and writing."
@@ -46,8 +48,10 @@ export async function releaseCommand(
     const selected =
       selector === undefined ? snapshot : { ...snapshot, held: snapshot.held.filter((holder) => getSelectors(holder).includes(selector)) }
     const { held } = selected
-    if (selector !== undefined && held.length !== 1) return { code: EXIT.busy, message: formatSelectorError(name, selector, held) }
-    if (held.every(isQuota)) return releaseQuota(locksmith, selected, selector === undefined ? undefined : held[0], values.yes === true)
+    if (selector !== undefined && held.length !== 1)
+      return { code: EXIT.busy, message: formatSelectorError(locksmith, selected, selector, options) }
+    if (held.every(isQuota))
+      return releaseQuota(locksmith, selected, selector === undefined ? undefined : held[0], values.yes === true, options)
     if (!values.yes) {
       if (!(await confirm(selected, getReleaseQuestion(selected)))) return { code: EXIT.busy, message: 'nothing was released' }
       // The confirmation applies to the holders that were shown. If they have changed, prompt again.
@@ -75,8 +79,9 @@ const hasOwner = (held: readonly LockInfo[]): boolean => held.some(({ owner }) =
 /** Mentions a rate limiter of that name, which the user probably means. */
 async function describeFreeLock(locksmith: Locksmith, name: string, options: LocksmithOptions): Promise<string> {
   const limiter = describeMissingStore(options) === undefined ? await queryLimiter(locksmith, name) : undefined
-  const hint = limiter === undefined ? '' : `. To reset the rate limiter of that name: ${formatCommand('reset', name)}`
-  return `${escapeControls(name)} is not held${hint}`
+  const hint =
+    limiter === undefined ? '' : `. To reset the rate limiter of that name: ${formatCommand('reset', toStoreFlags(options), name)}`
+  return `${escapeControls(name)} is not held in ${formatStore(locksmith)}${hint}`
 }
 
 /** The holders of a quota change with every call, and protect no work, so one confirmation also covers later ones. */
@@ -85,6 +90,7 @@ async function releaseQuota(
   quota: LockGroup,
   holder: LockInfo | undefined,
   isConfirmed: boolean,
+  options: LocksmithOptions,
 ): Promise<CliResult> {
   const { name, held } = quota
   const limiterName = held[0]?.rateLimiter as string
@@ -102,7 +108,7 @@ async function releaseQuota(
   const lines = [`released ${escapeControls(name)}: this ${effect}`]
   // A pause is on each quota.
   const pausedMs = (await queryLimiter(locksmith, limiterName))?.limiter.pausedMs ?? 0
-  if (pausedMs > 0) lines.push(`Another pause still applies. To end all: ${formatCommand('reset', limiterName)}`)
+  if (pausedMs > 0) lines.push(`Another pause still applies. To end all: ${formatCommand('reset', toStoreFlags(options), limiterName)}`)
   return { code: EXIT.success, output: lines.join('\n') }
 }
 
@@ -114,7 +120,10 @@ export async function resetCommand(
   const name = positionals[0] as string
   const group = reportMissingStore(options) ? undefined : await queryLimiter(locksmith, name)
   if (!group?.held.some(isQuota))
-    return { code: EXIT.success, output: `no rate limiter named "${escapeControls(name)}" has used quota or a pause` }
+    return {
+      code: EXIT.success,
+      output: `no rate limiter named "${escapeControls(name)}" has used quota or a pause in ${formatStore(locksmith)}`,
+    }
   const question = `Reset this rate limiter? This frees its used quota and ends any pause. ${RESET_RISK}`
   if (!values.yes && !(await confirm(group, question))) return { code: EXIT.busy, message: 'nothing was reset' }
   await resetLimiter(locksmith, group)
@@ -139,9 +148,12 @@ function getSelectors(holder: LockInfo): string[] {
   ]
 }
 
-function formatSelectorError(name: string, selector: string, held: readonly LockInfo[]): string {
+function formatSelectorError(locksmith: Locksmith, { name, held }: LockGroup, selector: string, options: LocksmithOptions): string {
   const count = held.length === 0 ? 'no holder matches' : `${held.length} holders match`
-  return `nothing was released: ${count} "${escapeControls(selector)}". Pass a fencing token from halocksmith show ${escapeControls(name)}`
+  // Without a match, the lock may have passed to a healthy process, so the message does not suggest another release.
+  const hint = held.length === 0 ? '' : ' Pass a fencing token.'
+  const advice = `To list the holders: ${formatCommand('show', toStoreFlags(options), name)}`
+  return `nothing was released: ${count} "${escapeControls(selector)}" in ${formatStore(locksmith)}.${hint} ${advice}`
 }
 
 function getReleaseQuestion({ held }: LockGroup): string {

@@ -29,6 +29,7 @@ import { describeSkippedJob } from './list.js'
 
 /** The parsed arguments, and the library options derived from them. */
 interface RunContext extends RunArgs {
+  readonly options: LocksmithOptions
   readonly isVerbose: boolean
   readonly lease: LeaseTerms
   readonly acquireOptions: { readonly ttlMs: number; readonly waitMs?: number }
@@ -46,7 +47,8 @@ export async function runCommand(locksmith: Locksmith, parsed: ParsedArgs, optio
   const stopPrintingGrants = isVerbose ? printGrants() : undefined
   try {
     const acquireOptions = { ttlMs: lease.leaseMs, ...(waitMs !== undefined && { waitMs }) }
-    return await runInMode(locksmith, { ...args, isVerbose, lease, acquireOptions, fileStore: getFileStoreContext(options, locksmith) })
+    const fileStore = getFileStoreContext(options, locksmith)
+    return await runInMode(locksmith, { ...args, options, isVerbose, lease, acquireOptions, fileStore })
   } catch (error) {
     if ((error as { code?: string }).code === 'LOCK_TIMEOUT') return createBusyResult(args, error as LockTimeoutError)
     throw error
@@ -113,13 +115,16 @@ async function runOnce(locksmith: Locksmith, context: RunContext): Promise<CliRe
 }
 
 /** Cron mails all output of a job, so it is told only about a skip that the schedule does not explain. */
-async function reportSkip(locksmith: Locksmith, { name, everyMs, keepMs, isVerbose }: RunContext, hasWaited: boolean): Promise<void> {
+async function reportSkip(locksmith: Locksmith, context: RunContext, hasWaited: boolean): Promise<void> {
+  const { name, everyMs, keepMs, isVerbose, options } = context
   const isQuiet = !isVerbose && !isTerminal(2)
   if (isQuiet && everyMs === undefined) return
   // The job was skipped correctly, so a failure of this request is no error.
   const skippedForMs = await getResultTtlMs(locksmith, name).catch(() => 0)
-  const print = (reason: string) =>
-    printMessage(`skipped ${JSON.stringify(name)}: ${reason}${skippedForMs > 0 ? `. ${describeSkippedJob(name, skippedForMs)}` : ''}`)
+  const print = (reason: string) => {
+    const details = skippedForMs > 0 ? `. ${describeSkippedJob(name, skippedForMs, options)}` : ''
+    printMessage(`skipped ${JSON.stringify(name)}: ${reason}${details}`)
+  }
   const cachedMs = everyMs ?? keepMs
   const recently = cachedMs > 0 ? `, or it succeeded within the last ${formatDuration(cachedMs)}` : ''
   if (everyMs !== undefined && outlastsInterval(skippedForMs, everyMs))

@@ -1,7 +1,6 @@
 /** `halocksmith top`: a live, interactive view of holders and waiters. */
 
 import { emitKeypressEvents } from 'node:readline'
-import { getStoreLabel } from '../../labels.js'
 import { countRequests, isLimiter, type LockGroup } from '../../locks/limiter-summary.js'
 import type { QueryResult } from '../../locks/lock-info.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
@@ -9,10 +8,12 @@ import type { LocksmithOptions } from '../../options/locksmith.js'
 import { escapeControls } from '../../util/quote.js'
 import { setTimeout } from '../../util/time/native-timers.js'
 import type { ParsedArgs } from '../args/options.js'
+import { toStoreFlags } from '../args/store-options.js'
+import { formatCommand } from '../output/advice.js'
 import { type CliResult, EXIT } from '../output/cli-result.js'
 import { createStyler, getDisplayWidth, truncate } from '../output/table.js'
-import { getTerminalInfo, isTerminal } from '../output/terminal.js'
-import { formatCommand, formatDetails, formatHolder, formatLockTable, formatRequester, toQueryFilter } from './list.js'
+import { isTerminal } from '../output/terminal.js'
+import { formatDetails, formatHolder, formatList, formatLockTable, formatRequester, formatStore, toQueryFilter } from './list.js'
 import { listWithRuns } from './lock-groups.js'
 import { describeMissingStore, queryExisting, queryOrReport } from './missing-store.js'
 
@@ -30,10 +31,9 @@ export async function topCommand(locksmith: Locksmith, parsed: ParsedArgs, optio
     (await listWithRuns(locksmith, snapshot, filter.prefix)).sort((a, b) => countRequests(b.pending) - countRequests(a.pending))
   // Query before switching screens, so that an error stays visible below the prompt.
   const groups = await toGroups(await queryOrReport(locksmith, options, filter))
-  if (!isTerminal(0) || !isTerminal(1))
-    return { code: EXIT.success, output: groups.length === 0 ? 'no locks' : formatLockTable(groups, getTerminalInfo()).join('\n') }
+  if (!isTerminal(0) || !isTerminal(1)) return { code: EXIT.success, output: formatList(locksmith, groups, filter.prefix) }
   const query = async () => toGroups(await queryExisting(locksmith, options, filter))
-  const signal = await new TopScreen(query, escapeControls(getStoreLabel(locksmith)), groups, describeMissingStore(options)).run()
+  const signal = await new TopScreen(query, formatStore(locksmith), toStoreFlags(options), groups, describeMissingStore(options)).run()
   return { code: EXIT.success, signal }
 }
 
@@ -69,6 +69,7 @@ class TopScreen {
   constructor(
     private readonly query: () => Promise<LockGroup[]>,
     private readonly storeLabel: string,
+    private readonly storeFlags: ParsedArgs['values'],
     private allGroups: LockGroup[],
     private errorMessage = '',
   ) {}
@@ -210,7 +211,10 @@ class TopScreen {
         return [`${escapeControls(this.opened.name)} ${isLimiter(this.opened) ? 'is idle' : 'has no holders or waiters'}`]
       const details = formatDetails(group, size)
       if (details.length <= maxRows) return details
-      const rest = `and ${details.length - maxRows + 1} more. To see all: ${formatCommand('show', group.name)}`
+      const more = `and ${details.length - maxRows + 1} more`
+      const advice = `${more}. To see all: ${formatCommand('show', this.storeFlags, group.name)}`
+      // A truncated command would name another lock.
+      const rest = getDisplayWidth(advice) <= columns ? advice : `${more}, which the show command lists`
       return [...details.slice(0, maxRows - 1), truncate(rest, columns)]
     }
     const { groups } = this

@@ -1,9 +1,6 @@
 /** Quotes strings so that a shell reads each as one word without expansions, and splits a bash command line into words. */
 
-import { hasControls, quoteAnsiC, quoteShellWord } from '../../util/quote.js'
-
-/** Quotes a lock name. A name that starts with a dash is preceded by `--`, so that it is not parsed as an option. */
-export const quoteLockName = (name: string): string => (name.startsWith('-') ? `-- ${quoteShellWord(name)}` : quoteShellWord(name))
+import { hasControls, quoteAnsiC } from '../../util/quote.js'
 
 /** A bash command line up to the cursor. `COMP_WORDS` is unsuitable, because it keeps quotes and splits at colons. */
 export interface BashLine {

@@ -4,9 +4,9 @@ import { type OptionSpecs, STORE_OPTIONS } from '../args/options.js'
 import { COMMANDS, getCommand } from '../commands.js'
 import { COMPLETION_COMMAND, getCompletionScript } from '../completion/scripts.js'
 
-const EXAMPLES = `  halocksmith run backup -- ./backup.sh                    # one at a time
-  halocksmith run --every 24h report -- ./report.sh        # once per day
-  halocksmith ls                                           # list holders`
+const EXAMPLES = `  halocksmith run backup -- ./backup.sh                        # one at a time
+  halocksmith run --every 24h --wait 1m report -- ./report.sh  # once per day
+  halocksmith ls                                               # list holders`
 
 /** @throws UsageError if the command is unknown */
 export function formatHelp(command?: string): string {

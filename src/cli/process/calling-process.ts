@@ -28,7 +28,7 @@ export function rejectWrapper(commandLine: string, args: readonly string[], plat
           .trimEnd()
   if (!unquote(commandLine).endsWith(unquote(` ${args.join(' ')}`))) return
   const [program] = /^"[^"]*"|^\S*/.exec(commandLine) ?? []
-  const remedy = `Specify the process that owns the lock: halocksmith hold --pid ${isPosix ? '$$' : '$PID'}`
+  const remedy = `To name the process that owns the lock, add --pid ${isPosix ? '$$' : '$PID'}`
   throw new UsageError(`hold was started by ${program}, which exits as soon as hold does. ${remedy}`)
 }
 

@@ -95,7 +95,7 @@ describeEachStore(
       const [report, list] = await Promise.all([getOutput('doctor', '--json'), getOutput('ls', 'api')])
       expect(list).toMatch(/1 of 5 calls, paused for /)
       // SQLite has already freed the ordinary lock.
-      expect(report).toContain(store.scope === 'machine' ? '1 process was killed' : 'halocksmith release import')
+      expect(report).toMatch(store.scope === 'machine' ? '1 process was killed' : /halocksmith release --url .* --holder \d+ import/)
       expect(report).not.toContain('api:')
     })
   },

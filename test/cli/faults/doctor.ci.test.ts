@@ -33,7 +33,7 @@ test('independent servers: locks with a majority, and reports an unreachable ser
   )
   await servers[0]!.kill()
   const { code, findings } = await doctor('--nodes', list)
-  expect({ code, findings }).toEqual({ code: 1, findings: containsLine(`warning: no response from .*${servers[0]!.port}`) })
+  expect({ code, findings }).toEqual({ code: 1, findings: containsLine(`warning: a server is unavailable: .*${servers[0]!.port}`) })
   expect(findings).toContain(LOCKED)
   await servers[1]!.kill()
   expect(await doctor('--nodes', list)).toEqual({

@@ -49,7 +49,7 @@ describe('run', () => {
     expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x: notified 1 holder\n' })
     expect((await first.exited).code).toBe(75)
     expect(await second.exited).toMatchObject({ code: 7, err: '' })
-    expect((await call('ls')).out).toBe('no locks\n')
+    expect((await call('ls')).out).toMatch(/^no locks in PostgreSQL .*\n$/)
   })
 
   test.each(['--slots=2', '--shared', '--lead', '--once --keep=1h'])('%s', async (options) => {

@@ -42,14 +42,14 @@ describe('run', () => {
     writeFileSync(triggerFile, '')
     expect(await second).toMatchObject({ code: 7, err: '' })
     expect((await first.exited).out).toBe('ready\nend\n')
-    expect((await call('ls')).out).toBe('no locks\n')
+    expect((await call('ls')).out).toMatch(/^no locks in SQLite .*\n$/)
   })
 
   test.each(['--slots=2', '--shared', '--lead', '--once --keep=1h'])('%s', async (options) => {
     const run = () => call('run', ...options.split(' '), 'x', '--', 'echo', 'done')
     expect(await run()).toMatchObject({ code: 0, out: 'done\n', err: '' })
     expect(await run()).toMatchObject({ code: 0, out: options.startsWith('--once') ? '' : 'done\n', err: '' })
-    expect((await call('ls')).out).toBe('no locks\n')
+    expect((await call('ls')).out).toMatch(/^no locks in SQLite .*\n$/)
   })
 
   test('terminates the command when its lock is force-released', async () => {
@@ -63,9 +63,15 @@ describe('run', () => {
 
 describe('the store URL', () => {
   test('HALOCKSMITH_URL takes precedence over REDIS_URL, and --url over both', async () => {
-    expect(await start(['ls'], { env: NO_SERVER }).exited).toMatchObject({ code: 0, out: 'no locks\n' })
+    expect(await start(['ls'], { env: NO_SERVER }).exited).toMatchObject({
+      code: 0,
+      out: expect.stringMatching(/^no locks in SQLite .*\n$/),
+    })
     const env = { ...NO_SERVER, HALOCKSMITH_URL: 'redis://127.0.0.1:1' }
-    expect(await start(['ls', '--url', pathToFileURL(dir).href], { env }).exited).toMatchObject({ code: 0, out: 'no locks\n' })
+    expect(await start(['ls', '--url', pathToFileURL(dir).href], { env }).exited).toMatchObject({
+      code: 0,
+      out: expect.stringMatching(/^no locks in SQLite .*\n$/),
+    })
   })
 
   test.each([

@@ -6,6 +6,7 @@ import { quoteShellWord } from '../../../src/util/quote.js'
 test.each([
   ['orders:1', 'orders:1'],
   ['', "''"],
+  ['=ls', "'=ls'"],
   ['$(x) y', "'$(x) y'"],
   ["it's", "'it'\\''s'"],
   ["'\n", "$'\\'\\u000a'"],

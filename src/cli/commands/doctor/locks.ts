@@ -6,9 +6,11 @@ import { onLockEvent } from '../../../events.js'
 import { getTurn } from '../../../labels.js'
 import type { LockInfo } from '../../../locks/lock-info.js'
 import type { Locksmith } from '../../../locksmith/locksmith.js'
+import type { LocksmithOptions } from '../../../options/locksmith.js'
 import { uptimeMs } from '../../../util/time/native-timers.js'
 import { formatDuration } from '../../args/duration.js'
-import { quoteLockName } from '../../completion/shell-words.js'
+import { toStoreFlags } from '../../args/store-options.js'
+import { formatCommand } from '../../output/advice.js'
 import { getStartTime, isAlive } from '../../process/proc.js'
 import { type Finding, note, problem, unchecked, warning } from './finding.js'
 
@@ -47,7 +49,7 @@ export async function checkAcquire(locksmith: Locksmith, remedy: string, page: s
 }
 
 /** Finds locks whose holder process has exited. This works only for processes on this host. */
-export async function checkAbandonedLocks(locksmith: Locksmith): Promise<Finding[]> {
+export async function checkAbandonedLocks(locksmith: Locksmith, options: LocksmithOptions): Promise<Finding[]> {
   const snapshot = await locksmith.query().catch(({ message }: Error) => message)
   if (typeof snapshot === 'string')
     return [
@@ -65,13 +67,15 @@ export async function checkAbandonedLocks(locksmith: Locksmith): Promise<Finding
       .filter((holder) => getTurn(holder) === undefined)
       // A lock without an expiry is a SQLite lock that is bound to a running process.
       .filter((holder) => holder.expiresInMs !== Number.POSITIVE_INFINITY && isAbandoned(holder))
-      .map(({ name, pid, mode, fencingToken, expiresInMs = 0 }) =>
-        warning(
+      .map(({ name, pid, fencingToken, expiresInMs = 0 }) => {
+        // By the time that the command is run, the lock may have passed to a healthy process.
+        const flags = { ...toStoreFlags(options), holder: String(fencingToken) }
+        return warning(
           `lock ${JSON.stringify(name)} is held by process ${pid}, which has exited`,
           `Waiters are blocked for another ${formatDuration(expiresInMs)}.`,
-          `The lock will expire. If it is renewed instead, its holder is running in a container. To release it now: halocksmith release ${mode === 'shared' ? `--holder ${fencingToken} ` : ''}${quoteLockName(name)}`,
-        ),
-      )
+          `The lock will expire. If it is renewed instead, its holder is running in a container. To release it now: ${formatCommand('release', flags, name)}`,
+        )
+      })
   )
 }
 

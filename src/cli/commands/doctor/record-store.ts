@@ -26,6 +26,6 @@ export async function checkRecordStore(
   return [
     ...server,
     ...acquired,
-    ...(canLock ? [...(await measureLatency(locksmith, options)), ...(await checkAbandonedLocks(locksmith))] : []),
+    ...(canLock ? [...(await measureLatency(locksmith, options)), ...(await checkAbandonedLocks(locksmith, options))] : []),
   ]
 }

@@ -37,7 +37,7 @@ async function expectOrder(commandPid: number, kill: () => void): Promise<void> 
   await next.waitForOutput(/enters/)
   expect(processState(commandPid)).toBe('gone')
   expect(await next.exited).toMatchObject({ code: 0, err: '' })
-  expect((await call('ls')).out).toBe('no locks\n')
+  expect((await call('ls')).out).toMatch(/^no locks in SQLite .*\n$/)
 }
 
 test('a command suspended by Ctrl-Z for longer than its lease keeps the lock, and resumes', async ({ skip }) => {

@@ -24,7 +24,7 @@ describe('the arguments of run', () => {
 
   test.each([
     [['x', 'grep', '-n', "it's", 'a b'], "halocksmith run x -- grep -n 'it'\\''s' 'a b'"],
-    [['-w5', 'a $(b)', 'ls'], "halocksmith run 'a $(b)' -- ls"],
+    [['-w5', 'a $(b)', 'ls'], "halocksmith run --wait 5 'a $(b)' -- ls"],
     [['x', '-c', 'a', '--', 'b'], '--command and a command after -- cannot be used together'],
     [['x', '-s', '-x', '--', 'b'], '--shared and --exclusive cannot be used together'],
     [['x', '-x', '--slots=2', '--', 'b'], '--slots and --exclusive cannot be used together'],

@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process'
 import { describe, expect, test } from 'vitest'
-import { parseBashLine, quoteLockName, toBashCompletion } from '../../../../src/cli/completion/shell-words.js'
+import { parseBashLine, toBashCompletion } from '../../../../src/cli/completion/shell-words.js'
+import { formatCommand } from '../../../../src/cli/output/advice.js'
 import { quoteShellWord } from '../../../../src/util/quote.js'
 
 const NAMES = [
@@ -32,7 +33,7 @@ describe('shell quoting', () => {
     const script = words.map((word) => `printf '%s\\0' ${word}`).join('\n')
     const output = execFileSync('bash', ['-c', script], { encoding: 'utf8', env: { ...process.env, LC_ALL: 'C.UTF-8' } })
     expect(output).toBe(`${name}\0`.repeat(words.length))
-    expect(quoteLockName(name)).toBe(name.startsWith('-') ? `-- ${name}` : quoteShellWord(name))
+    expect(formatCommand('show', {}, name)).toBe(`halocksmith show ${name.startsWith('-') ? `-- ${name}` : quoteShellWord(name)}`)
   })
 })
 

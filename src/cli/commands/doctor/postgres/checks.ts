@@ -25,7 +25,7 @@ const SLOW_WAKEUP = warning(
 const POOLER_PROBES = 5
 
 const SETTINGS_SQL = `SELECT current_setting('server_version') AS version, current_database()::text AS database, pg_is_in_recovery()::text AS replica,
-  current_setting('synchronous_standby_names') AS standbys`
+  current_setting('synchronous_standby_names') AS standbys, quote_ident(current_user) AS role`
 const REPLICAS_SQL = `SELECT count(*)::text AS replicas FROM pg_stat_replication
   WHERE state IS DISTINCT FROM 'backup' AND application_name IS DISTINCT FROM 'pg_basebackup'
     AND pid NOT IN (SELECT active_pid FROM pg_replication_slots WHERE slot_type = 'logical' AND active_pid IS NOT NULL)`
@@ -91,7 +91,7 @@ async function checkLocking(locksmith: Locksmith, options: LocksmithOptions): Pr
   const findings = [...warnings.slice(0, 1), ...acquireFindings]
   // After such a warning, the wake-up latency would only repeat it.
   const hasWarned = findings.some(({ level }) => level === 'warning')
-  return [...findings, ...(hasWarned ? latencies.slice(0, 1) : latencies), ...(await checkAbandonedLocks(locksmith))]
+  return [...findings, ...(hasWarned ? latencies.slice(0, 1) : latencies), ...(await checkAbandonedLocks(locksmith, options))]
 }
 
 /** Returns an error handler for an optional check, which may fail because the role cannot execute a function, for example. */
@@ -117,7 +117,7 @@ function checkReplication(settings: PostgresRow | undefined, [countRow]: readonl
   const isSynchronous = standbys !== ''
   const risk = 'A failover can lose recent locks, and other processes can then acquire them while their holders are still running.'
   if (countRow === undefined) {
-    const remedy = 'Have an administrator run: GRANT SELECT ON pg_stat_replication, pg_replication_slots TO <role>'
+    const remedy = `Have an administrator run: GRANT SELECT ON pg_stat_replication, pg_replication_slots TO ${getColumn(settings, 'role')}`
     const synchronous = isSynchronous ? `, or whether its synchronous replicas are connected: ${standbys}` : ''
     return [unchecked(`whether the server has replicas${synchronous}`, risk, remedy)]
   }

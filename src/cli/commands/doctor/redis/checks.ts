@@ -8,7 +8,7 @@ import { wallMs } from '../../../../util/time/native-timers.js'
 import { type Finding, note, problem, unchecked, warning } from '../finding.js'
 import { CLOCK_SKEW_RISK, checkClockSkew, measureLatency } from '../latency.js'
 import { checkAbandonedLocks, checkAcquire } from '../locks.js'
-import { createInfoDeniedFinding, type DiscoveredServer, discoverServers } from './discovery.js'
+import { createInfoDeniedFinding, createUnavailableFinding, type DiscoveredServer, discoverServers } from './discovery.js'
 
 const MAX_REPLICA_LAG_BYTES = 1_000_000
 const MIN_REDIS_VERSION = 6
@@ -30,7 +30,7 @@ export async function checkRedis(locksmith: Locksmith, settings: RedisSettings, 
     if (!canLock) return findings
     const acquired = await checkAcquire(locksmith, ACL_REMEDY, 'docs/redis.md')
     const latency = acquired.some(({ level }) => level === 'problem') ? [] : await measureLatency(locksmith, options)
-    findings.push(...acquired, ...latency, ...(await checkAbandonedLocks(locksmith)))
+    findings.push(...acquired, ...latency, ...(await checkAbandonedLocks(locksmith, options)))
     return findings
   } finally {
     await Promise.all(servers.map(({ client }) => client.close()))
@@ -40,8 +40,7 @@ export async function checkRedis(locksmith: Locksmith, settings: RedisSettings, 
 async function checkRedisSettings({ client, label, info }: DiscoveredServer): Promise<Finding[]> {
   if (typeof info !== 'string') {
     if (isCommandDenied(info)) return [createInfoDeniedFinding(`${label}: ${info.message}`)]
-    const remedy = 'Start the server, or check the network and its ACL rules.'
-    return [warning(`no response from ${label}: ${info.message}`, 'The server may be unavailable when it is needed.', remedy)]
+    return [createUnavailableFinding({ label, reply: info }, 'Lock requests fail if they need this server.')]
   }
   const field = (name: string): string => new RegExp(`^${name}:(.*?)\\r?$`, 'm').exec(info)?.[1] ?? ''
   const fsyncReply = await client.command(['CONFIG', 'GET', 'appendfsync']).catch(() => undefined)

@@ -7,7 +7,7 @@ import { isCommandDenied, toClientError } from '../../../../store/redis/clients/
 import type { RedisServers, RedisSettings } from '../../../../store/redis/options/redis-options.js'
 import { parseHostPort, type RedisTarget, withAddress } from '../../../../store/redis/options/targets.js'
 import { classifyTopology, formatProbeResult, isUnknownTopology, type Topology } from '../../../../store/redis/topology/classify.js'
-import { probeNodes, type SeedNode } from '../../../../store/redis/topology/probe.js'
+import { type ProbeResult, probeNodes, type SeedNode } from '../../../../store/redis/topology/probe.js'
 import { SentinelResolver } from '../../../../store/redis/topology/sentinel-resolver.js'
 import { majoritySize } from '../../../../util/majority.js'
 import { systemClock } from '../../../../util/time/clock.js'
@@ -56,13 +56,7 @@ export async function discoverServers({ servers, sentinelName }: RedisSettings):
   }
   const findings = [
     note(`${TOPOLOGY_NAMES[topology.kind]}: ${seeds.map(({ label }) => label).join(', ')}`),
-    ...failures.map((result) =>
-      warning(
-        `no response from ${formatProbeResult(result)}`,
-        'Locking stops if more servers fail.',
-        'Start the server, or check the network.',
-      ),
-    ),
+    ...failures.map((result) => createUnavailableFinding(result, 'Locking stops if more servers fail.')),
   ]
   const responding = seeds.filter((_, i) => !failures.includes(results[i] as (typeof results)[number]))
   await closeAll(seeds.filter((node) => !responding.includes(node)))
@@ -91,6 +85,12 @@ export async function discoverServers({ servers, sentinelName }: RedisSettings):
     return { servers: [], findings: [...findings, finding], canLock: false }
   }
   return { servers: await Promise.all(responding.map(withInfo)), findings, canLock: true }
+}
+
+/** The server may be down, or may have responded with an error. */
+export function createUnavailableFinding(result: ProbeResult, risk: string): Finding {
+  const remedy = 'Start the server, or check the network, the password and the ACL rules.'
+  return warning(`a server is unavailable: ${formatProbeResult(result)}`, risk, remedy)
 }
 
 export function createInfoDeniedFinding(reason: string): Finding {

@@ -36,7 +36,7 @@ export async function checkSqliteStore(locksmith: Locksmith, dir: string, option
     ...checkProcessFiles(dir),
     ...acquireFindings,
     ...(await measureLatency(locksmith, options, SLOW_WAKEUP)),
-    ...(await checkAbandonedLocks(locksmith)),
+    ...(await checkAbandonedLocks(locksmith, options)),
   ]
 }
 
