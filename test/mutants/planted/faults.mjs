@@ -171,6 +171,13 @@ export const FAULTS = {
       replacement: 'WAITER_TTL',
       foundBy: { file: 'test/stores/redis/long-periods.ci.test.ts', title: 'outlast their process and pruning for 30 days' },
     },
+    {
+      name: 'a late release caches its result for the whole interval again',
+      file: 'src/store/release-countdown.ts',
+      code: 'Math.max(0, outcome.keepMs - elapsedMs)',
+      replacement: 'outcome.keepMs',
+      foundBy: { file: 'test/unit/lease/releaser.test.ts', title: 'each attempt of a release' },
+    },
   ],
   'The calls of any window stay within both limits, with their actual weights': [
     {
@@ -244,6 +251,27 @@ export const FAULTS = {
       replacement: 'Math.floor(weight)',
       foundBy: { file: 'test/api/rate-limit/control.test.ts', title: 'returns unused weight', store: 'memory' },
     },
+    {
+      name: 'the engine keeps a receipt after its refund',
+      file: 'src/store/engine/rules/pool-rules.ts',
+      code: '{ ...holder.share, receipts }',
+      replacement: 'holder.share',
+      foundBy: { file: 'test/unit/store/engine/documents/pool-codec.test.ts', title: 'allows one refund' },
+    },
+    {
+      name: 'Redis keeps a receipt after its refund',
+      file: 'src/store/redis/lua/ops/pool.lua',
+      code: 'head .. string.sub(record, last)',
+      replacement: 'record',
+      foundBy: { file: 'test/stores/redis/scripts-pools.test.ts', title: 'refund that is repeated' },
+    },
+    {
+      name: 'a call starts on SQLite while its permits are still bound to its process',
+      file: 'src/lease/lease.ts',
+      code: 'if (this.needsConfirmation && this.terms.owner !== undefined) return false',
+      replacement: '',
+      foundBy: { file: 'test/api/rate-limit/processes.ci.test.ts', title: 'killed in its first statement', store: 'sqlite' },
+    },
   ],
   'The limiter keeps up with its calls after a pause, also on a distant store': [
     {
@@ -261,6 +289,20 @@ export const FAULTS = {
       code: 'Math.floor(windowMs / STEPS_PER_WINDOW)',
       replacement: 'Math.min(windowMs, STEPS_PER_WINDOW)',
       foundBy: { file: 'test/testing/rate-limit-pools.test.ts', title: 'spread over a window' },
+    },
+    {
+      name: 'the engine gives every process a share of its own',
+      file: 'src/store/engine/rules/pool-rules.ts',
+      code: '?? OTHERS_SLOT',
+      replacement: '?? String.fromCharCode(97 + taken.size)',
+      foundBy: { file: 'test/api/rate-limit/pools.test.ts', title: 'shares of 20 processes', store: 'memory' },
+    },
+    {
+      name: 'Redis gives every process a share of its own',
+      file: 'src/store/redis/lua/ops/pool.lua',
+      code: "if slot == 'u' then return slot end",
+      replacement: '',
+      foundBy: { file: 'test/api/rate-limit/pools.test.ts', title: 'shares of 20 processes', store: 'redis' },
     },
   ],
   '`status()`': [
@@ -322,6 +364,13 @@ export const FAULTS = {
       code: "if (await isTurnInUse(store, name, owner)) return 'provisional'",
       replacement: '',
       foundBy: { file: 'test/api/locks/idempotent.test.ts', title: 'reports no loss while an attempt waits', store: 'memory' },
+    },
+    {
+      name: 'Redis keeps listing the request of a killed attempt',
+      file: 'src/store/redis/protocol/replies.ts',
+      code: ' || nowMs - seenMs > waiterLifeMs',
+      replacement: '',
+      foundBy: { file: 'test/unit/store/redis/protocol/replies.test.ts', title: 'omits a waiter that the script would drop' },
     },
   ],
   'The next waiter follows after at most `ttlMs`': [
@@ -429,6 +478,13 @@ export const FAULTS = {
       replacement: '',
       foundBy: { file: 'test/stores/sqlite/faults/directory.ci.test.ts', title: 'the holder reads the files' },
     },
+    {
+      name: 'only the first holder waits for the renewal thread',
+      file: 'src/lease/renewal-worker-client.ts',
+      code: '|| running.isReady) return undefined',
+      replacement: '|| running.isReady || this.loadTimer) return undefined',
+      foundBy: { file: 'test/unit/lease/renewal-worker-client-restart.ci.test.ts', title: 'holders keep waiting through a restart' },
+    },
   ],
   'It joins the queue, and takes its turn': [
     {
@@ -485,6 +541,13 @@ export const FAULTS = {
       code: "'MongoNetworkError'] }",
       replacement: "'MongoNetworkError'], isPermanent: true }",
       foundBy: { file: 'test/stores/mongodb/situations.ci.test.ts', title: 'standalone.*starts after the application, by client' },
+    },
+    {
+      name: 'Redis reports a server that is loading its data as a permanent error',
+      file: 'src/store/redis/protocol/replies.ts',
+      code: 'LOADING|',
+      replacement: '',
+      foundBy: { file: 'test/unit/store/redis/protocol/replies.test.ts', title: 'LOADING is retryable' },
     },
   ],
   'Each row of the table': [
@@ -545,6 +608,13 @@ export const FAULTS = {
       code: 'claim.ticket > 0 and claim.ticket or VOTER and now_us',
       replacement: 'VOTER and (claim.ticket > 0 and claim.ticket or now_us)',
       foundBy: { file: 'test/stores/redis/conformance/redis-store.ci.test.ts', title: 'restores the queue position from the ticket' },
+    },
+    {
+      name: 'the engine puts a returning waiter at the end of the queue',
+      file: 'src/store/engine/rules/lock-state-machine.ts',
+      code: 'return a.ticket < b.ticket',
+      replacement: 'return a.sinceMs < b.sinceMs',
+      foundBy: { file: 'test/stores/memory/conformance.test.ts', title: 'restores the queue position from the ticket' },
     },
   ],
   'The delay is none, five seconds or a lease': [
@@ -791,6 +861,13 @@ export const FAULTS = {
       replacement: 'codes: [1114, 1118, 1197]',
       foundBy: { file: 'test/stores/mysql/operation.ci.test.ts', title: 'mariadb.*full disk or table' },
     },
+    {
+      name: 'MongoDB reports a full disk as a permanent error',
+      file: 'src/store/mongodb/failures.ts',
+      code: '[10_334, ',
+      replacement: '[10_334, 14_031, ',
+      foundBy: { file: 'test/stores/mongodb/errors.ci.test.ts', title: 'error 14031 is an outage' },
+    },
   ],
   'The holder is told in time, and the lock is not revived': [
     {
@@ -827,6 +904,20 @@ export const FAULTS = {
       code: "notify(state.key, id, 'c', 'c')",
       replacement: "if holder.mode == 'x' then notify(state.key, id, 'c', 'c') end",
       foundBy: { file: 'test/stores/redis/conformance/redis-store.ci.test.ts', title: 'forceRelease removes and notifies all holders' },
+    },
+    {
+      name: 'MySQL inserts a deleted record again when its holder renews',
+      file: 'src/store/mysql/mysql-backend.ts',
+      code: 'return this.update(updated)',
+      replacement: 'return (await this.update(updated)) || this.insert(updated)',
+      foundBy: { file: 'test/api/lease/lifetime.test.ts', title: 'does not recreate a lock that was flushed', store: 'mysql' },
+    },
+    {
+      name: 'Redis confirms the renewal of a deleted lock if nobody else holds it',
+      file: 'src/store/redis/lua/ops/renew.lua',
+      code: "return '0'",
+      replacement: "return state.used == 0 and '1 ' .. format_int(state.token) or '0'",
+      foundBy: { file: 'test/api/lease/lifetime.test.ts', title: 'does not recreate a lock that was flushed', store: 'redis' },
     },
   ],
   '`using()` releases the lock if its callback throws': [
@@ -871,6 +962,52 @@ export const FAULTS = {
       replacement: '[id, info, ttlMs, keepForMs, 0, mode',
       foundBy: { file: 'test/stores/documents/conformance.ci.test.ts', title: 'grants higher priorities first' },
     },
+    {
+      name: "Redis ignores a waiter's priority",
+      file: 'src/store/redis/lua/includes/queue.lua',
+      code: 'format_int(-waiter.priority)',
+      replacement: "'0'",
+      foundBy: { file: 'test/stores/redis/conformance/redis-store.ci.test.ts', title: 'grants higher priorities first' },
+    },
+  ],
+  'A read-write lock has many readers or one writer': [
+    {
+      name: 'the engine admits a reader while a writer holds the lock',
+      file: 'src/store/engine/rules/lock-state-machine.ts',
+      code: " || holder.claim.mode === 'exclusive'",
+      replacement: '',
+      foundBy: { file: 'test/api/locks/shared-modes.test.ts', title: 'admits many readers or one writer', store: 'memory' },
+    },
+    {
+      name: 'Redis admits a reader while a writer holds the lock',
+      file: 'src/store/redis/lua/includes/state.lua',
+      code: "mode == 'x' or state.mode == 'x'",
+      replacement: "mode == 'x'",
+      foundBy: { file: 'test/api/locks/shared-modes.test.ts', title: 'admits many readers or one writer', store: 'redis' },
+    },
+  ],
+  '`once()` shares a result with concurrent callers, and caches it for `keepMs`': [
+    {
+      name: 'once() ignores a keepMs that is a number',
+      file: 'src/options/once.ts',
+      code: '() => fixedKeepMs',
+      replacement: '() => 0',
+      foundBy: { file: 'test/api/locksmith/once.test.ts', title: 'caches the result for keepMs', store: 'memory' },
+    },
+    {
+      name: 'the engine gives new callers a result that it keeps only for waiters',
+      file: 'src/store/engine/rules/lock-state-machine.ts',
+      code: 'freshUntilMs: this.getKeepEndMs(nowMs, keepMs)',
+      replacement: 'freshUntilMs: retainUntilMs',
+      foundBy: { file: 'test/api/locksmith/once.test.ts', title: 'delivers the result to concurrent callers', store: 'memory' },
+    },
+    {
+      name: 'Redis gives waiters a result only within keepMs',
+      file: 'src/store/redis/lua/ops/acquire-or-result.lua',
+      code: 'ticket > 0 and ticket <= tonumber(cached[3]) or ',
+      replacement: '',
+      foundBy: { file: 'test/api/locksmith/once.test.ts', title: 'delivers the result to concurrent callers', store: 'redis' },
+    },
   ],
   'One leader at a time': [
     {
@@ -912,6 +1049,13 @@ export const FAULTS = {
       code: 'record.mark(id))).includes(false))',
       replacement: 'record.mark(id))).every((isHeld) => !isHeld))',
       foundBy: { file: 'test/stores/mysql/store.ci.test.ts', title: 'lost only one of its names' },
+    },
+    {
+      name: 'guard() on MongoDB writes its record outside the transaction',
+      file: 'src/fence/guard-record.ts',
+      code: '{ session, upsert: true }',
+      replacement: '{ upsert: true }',
+      foundBy: { file: 'test/stores/mongodb/store.ci.test.ts', title: 'to nobody until the commit' },
     },
   ],
   'A fence rejects the write of an earlier holder': [

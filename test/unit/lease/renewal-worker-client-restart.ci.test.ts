@@ -121,7 +121,7 @@ test.each([
 
 test('holders keep waiting through a restart, and each worker is asked once to load its driver', async () => {
   const onReady = vi.fn()
-  const ready = Promise.all([client.whenReady(track()), client.whenReady(track())]).then(onReady)
+  const ready = Promise.all([track(), track()].map((lease) => Promise.resolve(client.whenReady(lease)).then(onReady)))
   expect(readMessages().filter((message) => message === 'load')).toHaveLength(1)
   crashWorker(1)
   expect(readMessages()).toContain('load')
