@@ -27,9 +27,9 @@ function createProject(example: string, url: string): () => Program {
   return () => startProgram('npm', ['start', '--silent'], { cwd, env: { REDIS_URL: url, DATABASE_URL: url }, isGroup: true })
 }
 
-/** Sends SIGINT, as Ctrl-C does. */
-async function interrupt(program: Program): Promise<void> {
-  program.signal('SIGINT')
+/** Sends a signal to all processes, as Ctrl-C and systemd do. */
+async function interrupt(program: Program, signal: NodeJS.Signals = 'SIGINT'): Promise<void> {
+  program.signal(signal)
   expect((await program.exited).stderr).toBe('')
   await redis.expectOnlyTokens()
 }
@@ -64,7 +64,7 @@ test('migration: one instance migrates, then all servers start; a restart has no
   const next = start()
   await waitForLines(next, 'listening at', 3)
   expect(next.lines.filter((line) => line.endsWith('nothing to migrate'))).toHaveLength(3)
-  await interrupt(next)
+  await interrupt(next, 'SIGTERM')
 })
 
 test('leader: on SIGTERM the leader stops, and the other instance takes over', async () => {

@@ -13,10 +13,10 @@ const code = getGuideExample('scheduled-jobs', 'Local time and late retries', { 
 // The first run installs the package.
 beforeAll(() => locatePackage('croner'), 600_000)
 
-/** Starts both instances at noon UTC of `date`. */
-async function startInstances(date: string) {
+/** Starts both instances at this date and time in UTC. */
+async function startInstances(date: string, time = '12:00') {
   const { Cron } = createRequire(await locatePackage('croner'))('croner')
-  vi.useFakeTimers({ now: new Date(`${date}T12:00:00Z`) })
+  vi.useFakeTimers({ now: new Date(`${date}T${time}:00Z`) })
   const store = new TestStore()
   const sendReport = vi.fn()
   const logError = vi.fn()
@@ -51,4 +51,11 @@ test('a late retry does not affect the next run', async () => {
   sendReport.mockReset()
   await Promise.all([runReport('2030-05-02'), vi.advanceTimersByTimeAsync(DAY_MS)])
   expect(sendReport.mock.calls.flat()).toEqual(['2030-05-02', '2030-05-03'])
+})
+
+test('the other instance takes over from a run that hangs', async () => {
+  const { sendReport } = await startInstances('2030-05-01', '23:59')
+  sendReport.mockReturnValueOnce(new Promise(() => {}))
+  await vi.advanceTimersByTimeAsync(65 * 60_000)
+  expect(sendReport.mock.calls.flat()).toEqual(['2030-05-02', '2030-05-02'])
 })

@@ -72,7 +72,7 @@ describe('the package halocksmith-lockfile', () => {
 testFsInJest()
 testFsInBundles([['esbuild', 'esm']])
 
-test("the page's server finds its running instance", async () => {
+test("the page's server finds its running instance, and exits after SIGTERM", async () => {
   const project = await createProject(inject('app'))
   writeFileSync(join(project, 'server.mjs'), getGuideExample('lockfile', 'Finding a running instance'))
   const server = spawn(node, ['server.mjs'], { cwd: project })
@@ -80,4 +80,6 @@ test("the page's server finds its running instance", async () => {
   await once(server.stdout, 'data')
   const [, pid, url] = /^Process (\d+) is already running at (.*)/.exec(await run(project, node, 'server.mjs')) ?? []
   expect([Number(pid), await (await fetch(url as string)).text()]).toEqual([server.pid, 'Hello'])
+  server.kill('SIGTERM')
+  expect(await once(server, 'exit')).toEqual([null, 'SIGTERM'])
 })

@@ -294,12 +294,13 @@ export const RECIPES: readonly Recipe[] = [
         })`,
       }),
       'scheduler.mjs': getExample('scheduled-jobs', 'Scheduling with node-cron', {
-        'await queue.addBulk': "await fleet.work('cron:exports', { locksmith })\n  await queue.addBulk",
+        'const jobs =': "await fleet.work('cron:exports', { locksmith })\n  const jobs =",
         "['ann', 'bob']": "['ann', 'ann', 'ann', 'ann', 'bob']",
         '86_400_000': `${INTERVAL_MS}`,
         '0 3 * * *': `*/${INTERVAL_MS / 1_000} * * * * *`,
         'console.error(error)': 'fleet.recordError(error)',
-      }),
+        // All runs of a fleet have the same date, so BullMQ numbers the jobs instead.
+      }).replace(/opts: \{ jobId.*/, ''),
     }),
     check(checks) {
       checks.neverMoreThan(({ name }) => (name === 'cron:exports' ? 1 : 2))
