@@ -8,7 +8,7 @@ import { usePrograms } from '../support/processes/programs.js'
 import { usePostgres } from '../support/servers/postgres.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
-import { writeExampleProject } from './example-project.js'
+import { copyPackage, getEnginePackages, writeExampleProject } from './example-project.js'
 import { createShell, expectTranscript } from './transcripts.js'
 
 const redis = useRedis()
@@ -31,7 +31,9 @@ async function startCheckout(workerChanges: Record<string, string> = {}) {
     'worker.mjs': getGuideExample('workflow-engines', HEADING, { ...queue, ...workerChanges }),
     'checkout.mjs': replaceInExample(getGuideBlock('workflow-engines', HEADING, 'js', 1), runChanges, 'checkout.mjs'),
   }
-  writeExampleProject(cwd, files, { bullmq: await locatePackage('bullmq'), postgres: await locatePackage('postgres') })
+  const packageDirs: Record<string, string> = { halocksmith: copyPackage(cwd) }
+  for (const name of getEnginePackages(HEADING)) packageDirs[name] = await locatePackage(name)
+  writeExampleProject(cwd, files, packageDirs)
   const name = `checkout_${queueCount}`
   await postgres.run(`CREATE DATABASE ${name}`)
   const env = { DATABASE_URL: postgres.server.url({ database: name }), REDIS_URL: redis.url }

@@ -11,6 +11,7 @@ import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Locksmith } from '../../src/index.js'
 import type { ControllableRateLimiter } from '../../src/rate-limit/index.js'
+import { findTypeErrors, getTypedLimiter } from '../docs/type-errors.js'
 import { installApp } from '../package/install.js'
 import { npm } from '../package/run.js'
 import { getGuideExample } from '../support/guides.js'
@@ -67,6 +68,15 @@ async function readFirstChunk(stream: AsyncIterable<string>): Promise<AsyncItera
   expect(await iterator.next()).toMatchObject({ value: 'A ' })
   return iterator
 }
+
+test('the SDKs accept limitedFetch in strict TypeScript', async () => {
+  const errors = await findTypeErrors(dir, {
+    'limiter.mts': getTypedLimiter(),
+    'openai.mts': getGuideExample(PAGE, 'OpenAI', { '(prompt, signal)': '(prompt: string, signal: AbortSignal)' }),
+    'ai.mts': getGuideExample(PAGE, 'AI SDK', { '(prompt, abortSignal)': '(prompt: string, abortSignal: AbortSignal)' }),
+  })
+  expect(errors).toEqual([])
+})
 
 const SDKS = [
   {
