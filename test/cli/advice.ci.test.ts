@@ -301,7 +301,7 @@ const ADVICE: readonly Advice[] = [
       const locksmith = createLocksmith({ url: otherRedis.url })
       await locksmith.forget('report')
       await using _ = await locksmith.acquire('report')
-      expect(await shell(extract(examples, /.*--every.*--wait 1m.*/).replace('1m', '2s'))).toContain('"report"')
+      expect(await shell(extract(examples, /.*--every.*--wait 2h.*/).replace('2h', '2s'))).toContain('"report"')
     },
   },
   {

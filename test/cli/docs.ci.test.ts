@@ -2,6 +2,8 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, describe, expect, test } from 'vitest'
+import { createTempDir } from '../support/file/temp-dir.js'
+import { getGuideBlock, replaceInExample } from '../support/guides.js'
 import { type CliResult, useCli } from '../support/processes/cli.js'
 import { useRedis } from '../support/servers/redis.js'
 
@@ -37,7 +39,7 @@ test('every code block contains commands', () => {
 
 async function run(commands: string): Promise<void> {
   writeFileSync(join(dir, 'url.txt'), `${redis.url}\n`)
-  const localCommands = commands.replace('redis://localhost:6379', redis.url).replace(FILE_URL, `file:${dir}/locks`)
+  const localCommands = commands.replace(/redis:\/\/\S+/, redis.url).replace(FILE_URL, `file:${dir}/locks`)
   const { code, err, out } = await shell(`cd '${dir}'\n${localCommands}`).exited
   expect({ code, err }).toEqual({ code: 0, err: '' })
   for (const [script] of commands.matchAll(/\.\/[\w-]+\.sh/g)) expect(out).toContain(`${script} ran`)
@@ -49,6 +51,39 @@ test.each(snippets.filter((commands) => !commands.includes(FILE_URL)))('%s', run
 
 describe('with the SQLite store', () => {
   test.each(snippets.filter((commands) => commands.includes(FILE_URL)))('%s', run)
+})
+
+describe('the crontab', () => {
+  const crontab = getGuideBlock('cli', 'Cron job on several hosts', 'crontab')
+
+  /** Starts the line as cron does on one host, with `script` as the job. */
+  function startTick(script: string, replacements: Record<string, string> = {}) {
+    const home = createTempDir()
+    writeFileSync(join(home, 'report.sh'), `#!/bin/sh\n${script}\n`, { mode: 0o755 })
+    const text = replaceInExample(crontab, replacements, 'the crontab').replace(/redis:\/\/\S+/, redis.url)
+    return shell(`cd '${home}'\n${extractCommands({ kind: 'crontab', text })}`)
+  }
+
+  test('names a store that hosts can share, and waits for longer than a run but not until the next tick', () => {
+    expect(crontab).not.toMatch(/localhost|127\.0\.0\.1|file:/)
+    const [, every, wait, timeout] = /--every (\d+)h --wait (\d+)h .* timeout .* (\d+)h /.exec(crontab) ?? []
+    expect(Number(wait)).toBeGreaterThan(Number(timeout))
+    expect(Number(wait)).toBeLessThan(Number(every))
+  })
+
+  test('kills a run that hangs and ignores SIGTERM, reports it, and lets another host run the job', async () => {
+    const hung = startTick("(trap '' TERM; echo started; sleep 100); echo finished", { ' 1h ': ' 2s ' })
+    await hung.waitForOutput(/started/)
+    expect(await startTick('echo ran').exited).toMatchObject({ code: 0, out: 'ran\n', err: '' })
+    // The output ends only when the script's child has exited too.
+    expect(await hung.exited).toMatchObject({ out: 'started\n', err: expect.stringMatching(/^timeout: .*report\.sh/) })
+  })
+
+  test('ends a tick behind a stuck run with a message that names the job', async () => {
+    await start(['run', 'nightly', '-c', 'echo started; exec sleep 100']).waitForOutput(/started/)
+    const tick = startTick('echo ran', { '--wait 2h': '--wait 2s' })
+    expect(await tick.exited).toMatchObject({ code: 1, out: '', err: expect.stringContaining('"nightly"') })
+  })
 })
 
 describe('exit codes', () => {

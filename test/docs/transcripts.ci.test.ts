@@ -34,8 +34,8 @@ test('show lists the leader and the instance on standby', async () => {
 
 test('show says until when a job is skipped after a manual run', async () => {
   await createInstance(redis.url).once('cron:nightly', { everyMs: 86_400_000 }, () => {})
-  // The default store is another one, so only --url finds the job.
-  const env = { HALOCKSMITH_URL: 'file:other', DATABASE_URL: redis.url }
+  // The default store is another one, so only --url finds the job. The advice names the variable if the URL has a password.
+  const env = { HALOCKSMITH_URL: 'file:other', DATABASE_URL: `redis://default:secret@127.0.0.1:${redis.port}` }
   await expectTranscript(createShell(startProgram, { cwd: createTempDir(), env }), 'scheduled-jobs', 'Manual runs')
 })
 

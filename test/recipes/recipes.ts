@@ -105,7 +105,8 @@ export const RECIPES: readonly Recipe[] = [
       const interval = `--prefix crontab: --ttl 6s --grace 1s --every ${CRON_INTERVAL_MS / 1_000}s`
       const crontab = getExample('cli', 'Cron job on several hosts', { '--every 24h': interval }, 'crontab')
       return {
-        'crontab.sh': `exec ${/^0 3 \* \* \* (.*)$/m.exec(crontab)?.[1]}`,
+        // A process group stands for a host, which is killed or paused as a whole. timeout would start another group.
+        'crontab.sh': `exec ${/^0 3 \* \* \* (.*)$/m.exec(crontab)?.[1]?.replace(' timeout ', ' timeout --foreground ')}`,
         'report.sh': '#!/bin/sh\nexec node report.mjs',
         'report.mjs': `process.on('SIGTERM', () => {
             fleet.record('lost', { name: 'nightly', text: 'the command was terminated' })

@@ -5,7 +5,7 @@ import { COMMANDS, getCommand } from '../commands.js'
 import { COMPLETION_COMMAND, getCompletionScript } from '../completion/scripts.js'
 
 const EXAMPLES = `  halocksmith run backup -- ./backup.sh                        # one at a time
-  halocksmith run --every 24h --wait 1m report -- ./report.sh  # once per day
+  halocksmith run --every 24h --wait 2h report -- ./report.sh  # once per day
   halocksmith ls                                               # list holders`
 
 /** @throws UsageError if the command is unknown */
