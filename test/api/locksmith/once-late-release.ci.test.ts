@@ -1,7 +1,6 @@
 /** A result is cached from the end of its callback, also if an outage delays the release that stores it. */
 
 import { expect, test } from 'vitest'
-import type { Locksmith } from '../../../src/index.js'
 import { getResultTtlMs } from '../../../src/locksmith/locksmith.js'
 import { startQuorumServers } from '../../support/servers/quorum.js'
 import { TcpProxy } from '../../support/servers/tcp-proxy.js'
@@ -11,33 +10,24 @@ import { until } from '../../support/util/until.js'
 const KEEP_MS = 900_000
 /** Both cache a result for {@link KEEP_MS}, because a job may start a tenth of its interval early. */
 const JOBS = Object.entries({ kept: { keepMs: KEEP_MS }, scheduled: { everyMs: 1_000_000 } })
-/** `once()` resolves when its release has failed for five seconds. A database's time is known only to within a round trip. */
+/** A release resolves when it has failed for five seconds. A database's time is known only to within a round trip. */
 const MIN_OUTAGE_MS = 3_000
 const ROUNDING_MS = 20
 
-async function expectResultsToEndOnTime(
-  locksmith: Locksmith,
-  observer: Locksmith,
-  proxies: readonly Pick<TcpProxy, 'refuse' | 'resetConnections' | 'accept'>[],
-): Promise<void> {
-  await Promise.all([locksmith, observer].map((each) => each.using('connect', () => {})))
-  const calledAtMs = performance.now()
-  const finishers: (() => void)[] = []
-  const runs = JOBS.map(([name, options]) => locksmith.once(name, options, () => new Promise<void>((resolve) => finishers.push(resolve))))
-  await until(() => finishers.length === JOBS.length)
+async function inOutage(proxies: readonly Pick<TcpProxy, 'refuse' | 'resetConnections' | 'accept'>[], release: () => Promise<unknown>) {
   for (const proxy of proxies) {
     proxy.refuse()
     proxy.resetConnections()
   }
-  for (const finish of finishers) finish()
-  await Promise.all(runs)
+  await release()
   await Promise.all(proxies.map((proxy) => proxy.accept()))
-  for (const [name] of JOBS) {
-    await until(async () => (await getResultTtlMs(observer, name)) > 0, { description: 'the result is stored', timeoutMs: 25_000 })
-    const ttlMs = await getResultTtlMs(observer, name)
-    expect(ttlMs, name).toBeLessThan(KEEP_MS - MIN_OUTAGE_MS)
-    expect(ttlMs, name).toBeGreaterThan(KEEP_MS - (performance.now() - calledAtMs) - ROUNDING_MS)
-  }
+}
+
+async function expectToEndOnTime(calledAtMs: number, getTtlMs: () => Promise<number>): Promise<void> {
+  await until(async () => (await getTtlMs()) > KEEP_MS / 2, { description: 'the release has arrived', timeoutMs: 25_000 })
+  const ttlMs = await getTtlMs()
+  expect(ttlMs).toBeLessThan(KEEP_MS - MIN_OUTAGE_MS)
+  expect(ttlMs).toBeGreaterThan(KEEP_MS - (performance.now() - calledAtMs) - ROUNDING_MS)
 }
 
 describeEachStore(
@@ -46,14 +36,29 @@ describeEachStore(
       const url = new URL(store.url)
       const proxy = await TcpProxy.start(Number(url.port))
       url.port = String(proxy.port)
-      await expectResultsToEndOnTime(store.create({ url: url.href, onWarning() {} }), store.create(), [proxy])
+      const [locksmith, observer] = [store.create({ url: url.href, onWarning() {} }), store.create()]
+      await Promise.all([locksmith, observer].map((each) => each.using('connect', () => {})))
+      const calledAtMs = performance.now()
+      const finishers: (() => void)[] = []
+      const runs = JOBS.map(([name, options]) => locksmith.once(name, options, () => new Promise<void>((end) => finishers.push(end))))
+      await until(() => finishers.length === JOBS.length)
+      await inOutage([proxy], () => {
+        for (const finish of finishers) finish()
+        return Promise.all(runs)
+      })
+      for (const [name] of JOBS) await expectToEndOnTime(calledAtMs, () => getResultTtlMs(observer, name))
     })
 
+    // A quorum caches no results.
     if (store.redis)
-      test('nor does the outage of a quorum', async ({ skip }) => {
+      test('the outage of a quorum does not extend minHoldMs', async ({ skip }) => {
         const quorum = await startQuorumServers(3, skip)
         const { proxies, nodes } = await quorum.startProxies()
-        await expectResultsToEndOnTime(quorum.createLocksmith({ nodes, onWarning() {} }), quorum.createLocksmith(), proxies)
+        const [locksmith, observer] = [quorum.createLocksmith({ nodes, onWarning() {} }), quorum.createLocksmith()]
+        const calledAtMs = performance.now()
+        const lock = await locksmith.acquire('kept', { minHoldMs: KEEP_MS })
+        await inOutage(proxies, () => lock.release())
+        await expectToEndOnTime(calledAtMs, async () => (await observer.query({ name: 'kept' })).held[0]?.expiresInMs ?? 0)
       })
   },
   ['network'],

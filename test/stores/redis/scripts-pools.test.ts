@@ -49,3 +49,10 @@ test('a new process takes a slot whose pools have expired', async () => {
   await call(acquire('four.1'), pool('four.1', { info: 'four' }))
   expect((await readField('slots')).replaceAll(/\d/g, '')).toBe('a one\nb four\nc three\n')
 })
+
+test('a forced release counts each share of a pool, and no share that is absent', async () => {
+  await call(...['one', 'two', 'three'].flatMap((info) => [acquire(`${info}.1`), pool(`${info}.1`, { info })]))
+  const fields: string[] = await redis.command('HKEYS', STATE_KEY)
+  const poolId = fields.find((field) => field.startsWith('pool.'))
+  expect(await call(`F ${poolId}.b`, `F ${poolId}.b`, 'F')).toEqual(['1', '0', '2'])
+})
