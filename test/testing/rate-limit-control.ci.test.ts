@@ -441,6 +441,13 @@ describe('messages', () => {
     expect(await getMessage(nested())).toBe(`${PREFIX} within 500 ms: it is paused. Retry in 10 s, or increase waitMs`)
   })
 
+  test('a timeout for a slot names the quota if the call that has the slot waits for it', async () => {
+    const { using } = create({ maxWeight: 10, concurrency: 1 })
+    await using({ weight: 8 }, now)
+    void using({ weight: 5 }, now).catch(() => {})
+    expect(await getMessage(using({ weight: 1, waitMs: 500 }, now))).toContain('a weight of 8 of 10')
+  })
+
   test('a timeout for a slot has that of the lock as its cause', async () => {
     const { using } = create({ maxCalls: 5, concurrency: 1 })
     const error = await advanceWith(1_000, getRejection(using(() => using({ waitMs: 500 }, now))))

@@ -19,14 +19,15 @@ export default defineConfig({
   plugins: [requireAsImport],
   test: {
     include: [
-      'test/unit/{acquire,fence,lease,locks,locksmith,options,util}/**/*.test.ts',
+      'test/unit/{acquire,fence,lease,locks,locksmith,options,rate-limit,util}/**/*.test.ts',
+      'test/unit/cli/output/owner-lines.test.ts',
       'test/unit/store/**/*.test.ts',
       'test/stores/{documents/conformance.ci,memory/conformance}.test.ts',
       'test/stores/records/{conformance.ci,engine,server-clock}.test.ts',
       'test/stores/redis/faults/quorum-votes.ci.test.ts',
       'test/stores/sqlite/event-loop.test.ts',
       'test/testing/{abandoned-stores,owners.ci,rate-limit,rate-limit-control.ci,rate-limit-pools,test-store}.test.ts',
-      'test/api/locksmith/{api,lead,on-warning,once,once-keep-time,once-scheduled-results,operators,printing,reentrant,using,web-locks/requests}.test.ts',
+      'test/api/locksmith/{api,events,lead,on-warning,once,once-keep-time,once-scheduled-results,operators,printing,reentrant,using,web-locks/requests}.test.ts',
       'test/api/{locks/{downgrade,idempotent,multiple-names,owners,shared-modes},options/validation,rate-limit/{control,pools,rate-limiter}}.test.ts',
       'test/api/locksmith/{once-results,reentrant-concurrent,web-locks/*}.ci.test.ts',
     ],

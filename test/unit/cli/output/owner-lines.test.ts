@@ -36,6 +36,12 @@ test.each<[string, LockInfo[], LockInfo[], string[]]>([
     ['waits 1|owner a|1s', 'waits 2|owner b|1s', 'waits|owner c|1s'],
   ],
   [
+    'the further requests of an entry that is not the last of its process',
+    [waiter({ owner: 'a', claims: 3 }), waiter({ owner: 'b', position: 2 })],
+    [],
+    ['waits 1|owner a|1s', 'waits 2|owner b|1s', 'waits|2 more requests by web:1'],
+  ],
+  [
     'no run that holds the lock, or waits elsewhere',
     [waiter({ owner: 'a' })],
     [turn('holder'), turn('b', 1_000, 'stock'), { ...turn('c'), clientId: 'two' }],

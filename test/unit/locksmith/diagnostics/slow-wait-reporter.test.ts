@@ -151,6 +151,18 @@ describe('a claim without a timeout', () => {
     expect(messages.find(({ name }) => name === 'z')?.message).toMatch(/unless renewed\)$/)
   })
 
+  test('warns without a deadlock hint if the holder waits for a lock that this process has transferred', async () => {
+    const { clock, locksmith, another } = createFixture()
+    const messages = await collectEvents('halocksmith:warning', async () => {
+      const held = [await locksmith.acquire('a', { ttlMs: 600_000 }), await another.acquire('z')]
+      held[0]?.serialize()
+      const claims = [locksmith.acquire('z'), another.acquire('a')]
+      await clock.advance(60_000)
+      await releaseAll([...held, ...claims])
+    })
+    expect(messages.find(({ name }) => name === 'z')?.message).toMatch(/unless renewed\)$/)
+  })
+
   test('warns without a deadlock hint if the query for the hint fails', async () => {
     const { clock, store, locksmith, another } = createFixture()
     const query = store.query.bind(store)

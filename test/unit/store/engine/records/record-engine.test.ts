@@ -1,12 +1,16 @@
+import { setImmediate } from 'node:timers/promises'
 import { expect, onTestFinished, test, vi } from 'vitest'
-import type { GuardBackend } from '../../../../../src/store/engine/records/backend.js'
+import type { BuiltInBackend, GuardBackend } from '../../../../../src/store/engine/records/backend.js'
 import { openRecordStore } from '../../../../../src/store/engine/records/record-engine.js'
+import { FakeClock } from '../../../../../src/testing/fake-clock.js'
+import { systemClock } from '../../../../../src/util/time/clock.js'
 import { createRequest, expectGrant } from '../../../../support/store/claims.js'
 import { RecordTable } from '../../../../support/store/record-table.js'
+import { until } from '../../../../support/util/until.js'
 
-/** The guard records of MySQL and MongoDB, on a backend in memory. */
+/** The guard records and the queries of MySQL and MongoDB, on a backend in memory. */
 
-function open() {
+function open(overrides: Partial<BuiltInBackend> = {}) {
   const records = new RecordTable()
   const guard = {
     dialect: 'mysql' as const,
@@ -23,6 +27,7 @@ function open() {
       scan: async () => [],
       close: async () => {},
       guard,
+      ...overrides,
     },
     '',
   )
@@ -61,4 +66,35 @@ test('preparing a guard on MySQL is a request, whose reply shows that the server
   const { store, record } = open()
   await record?.prepare()
   expect(store.lastReplyAtMs).toBeTypeOf('number')
+})
+
+test.each([
+  [undefined, 8],
+  [2, 2],
+])('with maxConcurrentScans %s, %i scans run at once', async (maxConcurrentScans, expectedCount) => {
+  let [count, maxCount] = [0, 0]
+  const scan = async () => {
+    maxCount = Math.max(maxCount, ++count)
+    await setImmediate()
+    count -= 1
+    return []
+  }
+  const { store } = open({ scan, ...(maxConcurrentScans && { maxConcurrentScans }) })
+  await Promise.all(Array.from({ length: 20 }, (_, i) => store.query({ prefix: `tenant:${i}:` })))
+  expect(maxCount).toBe(expectedCount)
+})
+
+test('a consistent read that times out ends its own connection, and not that of the locks', async () => {
+  const clock = new FakeClock()
+  using _now = vi.spyOn(systemClock, 'now').mockImplementation(() => clock.now())
+  using _after = vi.spyOn(systemClock, 'after').mockImplementation((delayMs, fire) => clock.after(delayMs, fire))
+  const consistentReader = { read: vi.fn(() => new Promise<never>(() => {})), disconnect: vi.fn() }
+  const disconnect = vi.fn()
+  const { store } = open({ mayLag: true, consistentReader, disconnect })
+  const failing = expect(store.query({ name: 'k', infoIncludes: 'run-1' })).rejects.toMatchObject({ kind: 'unreachable' })
+  await until(() => consistentReader.read.mock.calls.length > 0)
+  await clock.advance(5_000)
+  await failing
+  expect(consistentReader.disconnect).toHaveBeenCalledOnce()
+  expect(disconnect).not.toHaveBeenCalled()
 })
