@@ -28,7 +28,8 @@ export async function queryLocks(
     held: await mapYielding(held, (record) => {
       const lease = leaseManager.get(record.id)
       if (lease === undefined || lease.belongsTo === 'owner' || lease.fencingToken === record.fencingToken) return record
-      return { ...record, fencingToken: lease.fencingToken, info: lease.terms.info, ageMs: Math.floor(nowMs - lease.grantedAtMs) }
+      const ageMs = Math.max(0, Math.floor(nowMs - lease.grantedAtMs))
+      return { ...record, fencingToken: lease.fencingToken, info: lease.terms.info, ageMs }
     }),
     pending: filter.holdersOnly === true ? [] : await mergeLocalClaims(waiters, localOnly, filter, nowMs),
   }

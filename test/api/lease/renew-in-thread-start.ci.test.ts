@@ -28,6 +28,11 @@ describeEachStore(
       })
 
     if (store.redis)
+      test('does not delay a rate limiter without slots', async () => {
+        expect(await run('turn')).toEqual(['call', 'call', 'call'])
+      })
+
+    if (store.redis)
       test('a signal ends the wait at once, and releases the lock', async () => {
         expect(await run('abort')).toEqual(['rejected', 'next holder'])
       })

@@ -95,6 +95,7 @@ test.each([
   ['has the default length', { ttlMs: 30_000 }],
   ['has a fixed length', { autoExtend: false }],
   ['lasts until maxHoldMs', { maxHoldMs: 5_000 }],
+  ['protects no work', { role: { events: 'wait' } }],
   ['must expire in a stall', { role: { expiresIfStalled: true } }],
 ] as const)('a holder does not wait for the worker if its lease %s', (_, terms) => {
   expect(client.whenReady(track(terms))).toBeUndefined()
@@ -143,7 +144,8 @@ test('a holder waits again after an idle worker was stopped', async () => {
 test('the wait counts toward neither maxHoldMs nor minHoldMs', async () => {
   const lease = track({ maxHoldMs: 8_000, minHoldMs: 2_000 })
   const ready = client.whenReady(lease)
-  await clock.advance(1_500)
+  await clock.advance(9_000)
+  expect(lease.renewalTtlMs()).toBe(5_000)
   workers[0]!.emit('message', 'loaded')
   await ready
   expect(lease.keepMs).toBe(2_000)

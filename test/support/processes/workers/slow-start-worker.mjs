@@ -53,6 +53,15 @@ const SCENARIOS = {
   limiter: () =>
     createRateLimiter(locksmith, 'slow', { maxCalls: 1, windowMs: 300, concurrency: 1 }).using(() => blockAndCount('slow:concurrency')),
 
+  /** With two limits, a call takes a turn, whose lease is short. */
+  async turn() {
+    const log = []
+    process.on('worker', (worker) => worker.on('message', (message) => log.push(message)))
+    const limiter = createRateLimiter(locksmith, 'turns', { maxCalls: 1, maxWeight: 10, windowMs: 100 })
+    await Promise.all([1, 2, 3].map(() => limiter.using(() => log.push('call'))))
+    return log
+  },
+
   async order() {
     const order = []
     const labels = new AsyncLocalStorage()
