@@ -76,7 +76,7 @@ export function createLostError(lock: HeldLock, cause?: unknown): LockLostError 
 
 export function createRowSecurityError(lock: HeldLock, table: string): LockUnavailableError {
   // Each role needs a policy, and their names must differ.
-  const policy = `CREATE POLICY guard_<role> ON ${table} TO <role> USING (part = 1) WITH CHECK (false)`
+  const policy = `CREATE POLICY <role> ON ${table} TO <role> USING (part = 1) WITH CHECK (false)`
   const alternative = 'If the role has such a policy, the transaction took its snapshot before the lock was acquired'
   return createAccessError(lock, `row-level security hides its row from the transaction's role. Run: ${policy}. ${alternative}`)
 }

@@ -72,7 +72,7 @@ describe('the crontab', () => {
   })
 
   test('kills a run that hangs and ignores SIGTERM, reports it, and lets another host run the job', async () => {
-    const hung = startTick("(trap '' TERM; echo started; sleep 100); echo finished", { ' 1h ': ' 2s ' })
+    const hung = startTick("(trap '' TERM; echo started; sleep 100); echo finished", { ' 1h ': ' 5s ' })
     await hung.waitForOutput(/started/)
     expect(await startTick('echo ran').exited).toMatchObject({ code: 0, out: 'ran\n', err: '' })
     // The output ends only when the script's child has exited too.

@@ -31,7 +31,7 @@ export function getStoreOptions(parsed: ParsedArgs): LocksmithOptions {
 }
 
 /**
- * The inverse of {@link getStoreOptions}. The flags select the same store in any environment and working directory, because advice is
+ * The inverse of {@link getStoreOptions}. The flags select the same store without our variables, and in any working directory: advice is
  * often read in cron's mail or in a log, and followed in another shell.
  */
 export function toStoreFlags(options: LocksmithOptions): ParsedArgs['values'] {

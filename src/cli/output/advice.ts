@@ -8,7 +8,7 @@ const ADDRESS_OPTIONS = ['url', 'nodes', 'sentinels']
 /** At most a scheme, a host, a port and a path. Any other address may contain a password. */
 const PLAIN_ADDRESS = /^([\w+]+:\/\/)?([\w.-]*|\[[\da-f:]+\])(:\d+)?(\/[\w./-]*)?$/i
 /** The passwords that can be recognized in the arguments of another program. */
-const PASSWORD = /:\/\/.*:.*@|password=/is
+const PASSWORD = /(:\/\/.*:|^[^/]*:(?!\/\/)).*@|password=/is
 
 /**
  * Returns a command line that the user can copy.

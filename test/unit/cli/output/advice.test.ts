@@ -31,3 +31,7 @@ test.each([
 ])('advice has a placeholder for --%s %s', (option, value) => {
   expect(formatCommand('show', { [option]: value }, 'x')).toBe(`halocksmith show --${option} '<${option}>' x`)
 })
+
+test.each([':secret@cache:6379', 'app:secret@db'])('hides the argument %s of the command, which has no scheme', (argument) => {
+  expect(formatCommand('run', {}, 'k', ['sync', argument])).toBe("halocksmith run k -- sync '<argument>'")
+})
