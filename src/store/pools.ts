@@ -54,8 +54,15 @@ const SHARE_PATTERN = /;([a-u])(\d+)([\w,-]*)/g
 
 export function parseShares(text: string): Share[] {
   const shares: Share[] = []
-  // Much faster than matchAll(), and a database parses all shares for each request.
+  // Much faster than matchAll(), and a query parses up to 2,100 shares.
   for (let match = SHARE_PATTERN.exec(text); match !== null; match = SHARE_PATTERN.exec(text))
     shares.push({ slot: match[1] as string, permits: Number(match[2]), receipts: match[3] as string })
   return shares
+}
+
+/** Adds up the permits of one share or more. It creates no objects, because a database does this for all pools in each request. */
+export function sumPermits(text: string): number {
+  let permits = 0
+  for (let offset = 0; offset >= 0; offset = text.indexOf(';', offset + 1)) permits += Number.parseInt(text.slice(offset + 2), 10)
+  return permits
 }

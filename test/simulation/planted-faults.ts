@@ -121,11 +121,12 @@ const FAULTS: Record<string, Fault> = {
   'the Lua reduces a pool again for a repeated refund': [{ ...REDIS, ...REPEATS }, 'head .. string.sub(r, last)', 'r'],
   'a late refund reduces the pool that follows a reset': [
     { ...DATABASES, ...RESETS },
-    'const holder = holders[index];\n\tif (holder?.share === void 0) return;',
+    'const holder = holders[index];\n\tif (holder?.shares === void 0) return;',
     `const holder = holders[index];
     if (holder === void 0) {
-      const other = holders.findLastIndex(({ share, claim }) => share && claim.permits > refund);
-      if (other >= 0) holders[other] = { ...holders[other], claim: { ...holders[other].claim, permits: holders[other].claim.permits - refund } };
+      splitPools(holders);
+      const other = holders.findLast(({ shares, claim }) => shares && claim.permits > refund);
+      if (other) other.shares.text = other.shares.text.replace(/[0-9]+/, other.claim.permits -= refund);
       return;
     }`,
   ],
@@ -138,7 +139,7 @@ const FAULTS: Record<string, Fault> = {
   'the permits that a killed process has not pooled are dropped': [
     { ...DATABASES, ...KILLS },
     'const { id, receipt, refund } = request;',
-    '$& state.holders = state.holders.filter(({ share, sinceMs }) => share || sinceMs > nowMs - 1500);',
+    '$& state.holders = state.holders.filter(({ shares, sinceMs }) => shares || sinceMs > nowMs - 1500);',
   ],
   'the Lua drops the permits that a killed process has not pooled': [
     { ...REDIS, ...KILLS },

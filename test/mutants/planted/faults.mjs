@@ -254,8 +254,8 @@ export const FAULTS = {
     {
       name: 'the engine keeps a receipt after its refund',
       file: 'src/store/engine/rules/pool-rules.ts',
-      code: '{ ...holder.share, receipts }',
-      replacement: 'holder.share',
+      code: '{ ...share, permits, receipts }',
+      replacement: '{ ...share, permits }',
       foundBy: { file: 'test/unit/store/engine/documents/pool-codec.test.ts', title: 'allows one refund' },
     },
     {
@@ -294,7 +294,7 @@ export const FAULTS = {
       name: 'the engine gives every process a share of its own',
       file: 'src/store/engine/rules/pool-rules.ts',
       code: '?? OTHERS_SLOT',
-      replacement: '?? String.fromCharCode(97 + taken.size)',
+      replacement: '?? String.fromCharCode(97 + Object.keys(infos).length)',
       foundBy: { file: 'test/api/rate-limit/pools.test.ts', title: 'shares of 20 processes', store: 'memory' },
     },
     {

@@ -471,7 +471,7 @@ function getMaxToken({ holders, lastToken }: SharedState): number {
 /** See {@link DocumentUpdate.newToken}. Holders are in grant order, so a previous holder that remains is the first. */
 function getNewToken(previousHolders: readonly HolderEntry[], [first]: readonly HolderEntry[]): number | undefined {
   // A share of a pool continues earlier grants.
-  if (first === undefined || first.share !== undefined) return undefined
+  if (first === undefined || first.shares !== undefined) return undefined
   return previousHolders.some(({ claim }) => claim.id === first.claim.id) ? undefined : first.fencingToken
 }
 

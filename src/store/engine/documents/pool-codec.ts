@@ -6,30 +6,29 @@
  * of the holder, which any version shifts if the clock was set back.
  */
 
-import { formatShare, identifyShare, OTHERS_SLOT, parseShares } from '../../pools.js'
-import type { HolderEntry, ShareParams } from '../rules/lock-state.js'
+import { identifyShare, POOL_PREFIX, sumPermits } from '../../pools.js'
+import type { HolderEntry, Shares } from '../rules/lock-state.js'
+import { getSlotInfos } from '../rules/pool-rules.js'
 
 const PACKED_ID = 'pools.1'
 
-type ShareEntry = HolderEntry & { readonly share: ShareParams }
+type PooledEntry = HolderEntry & { readonly shares: Shares }
 
-const isShare = (holder: HolderEntry): holder is ShareEntry => holder.share !== undefined
+const hasShares = (holder: HolderEntry): holder is PooledEntry => holder.shares !== undefined
 
 /** Equal shares give an equal text, because an unchanged state is not written. */
 export function packPools(holders: HolderEntry[]): HolderEntry[] {
-  if (!holders.some(isShare)) return holders
-  const shares = holders.filter(isShare).sort((a, b) => b.fencingToken - a.fencingToken)
-  const last = shares.reduce((latest, entry) => (entry.expiresAtMs > latest.expiresAtMs ? entry : latest))
-  const infos: Record<string, string> = {}
+  if (!holders.some(hasShares)) return holders
+  const pooled = holders.filter(hasShares).sort((a, b) => b.fencingToken - a.fencingToken)
+  const last = pooled.reduce((latest, entry) => (entry.expiresAtMs > latest.expiresAtMs ? entry : latest))
   const pools = new Map<number, { expiresAtMs: number; text: string }>()
   let permits = 0
-  for (const { claim, share, expiresAtMs } of shares) {
-    const { startMs, slot, receipts } = share
+  for (const { claim, shares, expiresAtMs } of pooled) {
+    const { startMs, text } = shares
     const pool = pools.get(startMs) ?? { expiresAtMs, text: '' }
     pool.expiresAtMs = Math.max(pool.expiresAtMs, expiresAtMs)
-    pool.text += formatShare({ slot, permits: claim.permits, receipts })
+    pool.text += text
     pools.set(startMs, pool)
-    if (slot !== OTHERS_SLOT) infos[slot] = claim.info
     permits += claim.permits
   }
   let [previousStartMs, previousEndMs] = [0, last.expiresAtMs]
@@ -39,11 +38,15 @@ export function packPools(holders: HolderEntry[]): HolderEntry[] {
     previousEndMs -= endGapMs
     return `${startGapMs}:${endGapMs}${text}`
   })
-  const info = JSON.stringify([...JSON.parse(last.share.othersInfo), infos, texts.join(' ')])
+  const info = JSON.stringify([...JSON.parse(last.shares.othersInfo), getSlotInfos(pooled), texts.join(' ')])
   const claim = { ...last.claim, id: PACKED_ID, permits, info }
-  return [{ claim, fencingToken: 1, sinceMs: last.sinceMs, expiresAtMs: last.expiresAtMs }, ...holders.filter((holder) => !isShare(holder))]
+  return [
+    { claim, fencingToken: 1, sinceMs: last.sinceMs, expiresAtMs: last.expiresAtMs },
+    ...holders.filter((holder) => !hasShares(holder)),
+  ]
 }
 
+/** Returns one holder for each pool, followed by the other holders. */
 export function unpackPools(holders: HolderEntry[]): HolderEntry[] {
   const [packed] = holders
   if (packed?.claim.id !== PACKED_ID) return holders
@@ -55,18 +58,16 @@ export function unpackPools(holders: HolderEntry[]): HolderEntry[] {
   for (const pool of pools.split(' ')) {
     startMs -= Number.parseInt(pool, 10)
     offsetMs += Number.parseInt(pool.slice(pool.indexOf(':') + 1), 10)
-    for (const { slot, permits, receipts } of parseShares(pool)) {
-      const { id, fencingToken } = identifyShare(startMs, slot)
-      entries.push({
-        claim: { ...packed.claim, id, permits, info: infos[slot] ?? othersInfo },
-        fencingToken,
-        sinceMs: packed.sinceMs - offsetMs,
-        expiresAtMs: packed.expiresAtMs - offsetMs,
-        session: undefined,
-        isRetained: false,
-        share: { startMs, slot, receipts, othersInfo },
-      })
-    }
+    const text = pool.slice(pool.indexOf(';'))
+    entries.push({
+      claim: { ...packed.claim, id: POOL_PREFIX + startMs, permits: sumPermits(text) },
+      fencingToken: identifyShare(startMs, text.charAt(1)).fencingToken,
+      sinceMs: packed.sinceMs - offsetMs,
+      expiresAtMs: packed.expiresAtMs - offsetMs,
+      session: undefined,
+      isRetained: false,
+      shares: { startMs, text, infos, othersInfo },
+    })
   }
   return entries.reverse().concat(holders.slice(1))
 }

@@ -27,4 +27,4 @@ export function getWriteDeadlines(
 }
 
 /** No process relies on a share of a pool as its lease. */
-const isLease = ({ share }: HolderEntry): boolean => share === undefined
+const isLease = ({ shares }: HolderEntry): boolean => shares === undefined

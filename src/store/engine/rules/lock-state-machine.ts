@@ -41,7 +41,7 @@ import {
   toClaimParams,
   type WaiterEntry,
 } from './lock-state.js'
-import { moveToPool, refundFromPool } from './pool-rules.js'
+import { moveToPool, refundFromPool, splitPools } from './pool-rules.js'
 
 /** How long the last token is retained after a lock's last use, so that the next token is greater. */
 const TOKEN_RETENTION_MS = 3_600_000
@@ -303,10 +303,11 @@ export class LockStateMachine {
   }
 
   private revoke(nowMs: number, id?: string): number {
+    splitPools(this.state.holders)
     const revoked = this.state.holders.filter(({ claim }) => id === undefined || claim.id === id)
     for (const holder of revoked) {
       this.evictHolder(holder, nowMs)
-      if (holder.share === undefined) this.context.notifyChanged(holder.claim.id)
+      if (holder.shares === undefined) this.context.notifyChanged(holder.claim.id)
     }
     return revoked.length
   }
@@ -318,6 +319,7 @@ export class LockStateMachine {
 
   inspect(nowMs: number): StoreSnapshot {
     this.expire(nowMs)
+    splitPools(this.state.holders)
     const held = this.state.holders.map((holder) => ({
       ...this.toRecord(holder, nowMs),
       fencingToken: holder.fencingToken,

@@ -41,15 +41,17 @@ export interface HolderEntry {
   readonly session?: string | undefined
   /** Released with `keepMs`: the entry blocks the lock until `expiresAtMs`, and cannot be renewed or released. */
   readonly isRetained?: boolean
-  /** Set if the entry is a share of a pool: see `store/pools.ts`. */
-  readonly share?: ShareParams
+  /** Set if the entry is a pool, or one of its shares: see `pool-rules.ts`. */
+  readonly shares?: Shares
 }
 
-export interface ShareParams {
+export interface Shares {
   /** When the step of the pool begins. */
   readonly startMs: number
-  readonly slot: string
-  readonly receipts: string
+  /** One share or several, in the stored format of `store/pools.ts`. */
+  readonly text: string
+  /** By slot. Only the slots in `text` are valid: the others may have passed to another process. */
+  readonly infos: Readonly<Record<string, string | undefined>>
   readonly othersInfo: string
 }
 
