@@ -19,9 +19,9 @@ const STEADY_PARAMS = {
   full: { redis: { calls: 1_000, windowMs: 15_000 }, other: { calls: 700, windowMs: 30_000 } },
   tiny: { redis: { calls: 4, windowMs: 1_000 }, other: { calls: 4, windowMs: 1_000 } },
 }
-/** Each process makes few calls in a window. With a new locksmith for each, 20 calls a second overload two cores. */
+/** Each process makes few calls in a window. */
 const FLEET_PARAMS = {
-  full: { processes: 10, calls: 100, windowMs: 20_000 },
+  full: { processes: 10, calls: 400, windowMs: 20_000 },
   tiny: { processes: 3, calls: 4, windowMs: 1_000 },
 }
 /** The limit exceeds the steady calls by this factor, so that none of them waits for quota. */
@@ -219,10 +219,15 @@ export async function createWorker(setup) {
   }
 }
 
-/** @param {Setup} setup @param {string} name @returns {Promise<Limiter>} */
-async function openHalocksmith({ url, maxCalls, windowMs }, name) {
+/**
+ * @param {Setup} setup
+ * @param {string} name
+ * @param {import('../../src/index.js').LocksmithOptions} [options]
+ * @returns {Promise<Limiter>}
+ */
+async function openHalocksmith({ url, maxCalls, windowMs }, name, options = { url }) {
   const { createRateLimiter } = await import(entryPoint('./rate-limit'))
-  const locksmith = createLocksmith({ url })
+  const locksmith = createLocksmith(options)
   return {
     schedule: createRateLimiter(locksmith, name, { maxCalls, windowMs }).using,
     countEntries: async () => (await locksmith.query({ name: `${name}:calls` })).held.length,
@@ -232,16 +237,25 @@ async function openHalocksmith({ url, maxCalls, windowMs }, name) {
 
 /** As in a script or a serverless function. @param {Setup} setup @param {string} name @returns {Promise<Limiter>} */
 async function openForEachCall(setup, name) {
-  // Loads the driver, or calls would pile up while all processes do that.
-  const warmUp = await openHalocksmith(setup, `${name}-warm-up`)
-  await warmUp.schedule(() => {}).finally(warmUp.close)
-  return {
-    async schedule(fn) {
-      const { schedule, close } = await openHalocksmith(setup, name)
-      await schedule(fn).finally(close)
-    },
-    close: async () => {},
+  const { url } = setup
+  // With a URL, each locksmith would load the driver again, in its own thread.
+  const mongodb = url.startsWith('mongodb:') ? await import('mongodb') : undefined
+  let callCount = 0
+  const call = async (/** @type {string} */ limiterName, /** @type {() => void} */ fn) => {
+    const client = mongodb && new mongodb.MongoClient(url)
+    // With a name of its own, each locksmith counts as a different process.
+    const options = { name: `call ${callCount++}`, ...(client === undefined ? { url } : { client }) }
+    const { schedule, close } = await openHalocksmith(setup, limiterName, options)
+    try {
+      await schedule(fn)
+    } finally {
+      await close()
+      await client?.close()
+    }
   }
+  // Loads the driver, or calls would pile up while all processes do that.
+  await call(`${name}-warm-up`, () => {})
+  return { schedule: (fn) => call(name, fn), close: async () => {} }
 }
 
 /** @param {Setup} setup @param {string} id @returns {Promise<Limiter>} */
