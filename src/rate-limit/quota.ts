@@ -4,7 +4,7 @@
  */
 
 import type { AcquireOptions, HeldLock, Locksmith } from '../api.js'
-import { isShortWindow, type LimiterLock, PERMIT_OWNER, type Refund } from '../limiter-contract.js'
+import { isShortWindow, type LimiterLock, type LimiterServices, PERMIT_OWNER, type Refund } from '../limiter-contract.js'
 import { DRIFT, safetyMarginMs } from '../util/time/lease-timing.js'
 import { getLedger } from './ledger.js'
 import { LimiterSemaphore } from './limiter-semaphore.js'
@@ -14,6 +14,9 @@ const MIN_MARGIN_MS = 8
 const SHORT_WINDOW_MARGIN_MS = 128
 /** A longer delay is an outage or a blocked event loop, which says little about the next call. */
 const MAX_MARGIN_MS = 1_000
+/** The margin before the first measurement. It costs little of the rate, whereas each extension is another write of a contended row. */
+const FIRST_MARGIN_WINDOW_SHARE = 1 / 256
+const MAX_FIRST_MARGIN_MS = 256
 const MAX_RETRY_MARGIN_MS = 60_000
 /** The share by which the margin follows each measurement. */
 const SMOOTHING = 0.2
@@ -34,7 +37,8 @@ export class Quota extends LimiterSemaphore {
   ) {
     super(locksmith, name, kind, limit)
     this.minMarginMs = isShortWindow(windowMs) ? SHORT_WINDOW_MARGIN_MS : MIN_MARGIN_MS
-    this.marginMs = this.minMarginMs
+    const firstMarginMs = mayBeDistant(this.services) ? Math.min(MAX_FIRST_MARGIN_MS, windowMs * FIRST_MARGIN_WINDOW_SHARE) : 0
+    this.marginMs = Math.max(this.minMarginMs, firstMarginMs)
   }
 
   /** Passes the permits of a call that has just started to a pool, or else to the ledger. @param remainingMs that of their lease */
@@ -99,4 +103,9 @@ export class Quota extends LimiterSemaphore {
     const neededMs = this.windowMs + Math.min(marginMs, MAX_RETRY_MARGIN_MS)
     return Math.ceil(neededMs + safetyMarginMs(neededMs) * (1 + DRIFT))
   }
+}
+
+/** True for the built-in stores, and for custom backends, which have a capacity. Tests rely on the exact times of a store in memory. */
+function mayBeDistant(services: LimiterServices | undefined): boolean {
+  return services?.storeName !== undefined || Number.isFinite(services?.maxClaims)
 }

@@ -12,8 +12,10 @@ import { until } from '../util/until.js'
 const WINDOW_MS = 3_600_000
 /** docs/rate-limits.md, "Margin": calls that start within a hundredth of the window can expire together. */
 const STEP_MS = WINDOW_MS / 100
+/** Each call here is the first of its limiter. A `TestStore`, where calls take no time, has no such margin. */
+const FIRST_MARGIN_MS = 256
 /** A call counts for about a second longer than the window. A slow call gets a longer lease, by a multiple of its duration. */
-const getMarginMs = ({ fromMs, untilMs }: Call) => 1_200 + 4 * (untilMs - fromMs)
+const getMarginMs = ({ fromMs, untilMs }: Call) => 1_200 + (untilMs > fromMs ? FIRST_MARGIN_MS : 0) + 4 * (untilMs - fromMs)
 /** The calls of the first window span three steps, and each of three locksmiths makes several in one step. */
 const CALL_COUNT = 12
 const GAP_MS = 7_000
