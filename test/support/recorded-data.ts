@@ -7,7 +7,8 @@ import { guard } from '../../src/fence/index.js'
 import { createLocksmith, type HeldLock, type Locksmith, type LocksmithOptions } from '../../src/index.js'
 import { createRateLimiter } from '../../src/rate-limit/index.js'
 import { createRecordStore } from '../../src/store/index.js'
-import { type ReleasedVersion, requireRelease, SINCE_3_3, SINCE_3_4 } from './released.js'
+import { getSlot, queryShares } from './pool-shares.js'
+import { type ReleasedVersion, requireRelease, SINCE_3_3, SINCE_3_4, SINCE_3_5 } from './released.js'
 import { until } from './util/until.js'
 
 /** Longer than any retention. Other numbers of 13 digits are random. */
@@ -16,6 +17,7 @@ const KEEP_MS = 3_600_000
 const RESULT = { at: new Date(5), ids: new Set([1n]) }
 const LIMITS = { windowMs: KEEP_MS, maxCalls: 3, maxWeight: 100, concurrency: 2 }
 const MERGED_LIMITS = { windowMs: KEEP_MS, maxCalls: 41, maxWeight: 1_000 }
+const POOLED_LIMITS = { windowMs: KEEP_MS, maxWeight: 1_000 }
 const IDEMPOTENT = { owner: 'run-3', idempotent: true, ttlMs: KEEP_MS }
 
 /** A database that is empty at first. */
@@ -35,6 +37,8 @@ interface RecordedOwners {
   readonly serialized: string
   /** Since 3.4.0: the token of an idempotent request. */
   readonly committedToken?: number
+  /** Since 3.5.0: the shares of a limiter, as that version listed them. */
+  readonly shares?: readonly string[]
 }
 
 /**
@@ -51,7 +55,8 @@ export async function getRecording<T>({ commit }: ReleasedVersion, name: string,
   const { recordedAtMs } = JSON.parse(text)
   const ageMs = Date.now() - recordedAtMs
   const shift = (digits: string) => (Math.abs(Number(digits) - recordedAtMs) < TIME_RANGE_MS ? `${Number(digits) + ageMs}` : digits)
-  return JSON.parse(text.replaceAll(/(?<!\d)\d{13}(?!\d)/g, shift))
+  // In the field `slots` on Redis, a time follows its slot, and is padded to 16 digits.
+  return JSON.parse(text.replaceAll(/(?<=\D|[a-t]000)\d{13}(?!\d)/g, shift))
 }
 
 export function testRecordedData<Data>(
@@ -88,7 +93,7 @@ async function record<Data>(release: ReleasedVersion, database: RecordedDatabase
   const options = database.getOptions(requireRelease(release, 'store').createRecordStore)
   await using locksmith = requireRelease(release, '.').createLocksmith(options)
   const commitGuarded = (lock: HeldLock) => database.transact?.((transaction) => requireRelease(release, 'fence').guard(lock, transaction))
-  const owners = SINCE_3_3.includes(release) ? await recordOwners(release, locksmith) : undefined
+  const owners = SINCE_3_3.includes(release) ? await recordOwners(release, locksmith, options) : undefined
   await locksmith.once('result', { keepMs: KEEP_MS }, () => RESULT)
   // The second grant writes to the guard record.
   for (let i = 0; i < 2; i++) await locksmith.using('reserved', commitGuarded)
@@ -103,8 +108,12 @@ async function record<Data>(release: ReleasedVersion, database: RecordedDatabase
   return { data: (await until(() => database.dump())) as Data, serialized, fencingToken: lock.fencingToken, owners }
 }
 
-/** Leaves two locks with an owner, of which one is serialized, and the permits of two calls of a rate limiter. Since 3.4.0, also its formats. */
-export async function recordOwners(release: ReleasedVersion, locksmith: Locksmith): Promise<RecordedOwners> {
+/**
+ * Leaves two locks with an owner, of which one is serialized, and the permits of two calls of a rate limiter. Later versions also leave their formats.
+ *
+ * @param options those of `locksmith`, for further processes
+ */
+export async function recordOwners(release: ReleasedVersion, locksmith: Locksmith, options: LocksmithOptions): Promise<RecordedOwners> {
   const { fencingToken } = await locksmith.acquire('cart', { owner: 'run-1', ttlMs: KEEP_MS, metadata: { step: 'one' } })
   const serialized = (await locksmith.semaphore('seats', 3).acquire({ owner: 'run-2', permits: 2, ttlMs: KEEP_MS })).serialize()
   const limiter = requireRelease(release, 'rate-limit').createRateLimiter(locksmith, 'api', LIMITS)
@@ -112,7 +121,30 @@ export async function recordOwners(release: ReleasedVersion, locksmith: Locksmit
   await until(async () => (await locksmith.query({ name: 'api:queue' })).held.length === 0)
   if (!SINCE_3_4.includes(release)) return { fencingToken, serialized }
   await recordMergesAndPause(release, locksmith)
-  return { fencingToken, serialized, committedToken: (await locksmith.acquire(['order', 'stock'], IDEMPOTENT)).fencingToken }
+  const pools = SINCE_3_5.includes(release) && { shares: await recordPools(release, locksmith, options) }
+  return { fencingToken, serialized, committedToken: (await locksmith.acquire(['order', 'stock'], IDEMPOTENT)).fencingToken, ...pools }
+}
+
+/** Leaves pools that expire an hour apart, with 600 permits of more processes than there are slots, and the receipts of two running calls. */
+async function recordPools(release: ReleasedVersion, locksmith: Locksmith, options: LocksmithOptions): Promise<string[]> {
+  const create = requireRelease(release, 'rate-limit').createRateLimiter
+  async function callAndClose(name: string, weight: number, windowMs = KEEP_MS): Promise<void> {
+    await using caller = requireRelease(release, '.').createLocksmith({ ...options, name })
+    await create(caller, 'pooled', { ...POOLED_LIMITS, windowMs }).using({ weight }, () => {})
+  }
+  const { using } = create(locksmith, 'pooled', POOLED_LIMITS)
+  for (const weight of [100, 200])
+    await new Promise((onStart, reject) => using({ weight, actualWeight: () => 0 }, () => new Promise(() => onStart(weight))).catch(reject))
+  await queryShares(locksmith, 'pooled:weight')
+  for (let number = 1; number <= 21; number++) await callAndClose(`web-${number}`, number)
+  await callAndClose('web-1', 69, 2 * KEEP_MS)
+  return describeShares(locksmith)
+}
+
+async function describeShares(locksmith: Locksmith): Promise<string[]> {
+  const shares = await queryShares(locksmith, 'pooled:weight')
+  const getHours = (ms = 0) => Math.round(ms / KEEP_MS)
+  return shares.map((share) => `${getSlot(share)} ${share.label ?? '-'}: ${share.permits} for ${getHours(share.expiresInMs)} h`).sort()
 }
 
 /** Leaves a limiter with merged and corrected permits, and a paused one. */
@@ -127,7 +159,7 @@ async function recordMergesAndPause(release: ReleasedVersion, locksmith: Locksmi
 
 /** Asserts that a locksmith of the current version can use what {@link recordOwners} has left. */
 export async function continueFromOwners(locksmith: Locksmith, owners: RecordedOwners): Promise<void> {
-  const { fencingToken, serialized, committedToken } = owners
+  const { fencingToken, serialized, committedToken, shares } = owners
   expect((await locksmith.query({ name: 'cart' })).held).toMatchObject([{ owner: 'run-1', fencingToken, metadata: { step: 'one' } }])
   expect(await locksmith.tryAcquire('cart')).toBeNull()
   const cart = await locksmith.restore({ name: 'cart', owner: 'run-1' })
@@ -139,7 +171,8 @@ export async function continueFromOwners(locksmith: Locksmith, owners: RecordedO
   expect(await seats.release()).toEqual({ released: true })
 
   const permit = { rateLimiter: 'api', limit: LIMITS.maxCalls }
-  expect((await locksmith.query({ name: 'api:calls' })).held).toMatchObject([permit, permit])
+  const permits = shares === undefined ? [permit, permit] : [{ ...permit, permits: 2 }]
+  expect((await locksmith.query({ name: 'api:calls' })).held).toMatchObject(permits)
   const limiter = createRateLimiter(locksmith, 'api', LIMITS)
   // The first call exceeds the weight, and the last one the number of calls.
   const results = []
@@ -151,6 +184,24 @@ export async function continueFromOwners(locksmith: Locksmith, owners: RecordedO
   const repeated = await locksmith.acquire(['order', 'stock'], { ...IDEMPOTENT, waitMs: 0 })
   expect(repeated.fencingToken).toBe(committedToken)
   expect(await repeated.release()).toEqual({ released: true })
+  if (shares !== undefined) await continueFromPools(locksmith, shares)
+}
+
+async function continueFromPools(locksmith: Locksmith, shares: readonly string[]): Promise<void> {
+  expect(await describeShares(locksmith)).toEqual(shares)
+  const { using, tryUsing, status } = createRateLimiter(locksmith, 'pooled', POOLED_LIMITS)
+  expect(await tryUsing({ weight: 401 }, () => {})).toMatchObject({ ran: false })
+  // All slots are taken, so this call joins the other processes, and its refund leaves the shares as they were.
+  await using({ weight: 400, actualWeight: () => 0 }, async () => {
+    const held = await queryShares(locksmith, 'pooled:weight')
+    expect(held.filter(({ permits }) => permits >= 400).map(getSlot)).toEqual(['u'])
+  })
+  expect(await describeShares(locksmith)).toEqual(shares)
+
+  const share = (await queryShares(locksmith, 'pooled:weight')).find(({ label }) => label === 'web-7')
+  expect(await locksmith.forceRelease('pooled:weight', share)).toBe(1)
+  expect(await describeShares(locksmith)).toEqual(shares.filter((text) => !text.includes('web-7')))
+  expect(await status()).toMatchObject({ weight: 593 })
 }
 
 async function continueFromMergesAndPause(locksmith: Locksmith): Promise<void> {

@@ -36,31 +36,36 @@ const SIXTH = load('d418083')
 const SEVENTH = load('ab22b93')
 /** 3.4.0. Added idempotent requests, a rate limiter's pauses and merged permits, and the expiry of leases in a voter record. */
 const EIGHTH = load('236b8e8')
+/** 3.5.0. Added a rate limiter's pools with their shares and receipts, and the tombstone that cancels the yields on a quorum. */
+const NINTH = load('2b22b0f')
 
 /** The versions whose processes may share locks with the current version. */
-export const RELEASES: readonly ReleasedVersion[] = [FIRST_RELEASE, SECOND, THIRD_RELEASE, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH]
+export const RELEASES: readonly ReleasedVersion[] = [FIRST_RELEASE, SECOND, THIRD_RELEASE, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH]
 /** The versions that reject a semaphore request while other processes use a different limit. */
 export const WITH_FIXED_LIMITS = [FIRST_RELEASE, SECOND]
 /** The versions whose `once` reads results as plain JSON. */
 export const WITH_PLAIN_RESULTS = [SECOND]
 /** The versions that have the SQLite and PostgreSQL stores. */
-export const ON_ALL_STORES = [THIRD_RELEASE, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH]
+export const ON_ALL_STORES = [THIRD_RELEASE, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH]
 /** The versions that have the formats that 3.1.0 added. */
-export const SINCE_3_1 = [FIFTH, SIXTH, SEVENTH, EIGHTH]
+export const SINCE_3_1 = [FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH]
 /** The versions that have locks with an owner, and the rate limiter. */
-export const SINCE_3_3 = [SEVENTH, EIGHTH]
+export const SINCE_3_3 = [SEVENTH, EIGHTH, NINTH]
 /** The versions that have the formats that 3.4.0 added. */
-export const SINCE_3_4 = [EIGHTH]
+export const SINCE_3_4 = [EIGHTH, NINTH]
+/** The versions that have the formats that 3.5.0 added. */
+export const SINCE_3_5 = [NINTH]
 /** The versions that exchange a document with their backend as a state and a queue, as the current one does. */
-export const WITH_SPLIT_DOCUMENTS = [SIXTH, SEVENTH, EIGHTH]
+export const WITH_SPLIT_DOCUMENTS = [SIXTH, SEVENTH, EIGHTH, NINTH]
 
 /**
- * Selects the versions for a slow suite, so that another version does not make CI slower. With `HALOCKSMITH_FEWER_VERSIONS`, which `.ci/run` sets,
- * it gets only `count` of them: the last, and the first ones, which differ the most. The matrix repeats the suite with all.
+ * Selects the versions for a slow suite. With `HALOCKSMITH_FEWER_VERSIONS`, which `.ci/run` sets, it gets `count` of them: the last, and the
+ * first ones, which differ the most. It also gets all releases since 3.4.0, so that a new one displaces none. The matrix repeats the suite with all.
  */
 export function limitInCi<Version>(versions: readonly Version[], count: number): readonly Version[] {
   if (!process.env.HALOCKSMITH_FEWER_VERSIONS) return versions
-  return versions.filter((_, index) => index < count - 1 || index === versions.length - 1)
+  const recent: readonly unknown[] = SINCE_3_4
+  return versions.filter((version, index) => index < count - 1 || index === versions.length - 1 || recent.includes(version))
 }
 
 const unpacked = new Map<string, string>()

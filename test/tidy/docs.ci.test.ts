@@ -56,6 +56,7 @@ const CITED_BY_RELEASES = [
   'errors.md',
   'fencing.md',
   'fencing.md#privileges',
+  'internals/databases.md#write-deadlines',
   'mongodb.md',
   'mysql.md',
   'mysql.md#altered-tables',

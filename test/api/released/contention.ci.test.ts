@@ -1,5 +1,5 @@
-import { ON_ALL_STORES } from '../../support/released.js'
+import { SINCE_3_4 } from '../../support/released.js'
 import { testRollingDeploy } from '../../support/rolling-deploy.js'
 
-// The latest release. The matrix covers the earlier ones.
-testRollingDeploy(ON_ALL_STORES.slice(-1))
+// The matrix covers the earlier releases.
+testRollingDeploy(SINCE_3_4)

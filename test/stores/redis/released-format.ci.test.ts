@@ -1,17 +1,18 @@
-import { describe, expect, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { BareRedis } from '../../../scripts/servers/bare-redis.mjs'
 import * as halocksmith from '../../../src/index.js'
 import { sha1 } from '../../../src/store/redis/protocol/messages.js'
 import { scriptFor } from '../../../src/store/redis/script.js'
 import { systemClock } from '../../../src/util/time/clock.js'
-import { load, readKeys, runScenario, SCENARIOS, type Scenario, type Step } from '../../released/operations.mjs'
+import { type Keys, load, PREFIX, readKeys, runScenario, SCENARIOS, type Scenario, type Step } from '../../released/operations.mjs'
 import { type Programs, recordLocks, recordV2Locks, recordVoters } from '../../released/programs.mjs'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { continueFromOwners, getRecording, recordOwners } from '../../support/recorded-data.js'
-import { RELEASES, type ReleasedVersion, requireRelease, SINCE_3_3 } from '../../support/released.js'
+import { RELEASES, type ReleasedVersion, requireRelease, SINCE_3_3, SINCE_3_5 } from '../../support/released.js'
 import { startQuorumServers } from '../../support/servers/quorum.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
+import { openRedisStore } from './conformance/redis-store-suite.js'
 
 /**
  * During a rolling deploy, processes of a released version and of the current version run concurrently, so each must understand the other's
@@ -118,11 +119,59 @@ test.each(SINCE_3_3)('the current version continues from the recorded data of $c
   const client = await redis.connect()
   const { keys, owners } = await getRecording(release, 'redis', async () => {
     await using locksmith = requireRelease(release, '.').createLocksmith({ url: redis.url })
-    return { owners: await recordOwners(release, locksmith), keys: await readKeys(client) }
+    return { owners: await recordOwners(release, locksmith, { url: redis.url }), keys: await readKeys(client) }
   })
   await load(client, keys)
   await continueFromOwners(createTestLocksmith(), owners)
 })
+
+describe.each(SINCE_3_5)('with the recorded data of $commit for a restored lock on a quorum, the current version', (release) => {
+  test('leaves the same tombstone, and ignores a late yield because of it', async ({ skip }) => {
+    const current = await recordRestoredVote(halocksmith, skip)
+    const { id, keys } = await getRecording(release, 'quorum', () => recordRestoredVote(requireRelease(release, '.'), skip))
+    for (const tombstone of [getTombstone(keys, id), getTombstone(current.keys, current.id)]) expect(tombstone).toMatch(/^w\d{13}$/)
+
+    await load(await redis.connect(), keys)
+    const store = openRedisStore(redis, PREFIX)
+    onTestFinished(() => store.close())
+    const claim = {
+      name: 'k',
+      id,
+      mode: 'exclusive',
+      permits: 1,
+      limit: 0,
+      ttlMs: 1_000,
+      priority: 0,
+      ticket: 0,
+      queue: false,
+      info: '[]',
+    } as const
+    const getHolders = async () => (await store.query({ name: 'k' })).held
+    const fencingToken = (await getHolders())[0]?.fencingToken as number
+    await store.releaseGrant(claim, fencingToken)
+    expect(await getHolders()).toMatchObject([{ id, fencingToken }])
+    await redis.command('HDEL', VOTE_KEY, `${id}.yield`)
+    await store.releaseGrant(claim, fencingToken)
+    expect(await getHolders()).toEqual([])
+  })
+})
+
+const VOTE_KEY = `${PREFIX}{k}`
+const getTombstone = (keys: Keys, id: string) => (keys[VOTE_KEY]?.value as Record<string, string> | undefined)?.[`${id}.yield`]
+
+/** Returns the state of a lock on one server of a quorum, after another locksmith has restored it. */
+async function recordRestoredVote({ createLocksmith }: typeof halocksmith, skip: (reason: string) => never) {
+  const { servers, nodes } = await startQuorumServers(3, skip)
+  await using first = createLocksmith({ nodes })
+  await using second = createLocksmith({ nodes })
+  const serialized = (await first.acquire('k', { ttlMs: 3_600_000 })).serialize()
+  const id: string = JSON.parse(serialized).locks[0].id
+  await second.restore(serialized)
+  const client = await BareRedis.connect({ port: servers[0]?.port as number })
+  onTestFinished(() => void client.close())
+  await until(async () => getTombstone(await readKeys(client), id))
+  return { id, keys: { [VOTE_KEY]: (await readKeys(client))[VOTE_KEY] } as Keys }
+}
 
 /** Since 3.3.0, a renewal also returns the token. A reply goes only to the process that sent the script. */
 function withoutRenewedToken({ operation, reply }: Step): unknown {

@@ -42,7 +42,7 @@ test.each(SINCE_3_3)('the current version continues from the recorded data of $c
   const { rows, owners } = await getRecording(release, 'sqlite', async () => {
     const recordedDir = createTempDir()
     await using locksmith = createReleased(recordedDir)
-    const owners = await recordOwners(release, locksmith)
+    const owners = await recordOwners(release, locksmith, { url: `file:${recordedDir}` })
     // The other tables describe the machine and its processes.
     return { owners, rows: await new RemoteDatabase(join(recordedDir, 'locks.db')).read('SELECT * FROM names') }
   })
