@@ -54,6 +54,8 @@ export class SqliteBackend implements DocumentBackend {
   private pendingLoss: StoreFailure | undefined
   /** Why this process receives no notifications. Set until it has been reported. */
   private listenError: Error | undefined
+  /** Updates that are in flight or have failed. One may be a release that its session has given up on. */
+  private uncommittedCount = 0
   private hasWaited = false
   private healthTimer: Timer | undefined
   private closed = false
@@ -93,6 +95,7 @@ export class SqliteBackend implements DocumentBackend {
   async update<Result>(name: string, apply: Apply<Result>): Promise<Result> {
     const key = toKey(this.prefix + name)
     let outgoing: [SessionMessage, string | undefined][] = []
+    this.uncommittedCount += 1
     const result = await this.transact(({ tables, database: { clock } }) => {
       const nowMs = clock.now()
       const isListening = (session: string) => tables.getProcess(session) !== undefined
@@ -109,6 +112,7 @@ export class SqliteBackend implements DocumentBackend {
       outgoing = messages.map((message) => [message, tables.getProcess(message.session)])
       return result
     })
+    this.uncommittedCount -= 1
     // After a release, the caller may block the event loop or exit, so the next holder must have been notified by then.
     const sending = outgoing.flatMap(([message, process]) => this.send(message, process) ?? [])
     if (sending.length > 0) await Promise.all(sending)
@@ -142,8 +146,10 @@ export class SqliteBackend implements DocumentBackend {
       if (this.listeners.get(session) !== listener) return
       this.listeners.delete(session)
       if (this.closed) return
+      // The search for a session's entries reads the whole table. Any entry that is left ends with the next use of its lock.
+      const mayHaveEntries = listener.isIdle?.() !== true || this.uncommittedCount > 0
       await this.transact(({ tables }) => tables.deleteSession(session))
-      await this.onSessionsEnded([session], true)
+      await this.onSessionsEnded([session], mayHaveEntries)
     }
   }
 
