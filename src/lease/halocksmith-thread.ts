@@ -24,8 +24,8 @@ export interface RenewalWorkerData {
   readonly version: string
 }
 
-/** A lease to renew, the ids of released locks, or the request to load the driver. */
-export type RenewalWorkerMessage = TrackedLease | readonly string[] | 'load'
+/** A lease to renew, the ids of released locks, or the request to load the driver or to close the store. */
+export type RenewalWorkerMessage = TrackedLease | readonly string[] | 'load' | 'close'
 
 const { source, session, port, startedAt, startedAtMs, version } = workerData as RenewalWorkerData
 // A worker script from an earlier build may have been left next to a bundle.
@@ -54,9 +54,12 @@ async function loadDriver(): Promise<void> {
 port.on('message', (message: RenewalWorkerMessage) => {
   if (message === 'load') {
     void loadDriver()
+  } else if (message === 'close') {
+    void store.close().finally(() => parentPort?.postMessage('closed'))
   } else if ('id' in message) {
     worker.track({ ...message, validUntilMs: message.validUntilMs - clockOffsetMs, endsMs: message.endsMs - clockOffsetMs })
   } else {
     for (const id of message) worker.untrack(id)
   }
 })
+parentPort?.postMessage('started')
