@@ -4,11 +4,19 @@
  * connection is not used while a statement of the previous one is still running.
  */
 
-import { sleep } from '../util/async/timeout.js'
+import { sleep, waitAtMost } from '../util/async/timeout.js'
+import { withProcessAlive } from '../util/process/keep-alive.js'
 import { systemClock } from '../util/time/clock.js'
 
 const POLL_MS = 250
 const MAX_POLLS = 16
+/** With the timeouts of `shutDown()`, this stays below the time after which process managers send SIGKILL. */
+const LAST_REPLY_TIMEOUT_MS = 100
+
+/** Waits briefly for the statements in flight before a connection is closed. A server logs a warning if it cannot deliver a reply. */
+export function waitForLastReply(replied: Promise<unknown>): Promise<void> {
+  return withProcessAlive(() => waitAtMost(LAST_REPLY_TIMEOUT_MS, systemClock, replied))
+}
 
 /**
  * @param getState resolves to what the statement waits for, or to undefined if the server is not running it

@@ -2,7 +2,7 @@
 
 import { systemClock } from '../../util/time/clock.js'
 import { setReplyTimer } from '../../util/time/reply-timer.js'
-import { waitForAbandonedStatement } from '../abandoned-statement.js'
+import { waitForAbandonedStatement, waitForLastReply } from '../abandoned-statement.js'
 import { closedFailure, StoreFailure } from '../store.js'
 import { findLoopbackIdentity, setTlsIdentity } from '../tls-identity.js'
 import { identifyTlsError } from '../tls-settings.js'
@@ -110,9 +110,9 @@ export class MysqlConnection {
     this.session?.logOutIfIdle()
   }
 
-  close(): void {
+  async close(): Promise<void> {
     this.isClosed = true
-    this.session?.end(closedFailure())
+    await this.session?.close()
   }
 
   private async withSession<Result>(work: (session: Session) => Promise<Result>): Promise<Result> {
@@ -208,6 +208,15 @@ class Session {
     if (!this.isReady || this.isEnded || this.pending.size > 0) return
     this.isEnded = true
     this.pool?.end(() => {})
+  }
+
+  /** The driver logs out after the statements in flight. The server does not reply to that. */
+  async close(): Promise<void> {
+    if (this.isReady && !this.isEnded) {
+      const loggedOut = new Promise<void>((resolve) => this.pool?.end(resolve))
+      if (this.pending.size > 0) await waitForLastReply(loggedOut)
+    }
+    this.end(closedFailure())
   }
 
   end(error: unknown): void {

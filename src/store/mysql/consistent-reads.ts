@@ -43,10 +43,14 @@ export class ConsistentReads implements ConsistentReader {
     this.second.disconnect()
   }
 
-  close(): void {
+  logOutIfIdle(): void {
+    this.second.logOutIfIdle()
+  }
+
+  close(): Promise<void> {
     this.isClosed = true
     this.idleTimer?.cancel()
-    this.second.close()
+    return this.second.close()
   }
 
   private async chooseConnection(): Promise<MysqlConnection> {

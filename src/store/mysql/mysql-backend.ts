@@ -118,9 +118,13 @@ export class MysqlBackend implements BuiltInBackend {
     this.connection.disconnect()
   }
 
+  logOutIfIdle(): void {
+    this.connection.logOutIfIdle()
+    this.consistentReader.logOutIfIdle()
+  }
+
   async close(): Promise<void> {
-    this.connection.close()
-    this.consistentReader.close()
+    await Promise.all([this.connection.close(), this.consistentReader.close()])
   }
 
   /** The join returns a row even without a record, for the server's time and state. */

@@ -101,8 +101,8 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
   }
 
   async close(): Promise<void> {
-    this.connections.close()
     this.updater.close()
+    await this.connections.close()
   }
 
   readonly getConnections: RowStorage['getConnections'] = (checkedKeys, onUnchecked) =>

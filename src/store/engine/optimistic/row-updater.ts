@@ -70,6 +70,10 @@ export class RowUpdater {
     private readonly serverClock: ServerClock,
   ) {}
 
+  get isIdle(): boolean {
+    return this.batcher.isIdle
+  }
+
   get isRetryingRenewal(): boolean {
     return this.retriedRenewals.size > 0
   }

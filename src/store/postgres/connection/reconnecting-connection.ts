@@ -5,7 +5,7 @@ import { createKeepAliveToggle, KeepAlive } from '../../../util/process/keep-ali
 import { systemClock } from '../../../util/time/clock.js'
 import { AbortController } from '../../../util/time/native-timers.js'
 import { setReplyTimer } from '../../../util/time/reply-timer.js'
-import { waitForAbandonedStatement } from '../../abandoned-statement.js'
+import { waitForAbandonedStatement, waitForLastReply } from '../../abandoned-statement.js'
 import { ReplyTimes } from '../../reply-times.js'
 import { closedFailure, type StoreFailure } from '../../store.js'
 import type { ConnectFunction, DriverConnection, PostgresRow, SqlParameters } from '../drivers/driver-connection.js'
@@ -46,6 +46,7 @@ export class ReconnectingConnection {
   private hasLoggedIn = false
   private firstPoolerErrorMs: number | undefined
   private inFlight = 0
+  private onIdle: (() => void) | undefined
   private lastProgressMs = 0
   private closed = false
   private readonly closeController = new AbortController()
@@ -127,6 +128,13 @@ export class ReconnectingConnection {
     const { current, unresponsiveMs } = this
     if (current === undefined || !this.replyTimes.takeSuspicion(unresponsiveMs, systemClock.now())) return
     this.drop(current, this.translateError(new Error(`no response for ${(unresponsiveMs / 1_000).toFixed(1)} s`)))
+  }
+
+  /** Like {@link close}, but first waits briefly for the statements in flight. */
+  async closeWhenIdle(): Promise<void> {
+    this.closed = true
+    if (this.current !== undefined && this.inFlight > 0) await waitForLastReply(new Promise<void>((resolve) => (this.onIdle = resolve)))
+    this.close()
   }
 
   close(): void {
@@ -245,5 +253,6 @@ export class ReconnectingConnection {
     if (this.inFlight === 0 || delta < 0) this.lastProgressMs = systemClock.now()
     this.inFlight += delta
     this.keepAlive.set(this.inFlight > 0)
+    if (this.inFlight === 0) this.onIdle?.()
   }
 }

@@ -64,10 +64,10 @@ export class StoreConnections {
     this.notifications.resume()
   }
 
-  close(): void {
+  close(): Promise<void> {
     this.closed = true
     this.notifications.close()
-    this.connection.close()
+    return this.connection.closeWhenIdle()
   }
 
   async query(sql: () => string, parameters: SqlParameters, onRetry?: (failure: StoreFailure) => void): Promise<readonly PostgresRow[]> {
