@@ -72,6 +72,15 @@ describe('the site', () => {
     await waitForTitle(await openPage(''), /^halocksmith/)
   })
 
+  test('shows a reason, the installation and both commands for a clone on the first screen', async () => {
+    const viewport = { width: 1366, height: 800 }
+    const page = await openPage('', { viewport })
+    for (const text of ['guard()', 'npm ci && npm run demo', 'npm ci && npm test', 'node first.mjs']) {
+      const box = await page.getByText(text).first().boundingBox()
+      expect(box && box.y + box.height, text).toBeLessThan(viewport.height)
+    }
+  })
+
   test('leads from a search for "429" to the page on rate limits', async () => {
     const page = await openPage('')
     await page.getByRole('button', { name: 'Search' }).click()

@@ -93,9 +93,13 @@ test('has no install scripts', () => {
 })
 
 describe('the packed package', async () => {
-  const [{ files }] = JSON.parse(await npm(root, 'pack', '--dry-run', '--json', '--ignore-scripts'))
+  const [{ files, filename }] = JSON.parse(await npm(root, 'pack', '--dry-run', '--json', '--ignore-scripts'))
   const packed: string[] = files.map(({ path }: { path: string }) => path)
   const pages = packed.filter((file) => file.endsWith('.md'))
+
+  test('has the name that the README installs', () => {
+    expect(read('README.md')).toContain(`npm install path/to/${filename} `)
+  })
 
   test('contains the user documentation and its images', () => {
     const manual = projectFiles().filter((file) => /^(README|CHANGELOG|docs\/[^/]+)\.md$/.test(file))
