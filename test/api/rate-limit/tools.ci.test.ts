@@ -1,5 +1,6 @@
 /** Rate limiters in the command line and the dashboard. */
 
+import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { createDashboard } from '../../../src/dashboard/index.js'
@@ -11,6 +12,7 @@ import { useCli } from '../../support/processes/cli.js'
 import { usePrograms } from '../../support/processes/programs.js'
 import { requireRelease, SINCE_3_3 } from '../../support/released.js'
 import { describeEachStore } from '../../support/stores.js'
+import { until } from '../../support/util/until.js'
 
 const LIMITS = { windowMs: 3_600_000, maxCalls: 5 }
 const root = fileURLToPath(new URL('../../..', import.meta.url))
@@ -60,6 +62,21 @@ describeEachStore(
       expect(await getOutput('ls')).toMatch(
         /^NAME.*\napi +1 of 1 call, 2 of 50 weight, 2 of 3 slots, 2 waiting, next in .*\nmail:queue .*\n$/,
       )
+    })
+
+    test.each(SINCE_3_3)("after a rollback to $commit, the changelog's command frees the expired calls, and no others", async (release) => {
+      const [, command = ''] = /`halocksmith (run [^`]*NAME:calls[^`]*)`/.exec(readFileSync(`${root}/CHANGELOG.md`, 'utf8')) ?? []
+      const limits = { ...LIMITS, maxCalls: 2 }
+      const [locksmith, observer] = [store.create(), store.create()]
+      await createRateLimiter(locksmith, 'api', limits).using(() => {})
+      // Stands for a call that started almost a window ago.
+      await createRateLimiter(locksmith, 'api', { ...limits, windowMs: 1_000 }).using(() => {})
+      await locksmith.close()
+      await until(async () => (await observer.query({ name: 'api:calls' })).held.length === 1)
+      expect(await cli.call(...command.replace('NAME', 'api').split(' '))).toMatchObject({ code: 1 })
+      await using released = requireRelease(release, '.').createLocksmith({ url: store.url })
+      const { tryUsing } = requireRelease(release, 'rate-limit').createRateLimiter(released, 'api', limits)
+      expect([await tryUsing(() => {}), await tryUsing(() => {})]).toMatchObject([{ ran: true }, { ran: false }])
     })
 
     test('the dashboard lists a limiter as one row on request, and resets it', async () => {
