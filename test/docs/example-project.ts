@@ -1,5 +1,5 @@
 import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { getGuideSection } from '../support/guides.js'
 
@@ -11,9 +11,11 @@ const root = fileURLToPath(new URL('../..', import.meta.url))
  * @param packageDirs further packages, by name
  */
 export function writeExampleProject(dir: string, files: Record<string, string>, packageDirs: Record<string, string> = {}): void {
-  mkdirSync(join(dir, 'node_modules'))
-  for (const [name, target] of Object.entries({ halocksmith: root, ...packageDirs }))
-    symlinkSync(target, join(dir, 'node_modules', name), 'junction')
+  for (const [name, target] of Object.entries({ halocksmith: root, ...packageDirs })) {
+    const link = join(dir, 'node_modules', name)
+    mkdirSync(dirname(link), { recursive: true })
+    symlinkSync(target, link, 'junction')
+  }
   for (const [name, code] of Object.entries(files)) writeFileSync(join(dir, name), code)
 }
 

@@ -1,10 +1,12 @@
-// Runs the example of docs/other-libraries.md with the version of redlock that the benchmark pins.
+// Runs the examples of docs/other-libraries.md with node-cron, and with the version of redlock that the benchmark pins.
 
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
+import { locatePackage } from '../package/project.js'
 import { findCodeBlocks } from '../support/doc-examples.js'
 import { createTempDir } from '../support/file/temp-dir.js'
+import { getGuideExample } from '../support/guides.js'
 import { installPinned } from '../support/install.js'
 import { usePrograms } from '../support/processes/programs.js'
 import { useRedis } from '../support/servers/redis.js'
@@ -39,4 +41,21 @@ test('during a switch, the work excludes the users of both libraries', { timeout
   const { exited, lines } = startProgram(process.execPath, ['main.mjs'], { cwd, env: { REDIS_URL: redis.url } })
   expect(await exited).toEqual({ code: 0, stderr: '' })
   expect(lines).toEqual(['busy busy', 'free free'])
+})
+
+test("node-cron's coordinator gives each tick to one of two instances", { timeout: 300_000 }, async () => {
+  const observer = `import cron from 'node-cron'
+    import './example.mjs'
+
+    const [task] = cron.getTasks().values()
+    task.on('execution:skipped', ({ date, reason }) => console.log(reason, date))`
+  const cwd = createTempDir()
+  const files = { 'example.mjs': getGuideExample('other-libraries', 'Coordinator for node-cron'), 'main.mjs': observer }
+  writeExampleProject(cwd, files, { 'node-cron': await locatePackage('node-cron') })
+  const instances = [1, 2].map(() => startProgram(process.execPath, ['main.mjs'], { cwd, env: { LOCK_URL: redis.url } }))
+  const getDates = (event: string) => instances.flatMap(({ lines }) => lines.flatMap((line) => line.split(`${event} `)[1] ?? []))
+
+  const countContested = () => getDates('tick').filter((date) => getDates('not-elected').includes(date)).length
+  await expect.poll(countContested, { timeout: 60_000 }).toBeGreaterThanOrEqual(3)
+  expect(getDates('tick')).toEqual([...new Set(getDates('tick'))])
 })

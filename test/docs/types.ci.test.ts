@@ -11,7 +11,7 @@ const packageDirs: Record<string, string> = {}
 
 // The first run installs the packages.
 beforeAll(async () => {
-  for (const name of ['bullmq', 'node-cron', 'postgres']) packageDirs[name] = await locatePackage(name)
+  for (const name of ['@verrou/core', 'bullmq', 'node-cron', 'postgres']) packageDirs[name] = await locatePackage(name)
 }, 600_000)
 
 function compile(files: Record<string, string>): Promise<string[]> {
@@ -59,12 +59,15 @@ test("the other recipes need only types for the parameters of the application's 
     'ask.mts': `${ask}type Reply = { choices: { message: { content: string } }[] }`,
     'backend.mts': 'export declare const Backend: any, CREATE_TABLE: string',
     'conformance.mts': getGuideExample('custom-stores', 'Testing a store'),
+    'coordinator.mts': getGuideExample('other-libraries', 'Coordinator for node-cron'),
     'failing-open.mts': getGuideExample('failing-open', 'Continuing without the lock'),
+    'gpus.mts': getGuideExample('semaphores', 'Assigning a GPU'),
     'handler.mts': getGuideExample('serverless', 'A handler'),
     'order.mts': getGuideExample('locks', 'Protecting a resource'),
     'queue.mts': getGuideExample('queue-workers', 'A limit per customer'),
     'scheduler.mts': getGuideExample('scheduled-jobs', 'Scheduling with node-cron'),
     'token.mts': getGuideExample('single-flight', 'Token refresh'),
+    'verrou.mts': getGuideExample('other-libraries', 'Lock providers for frameworks'),
     'webhooks.mts': getGuideExample('webhooks', 'Webhook deduplication'),
   })
   const isUntypedParameter = (error: string) => /error TS(7006|7031):/.test(error)

@@ -1,0 +1,69 @@
+// Runs Verrou's store suite on the provider of docs/other-libraries.md, as it is printed, with the packed package.
+// The suite sleeps through leases of 400 ms, so it cannot run beside the files of test/package.
+
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { afterAll, beforeAll, describe, expect, test } from 'vitest'
+import { installApp } from '../package/install.js'
+import { createProject } from '../package/project.js'
+import { npm, runWithEnv } from '../package/run.js'
+import { getGuideExample } from '../support/guides.js'
+import { usePostgres } from '../support/servers/postgres.js'
+import { SETUP_TIMEOUT_MS, useRecordServer } from '../support/servers/record-servers.js'
+import { useRedis } from '../support/servers/redis.js'
+
+const SUITE = `import { assert } from '@japa/assert'
+  import { configure, processCLIArgs, run } from '@japa/runner'
+  import { locksmith } from './provider.mjs'
+
+  processCLIArgs([])
+  configure({ files: ['cases.mjs'], plugins: [assert()], timeout: 30_000 })
+  await locksmith.using('connect', () => {})
+  await run()
+  await locksmith.close()`
+
+const CASES = `import { test } from '@japa/runner'
+  import { registerStoreTestSuite } from '@verrou/core/test_suite'
+  import { locksmith, store } from './provider.mjs'
+
+  test.group('provider', (group) => {
+    group.each.teardown(async () => {
+      for (const { name } of (await locksmith.query()).held) await locksmith.forceRelease(name)
+    })
+    registerStoreTestSuite({ test, createStore: () => store })
+  })`
+
+let dir: string
+let project: string
+
+beforeAll(async () => {
+  dir = await mkdtemp(join(tmpdir(), 'halocksmith-provider-'))
+  const root = fileURLToPath(new URL('../..', import.meta.url))
+  const [{ filename }] = JSON.parse(await npm(root, 'pack', '--json', '--pack-destination', dir))
+  const app = join(dir, 'app')
+  await installApp(app, join(dir, filename))
+  const drivers = ['@photostructure/sqlite', 'pg', 'mysql2', 'mongodb']
+  project = await createProject(app, ['@verrou/core', '@japa/runner', '@japa/assert', ...drivers])
+  await writeFile(join(project, 'provider.mjs'), getGuideExample('other-libraries', 'Lock providers for frameworks'))
+  await writeFile(join(project, 'suite.mjs'), SUITE)
+  await writeFile(join(project, 'cases.mjs'), CASES)
+}, SETUP_TIMEOUT_MS)
+
+afterAll(() => rm(dir, { recursive: true, force: true }))
+
+describe.each<[string, () => { url: string }]>([
+  ['SQLite', () => ({ url: 'file:.locks' })],
+  ['Redis', useRedis],
+  ['PostgreSQL', usePostgres],
+  ['MySQL', () => useRecordServer('mysql-9')],
+  ['MongoDB', () => useRecordServer('mongodb-standalone')],
+])('on %s', (_name, useStore) => {
+  const store = useStore()
+
+  test("the provider passes Verrou's store suite", { timeout: 120_000 }, async () => {
+    const output = await runWithEnv({ LOCK_URL: store.url, FORCE_COLOR: '0' }, project, process.execPath, 'suite.mjs')
+    expect(output).toContain('25 passed (25)')
+  })
+})
