@@ -98,7 +98,7 @@ describe('the packed package', async () => {
   const pages = packed.filter((file) => file.endsWith('.md'))
 
   test('has the name that the README installs', () => {
-    expect(read('README.md')).toContain(`npm install path/to/${filename} `)
+    expect(read('README.md')).toContain(`npm install path/to/${filename}`)
   })
 
   test('contains the user documentation and its images', () => {
