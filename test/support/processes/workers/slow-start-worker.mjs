@@ -56,7 +56,7 @@ const SCENARIOS = {
   /** With two limits, a call takes a turn, whose lease is short. */
   async turn() {
     const log = []
-    process.on('worker', (worker) => worker.on('message', (message) => log.push(message)))
+    process.on('worker', (worker) => worker.on('message', (message) => message === 'loaded' && log.push(message)))
     const limiter = createRateLimiter(locksmith, 'turns', { maxCalls: 1, maxWeight: 10, windowMs: 100 })
     await Promise.all([1, 2, 3].map(() => limiter.using(() => log.push('call'))))
     return log
@@ -65,7 +65,7 @@ const SCENARIOS = {
   async order() {
     const order = []
     const labels = new AsyncLocalStorage()
-    process.on('worker', (worker) => worker.on('message', (message) => order.push(message)))
+    process.on('worker', (worker) => worker.on('message', (message) => message === 'loaded' && order.push(message)))
     const semaphore = locksmith.semaphore('slow-order', 4)
     const request = (label, options) => labels.run(label, () => semaphore.using(options, () => order.push(labels.getStore())))
     await Promise.all([
@@ -79,7 +79,7 @@ const SCENARIOS = {
   async abort() {
     const [log, aborting] = [[], new AbortController()]
     process.on('worker', (worker) => {
-      worker.on('message', (message) => log.push(message))
+      worker.on('message', (message) => message === 'loaded' && log.push(message))
       setImmediate(() => aborting.abort('rejected'))
     })
     await locksmith.using('slow-abort', { signal: aborting.signal }, () => log.push('started')).catch((reason) => log.push(reason))
