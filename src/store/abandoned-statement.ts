@@ -10,8 +10,8 @@ import { systemClock } from '../util/time/clock.js'
 
 const POLL_MS = 250
 const MAX_POLLS = 16
-/** With the timeouts of `shutDown()`, this stays below the time after which process managers send SIGKILL. */
-const LAST_REPLY_TIMEOUT_MS = 100
+/** With the timeouts of `shutDown()`, this stays within the 1.5 seconds that `close()` may take without a reply. */
+const LAST_REPLY_TIMEOUT_MS = 50
 
 /** Waits briefly for the statements in flight before a connection is closed. A server logs a warning if it cannot deliver a reply. */
 export function waitForLastReply(replied: Promise<unknown>): Promise<void> {

@@ -43,10 +43,6 @@ export class ConsistentReads implements ConsistentReader {
     this.second.disconnect()
   }
 
-  logOutIfIdle(): void {
-    this.second.logOutIfIdle()
-  }
-
   close(): Promise<void> {
     this.isClosed = true
     this.idleTimer?.cancel()

@@ -118,11 +118,6 @@ export class MysqlBackend implements BuiltInBackend {
     this.connection.disconnect()
   }
 
-  logOutIfIdle(): void {
-    this.connection.logOutIfIdle()
-    this.consistentReader.logOutIfIdle()
-  }
-
   async close(): Promise<void> {
     await Promise.all([this.connection.close(), this.consistentReader.close()])
   }

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { createLocksmith } from '../../../src/index.js'
 import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
-import { defineLogoutTests, expectLogout, type LogoutTarget, runNode } from '../../support/store/logout-suite.js'
+import { defineLogoutTests, type LogoutTarget, runNode } from '../../support/store/logout-suite.js'
 import { eventually } from '../../support/util/until.js'
 
 describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
@@ -23,10 +23,6 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
     const create = "const locksmith = (await import('halocksmith')).createLocksmith({ url: process.env.HALOCKSMITH_URL })"
     return runNode(target, '--input-type=module', '-e', `${before}; ${create}; const lock = await locksmith.acquire('script'); ${after}`)
   }
-
-  test.each(['await lock.release()', 'await lock.release(); process.exit()'])('a script that ends with "%s" logs out', (end) =>
-    expectLogout(target, () => runScript('', end)),
-  )
 
   defineLogoutTests(target)
 

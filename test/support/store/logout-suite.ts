@@ -19,7 +19,7 @@ export interface LogoutTarget {
   lockTable(): Promise<() => Promise<unknown>>
 }
 
-export async function expectLogout(target: LogoutTarget, work: () => Promise<unknown>): Promise<void> {
+async function expectLogout(target: LogoutTarget, work: () => Promise<unknown>): Promise<void> {
   const count = () => until(async () => (await target.countConnections()) === 0).then(target.countAborted)
   const before = await count()
   await work()

@@ -15,10 +15,6 @@ export class KeyedBatcher<Job extends { readonly key: string }> {
   /** @param run executes a batch, and must not reject. Each job stays in progress until its key is passed to `finish()` */
   constructor(private readonly run: (batch: readonly Job[]) => Promise<void>) {}
 
-  get isIdle(): boolean {
-    return this.successors.size === 0
-  }
-
   add(job: Job): void {
     if (this.successors.has(job.key)) this.successors.set(job.key, job)
     else {

@@ -70,10 +70,6 @@ export class RowUpdater {
     private readonly serverClock: ServerClock,
   ) {}
 
-  get isIdle(): boolean {
-    return this.batcher.isIdle
-  }
-
   get isRetryingRenewal(): boolean {
     return this.retriedRenewals.size > 0
   }

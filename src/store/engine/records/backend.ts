@@ -95,8 +95,6 @@ export interface BuiltInBackend extends RecordBackend {
   readonly consistentReader?: ConsistentReader
   /** The default suits a backend with a pool of connections. */
   readonly maxConcurrentScans?: number
-  /** Synchronously ends the connections that have no request in flight. Called when the process exits. */
-  logOutIfIdle?(): void
   /** Returns why the table cannot store a record safely, if so. The record is then not written. */
   checkRecord?(record: RecordWrite): StoreFailure | undefined
   /** Reserves up to 128 distinct records with one request, and resolves to the number that it has reserved. */

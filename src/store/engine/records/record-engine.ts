@@ -1,7 +1,6 @@
 /** Connects a `RecordBackend` to the document store and the optimistic updater. */
 
 import { coalesce } from '../../../util/async/coalesce.js'
-import { atExit } from '../../../util/process/at-exit.js'
 import { systemClock } from '../../../util/time/clock.js'
 import { ScanQueue } from '../../scan-queue.js'
 import { ContentionFailure, type GuardRow, type LockStore, StoreFailure } from '../../store.js'
@@ -99,12 +98,6 @@ class RecordEngine implements DocumentBackend, RowStorage {
       isRetryingRenewal: () => this.updater.isRetryingRenewal,
       onChange: (key, row) => this.updater.onPolled(key, this.toReadRow(row)),
     })
-    atExit(this.onProcessExit, backend.logOutIfIdle !== undefined)
-  }
-
-  /** A holder stays connected, because an `exit` listener of the application can still send its release. */
-  private readonly onProcessExit = (): void => {
-    if (this.watcher.isIdle && this.updater.isIdle) this.backend.logOutIfIdle?.()
   }
 
   get lastError(): StoreFailure | undefined {
@@ -155,7 +148,6 @@ class RecordEngine implements DocumentBackend, RowStorage {
   }
 
   close(): Promise<void> {
-    atExit(this.onProcessExit, false)
     this.caller.close()
     this.consistentCaller.close()
     this.updater.close()

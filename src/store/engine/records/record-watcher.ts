@@ -58,11 +58,6 @@ export class RecordWatcher {
 
   constructor(private readonly context: WatcherContext) {}
 
-  /** No session holds or awaits a lock. */
-  get isIdle(): boolean {
-    return [...this.listeners.values()].every((listener) => listener.isIdle?.())
-  }
-
   /** Records a row that this process has written. */
   track(key: string, row: RecordRow): void {
     const previous = this.awaited.watches.get(key)
@@ -156,7 +151,7 @@ export class RecordWatcher {
     // A connection may run one statement at a time. Each statement of the renewal would then wait for a poll.
     if (this.context.isRetryingRenewal() && systemClock.now() - group.polledAtMs < this.context.checkEveryMs) return
     group.polledAtMs = systemClock.now()
-    if (this.isIdle) watches.clear()
+    if ([...this.listeners.values()].every((listener) => listener.isIdle?.())) watches.clear()
     const snapshot = [...watches]
     for (let start = 0; start < snapshot.length; start += MAX_KEYS_PER_READ) {
       const page = snapshot.slice(start, start + MAX_KEYS_PER_READ)
