@@ -47,6 +47,9 @@ export function prioritizeShutdownHooks(module: Type, modules: ModulesContainer)
   // The first module is Nest's global core module. Only since Nest 11 do global modules have the maximum distance.
   const isNearestFirst = moduleRefs[0]?.distance === Number.MAX_VALUE
   for (const moduleRef of moduleRefs) {
-    if (moduleRef.metatype === module) moduleRef.distance = isNearestFirst ? -1 : Number.MAX_VALUE
+    if (moduleRef.metatype !== module) continue
+    moduleRef.distance = isNearestFirst ? -1 : Number.MAX_VALUE
+    // Since 12.8, Nest sorts by this priority first. It assigns one to each global module just before that, so the setter ignores it.
+    Object.defineProperty(moduleRef, 'hooksPriority', { get: () => -1, set() {}, configurable: true })
   }
 }
