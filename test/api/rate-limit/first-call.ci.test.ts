@@ -40,14 +40,14 @@ describeEachStore((store) => {
     if (url.protocol === 'mongodb:') url.search = 'directConnection=true'
     await using locksmith = store.create({ url: url.href })
     using extend = vi.spyOn(Quota.prototype, 'extend')
-    const delaysMs: number[] = []
-    for (let count = 0; count < 10; count++) {
+    const extensionCounts: number[] = []
+    // A busy machine can delay any call beyond its margin.
+    while (extensionCounts.length < 3) {
       extend.mockClear()
       const calledAtMs = performance.now()
       const delayMs = await createRateLimiter(locksmith, store.uniqueName(), LIMITS).using(() => performance.now() - calledAtMs)
-      if (extend.mock.calls.length > 0) delaysMs.push(delayMs)
+      if (delayMs < FIRST_MARGIN_MS) extensionCounts.push(extend.mock.calls.length)
     }
-    // A busy machine can delay any call beyond its margin.
-    expect(delaysMs.filter((delayMs) => delayMs < FIRST_MARGIN_MS)).toEqual([])
+    expect(extensionCounts).toEqual([0, 0, 0])
   })
 })

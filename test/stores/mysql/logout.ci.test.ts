@@ -26,6 +26,17 @@ describe.each(['mysql-mariadb', 'mysql-9'] as const)('%s', (name) => {
 
   defineLogoutTests(target)
 
+  test('an exit listener of a process without locks can still write', async () => {
+    await runScript(
+      '',
+      `await lock.release()
+      await locksmith.using('kept', { minHoldMs: 600_000 }, () => {})
+      process.on('exit', () => locksmith.forceRelease('kept'))`,
+    )
+    await using locksmith = createLocksmith({ url: mysql.url })
+    await eventually(async () => expect((await locksmith.query({ name: 'kept' })).held).toEqual([]))
+  })
+
   const RELEASE_AT_EXIT = "process.on('exit', () => lock.release())"
   test.each([
     ['before', RELEASE_AT_EXIT, ''],

@@ -11,9 +11,7 @@ afterAll(() => admin.end())
 defineLogoutTests({
   getUrl: () => postgres.url,
   countConnections: async () => (await query("SELECT FROM pg_stat_activity WHERE application_name LIKE 'halocksmith%'")).length,
-  // Servers before version 14 have no such column.
-  countAborted: async () =>
-    (await query('SELECT * FROM pg_stat_database')).reduce((sum, row) => sum + Number(row.sessions_abandoned ?? 0), 0),
+  countAborted: async () => (await query('SELECT * FROM pg_stat_database')).reduce((sum, row) => sum + Number(row.sessions_abandoned), 0),
   countBlocked: async () => (await query('SELECT FROM pg_locks WHERE NOT granted')).length,
   lockTable: () => admin.query('BEGIN; LOCK TABLE halocksmith.halocksmith').then(() => () => admin.query('COMMIT')),
 })

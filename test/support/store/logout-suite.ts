@@ -78,8 +78,11 @@ export function defineLogoutTests(target: LogoutTarget): void {
       await Promise.all([locksmith.close(), unlock()])
     }))
 
-  test('close() does not wait for a statement that gets no reply', async () => {
+  test('close() waits 50 ms for a statement that gets no reply', async () => {
     const { locksmith } = await blockStatement()
+    const after = vi.spyOn(systemClock, 'after')
+    onTestFinished(() => after.mockRestore())
     await locksmith.close()
+    expect(after.mock.calls.map(([delayMs]) => delayMs)).toContain(50)
   })
 }
