@@ -207,7 +207,7 @@ const FAULTS: Record<string, Fault> = {
   'a grant whose reply was lost is orphaned': [ABANDONED, 'this.context.releaser.cancel(', 'if (!inDoubt) this.context.releaser.cancel('],
   'an unanswered release is not repeated': [
     ABANDONED,
-    'if (status === "unanswered") this.send(name, id, getLatestExpiryMs(lease, nowMs), options);',
+    'if (status === "unanswered") this.send(name, id, getLatestExpiryMs(lease, nowMs), getOptions?.());',
     'if (status === "unanswered");',
   ],
   'a timer of more than 24.8 days fires at once': [
