@@ -51,11 +51,13 @@ export class CallingProcess {
 
   /** Whether the script is still running and its pid has not been reused. Also records its children for {@link foregroundChildren}. */
   get isRunning(): boolean {
+    // A script that has exited has no children, so the list is valid only if the script is still running afterward.
+    const children = readProcessFile(this.pid, `task/${this.pid}/children`)
     if (!isAlive(this.pid)) return false
     // An unreadable start time is no evidence that the pid was reused.
     const startTime = getStartTime(this.pid)
     if (startTime !== undefined && this.startTime !== undefined && startTime !== this.startTime) return false
-    this.children = readProcessFile(this.pid, `task/${this.pid}/children`).split(' ').map(Number).filter(Boolean)
+    this.children = children.split(' ').map(Number).filter(Boolean)
     return true
   }
 
