@@ -375,7 +375,8 @@ export class DocumentStore implements LockStore {
     })
     const guardMark = newToken === undefined ? undefined : state.guardMark
     if (guardMark !== undefined) state.guardMark = undefined
-    if (isGuarded && state.queue.length > 0) this.guardPoller.onBlocked(name, state.guardMark)
+    // A poll revokes the mark. While the lock has holders, that would make their snapshots look stale.
+    if (isGuarded && state.queue.length > 0) this.guardPoller.onBlocked(name, state.holders.length > 0 ? undefined : state.guardMark)
     // Tokens are derived from the time in microseconds. With a monotonic clock, the last token is not needed once the time has passed it.
     // The extra 2 µs allow for rounding.
     const expiresAtMs = Math.max(lock.getStateExpiryMs(nowMs), (getMaxToken(state) + 2) / 1_000)
