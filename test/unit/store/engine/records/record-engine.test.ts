@@ -10,8 +10,7 @@ import { until } from '../../../../support/util/until.js'
 
 /** The guard records and the queries of MySQL and MongoDB, on a backend in memory. */
 
-function open(overrides: Partial<BuiltInBackend> = {}) {
-  const records = new RecordTable()
+function open(overrides: Partial<BuiltInBackend> = {}, records = new RecordTable()) {
   const guard = {
     dialect: 'mysql' as const,
     table: 'locks',
@@ -50,6 +49,20 @@ test('a marked lock changes hands only after its guard was revoked', async () =>
   expect(await store.acquire(createRequest('b.1', { queue: false }))).not.toMatchObject({ status: 'granted' })
   guard.tryRevoke.mockResolvedValue(true)
   await expectGrant(store, 'b.2')
+})
+
+test('a guard is not revoked after a reader has joined the lock, whose snapshot would then look stale', async () => {
+  const records = new RecordTable()
+  const [{ store, guard, record }, other] = [open({}, records), open({}, records)]
+  const reader = { mode: 'counted' } as const
+  await expectGrant(store, 'a.1', reader)
+  await record?.mark('a.1')
+  // The lock is about to change hands, but the transaction is still open, and another process joins meanwhile.
+  guard.tryRevoke.mockImplementationOnce(() => expectGrant(other.store, 'b.1', reader).then(() => false))
+  const [, reply] = await Promise.all([store.release('k', 'a.1'), store.acquire(createRequest('a.2', reader))])
+  expect(reply.status).toBe('waiting')
+  await until(async () => (await store.query({ name: 'k' })).held.length === 2)
+  expect(guard.tryRevoke).toHaveBeenCalledOnce()
 })
 
 test('a guard has a record of its own, which is kept for at least an hour', async () => {
