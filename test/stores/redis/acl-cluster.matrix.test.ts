@@ -59,7 +59,8 @@ async function contendOnce(a: Locksmith, b: Locksmith, name: string): Promise<vo
   releases.catch(() => {})
   const owner = await cluster.getOwner(name)
   const usesShardedChannel = async () => {
-    await waitForWaiters(a, name, 2)
+    // waitForWaiters() would retry after close().
+    if ((await a.query({ name })).pending.length !== 2) return false
     const records: string[] = await owner.command('HVALS', `__halocksmith:{${name}}:waiters`)
     return records.every((record) => / s\w+ /.test(record))
   }
