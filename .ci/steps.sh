@@ -1,4 +1,4 @@
-# Shared by .ci/run and .ci/matrix: runs named steps, times them, and prints a summary.
+# Shared by the scripts in this directory: runs named steps, times them, and prints a summary.
 
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -7,7 +7,7 @@ export CI=true
 exec </dev/null
 
 # Packages of Debian.
-readonly CI_PACKAGES=(redis-server redis-tools postgresql mariadb-server pgbouncer prometheus tmux zsh fish acl gcc libc6-dev)
+readonly CI_PACKAGES=(redis-server redis-tools postgresql mariadb-server pgbouncer prometheus tmux zsh fish acl gcc libc6-dev iproute2 unzip)
 
 # Packages of conda-forge.
 readonly NEWEST_NODE=nodejs=26.10.0
@@ -36,6 +36,17 @@ step() {
   fi
   summary+=("$(printf '%-6s %6s  %s' "$result" "$(minutes $((SECONDS - start)))" "$name")")
   printf '== %s\n' "${summary[-1]}"
+}
+
+# check_parts NAME…: exits unless each name has a function part_NAME.
+check_parts() {
+  local part
+  for part in "$@"; do
+    if ! declare -F "part_$part" >/dev/null; then
+      echo "unknown part \"$part\". The parts are: ${PARTS[*]}" >&2
+      exit 2
+    fi
+  done
 }
 
 as_root() {
