@@ -18,7 +18,7 @@ const USAGE = `Usage: npm run demo [-- redis | postgres | mysql | mongodb | --me
   mysql                         start a temporary MySQL or MariaDB server
   mongodb                       start a temporary MongoDB server
   --memory                      use the in-memory store (or DEMO_STORE=memory)
-  REDIS_URL=redis://host:port   use this Redis server
+  REDIS_URL=redis://host:port   with redis: use this server
   DATABASE_URL=...              with postgres, mysql or mongodb: use this database
   DEMO_INCREMENTS=50            increments per worker`
 
@@ -38,9 +38,10 @@ export function readSettings(args, env) {
   if (!Number.isInteger(increments) || increments < 2 || increments > 9_999) {
     throw new Error(`DEMO_INCREMENTS must be an integer from 2 to 9999, received "${env.DEMO_INCREMENTS}"`)
   }
-  // DATABASE_URL alone does not select a database, because it is often set for another purpose.
+  // A URL alone does not select a server, because it is often set for another project.
   const database = DATABASES.find((name) => args.includes(name))
   if (database) return { increments, store: database, url: databaseUrl || undefined }
-  if (args.includes('--memory') || (envStore === 'memory' && args.length === 0)) return { increments, store: 'memory', url: undefined }
-  return { increments, store: args.includes('redis') || redisUrl ? 'redis' : 'file', url: redisUrl || undefined }
+  if (args.includes('redis')) return { increments, store: 'redis', url: redisUrl || undefined }
+  if (args.includes('--memory') || envStore === 'memory') return { increments, store: 'memory', url: undefined }
+  return { increments, store: 'file', url: undefined }
 }

@@ -1,4 +1,6 @@
+import { once } from 'node:events'
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs'
+import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -17,13 +19,29 @@ function createBarePath(): { PATH: string; calls: () => string[] } {
 }
 
 describe('the demo without a server', () => {
-  test('uses the SQLite store by default, installs nothing, and ignores DATABASE_URL', async () => {
+  test('uses the SQLite store by default, and installs nothing', async () => {
     const { PATH, calls } = createBarePath()
-    const run = start({ PATH, DATABASE_URL: 'unrelated' })
+    const run = start({ PATH })
     await expectSuccess(run)
     expect(run.output).toContain('Store: SQLite file, no server needed')
     expect(run.output).toMatch(/locking resumed \d+ ms after the kill, without waiting for the lease/)
     expect(calls()).toEqual([])
+  })
+
+  test('connects to no server that the environment names', async () => {
+    let connectionCount = 0
+    const server = createServer((socket) => {
+      connectionCount += 1
+      socket.destroy()
+    })
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    onTestFinished(() => void server.close())
+    const address = `127.0.0.1:${(server.address() as AddressInfo).port}`
+
+    const run = start({ REDIS_URL: `redis://${address}`, HALOCKSMITH_URL: `redis://${address}`, DATABASE_URL: `postgres://${address}/app` })
+    await expectSuccess(run)
+    expect(run.output).toContain('Store: SQLite file, no server needed')
+    expect(connectionCount).toBe(0)
   })
 
   test('explains how to install Redis when it is requested but missing, and installs nothing', async () => {
@@ -43,7 +61,12 @@ describe('the demo without a server', () => {
 
 describe('the demo explains why it cannot run:', () => {
   test.each([
-    ['an unreachable Redis server', async () => ({ REDIS_URL: `redis://user:secret@127.0.0.1:${await freePort()}` }), [], 'ECONNREFUSED'],
+    [
+      'an unreachable Redis server',
+      async () => ({ REDIS_URL: `redis://user:secret@127.0.0.1:${await freePort()}` }),
+      ['redis'],
+      'ECONNREFUSED',
+    ],
     [
       'an unreachable PostgreSQL server',
       async () => ({ DATABASE_URL: `postgres://user:secret@127.0.0.1:${await freePort()}/app` }),
@@ -51,7 +74,7 @@ describe('the demo explains why it cannot run:', () => {
       'ECONNREFUSED',
     ],
     ['the URL of another database', () => ({ DATABASE_URL: 'file:dev.db' }), ['postgres'], 'postgres:// or postgresql://'],
-    ['an invalid URL', () => ({ REDIS_URL: 'nonsense' }), [], 'cannot use REDIS_URL'],
+    ['an invalid URL', () => ({ REDIS_URL: 'nonsense' }), ['redis'], 'cannot use REDIS_URL'],
     ['an invalid number', () => ({ DEMO_INCREMENTS: 'many' }), [], 'DEMO_INCREMENTS must be'],
     ['an unknown option', () => ({}), ['--fast'], 'unknown option --fast'],
     ['two stores at once', () => ({}), ['redis', '--memory'], 'choose one of redis and --memory'],

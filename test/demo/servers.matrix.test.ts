@@ -18,7 +18,7 @@ describe('the demo on Redis', () => {
 
   test('leaves the server at REDIS_URL unchanged, even when interrupted', async () => {
     await redis.command('SET', 'theirs', '1')
-    const interrupted = start({ REDIS_URL: redis.url })
+    const interrupted = start({ REDIS_URL: redis.url }, ['redis'])
     await interrupted.waitForOutput('was killed while holding')
     interrupted.child.kill('SIGINT')
     expect(await interrupted.exitCode(), interrupted.output).toBe(130)
@@ -26,7 +26,7 @@ describe('the demo on Redis', () => {
     expect(await interrupted.leftovers()).toEqual([])
     expect(await redis.keys()).toEqual(['theirs'])
 
-    const run = start({ REDIS_URL: redis.url })
+    const run = start({ REDIS_URL: redis.url }, ['redis'])
     await expectSuccess(run)
     expect(run.output).toContain(`Store: Redis at 127.0.0.1:${redis.port} (from REDIS_URL).`)
     expect(await redis.keys()).toEqual(['theirs'])
