@@ -83,7 +83,8 @@ function findCompiler() {
   try {
     return join(dirname(createRequire(import.meta.url).resolve('typescript/package.json')), 'bin/tsc')
   } catch {
-    return fail(`cannot build dist/: TypeScript is not installed. Run npm ci in ${root}`)
+    // With NODE_ENV=production, a plain `npm ci` omits the development dependencies.
+    return fail(`cannot build dist/: TypeScript is not installed. Run "npm ci --include=dev" in ${root}`)
   }
 }
 
