@@ -10,14 +10,18 @@ import { promisify } from 'node:util'
  * @param {string[]} packages
  * @param {string[]} librariesOf the packages whose libraries are unpacked too, unless the system has them
  * @param {AbortSignal} signal
+ * @param {string} [settings] additional lines of apt.conf(5)
  * @throws Error a command is missing, failed or timed out; the message is one line
  */
-export async function unpackPackages(workDir, packages, librariesOf, signal) {
+export async function unpackPackages(workDir, packages, librariesOf, signal, settings = '') {
   const apt = (/** @type {string[]} */ ...args) => runIn(workDir, signal, 'apt-get', '-c', 'apt.conf', ...args)
 
   // Private package lists, cache and logs, and none of the system's hooks, which write elsewhere.
   const dirSettings = ['Dir::State::Lists', 'Dir::Cache', 'Dir::Log'].map((key) => `${key} "${workDir}/apt";\n`).join('')
-  await writeFile(join(workDir, 'apt.conf'), `${dirSettings}APT::Sandbox::User "";\n#clear APT::Update;\n#clear AptCli::Hooks;\n`)
+  await writeFile(
+    join(workDir, 'apt.conf'),
+    `${settings}${dirSettings}APT::Sandbox::User "";\n#clear APT::Update;\n#clear AptCli::Hooks;\n`,
+  )
   await mkdir(join(workDir, 'apt/partial'), { recursive: true })
   await apt('update')
   const plan = await apt('--simulate', '--no-install-recommends', 'install', ...librariesOf)

@@ -8,6 +8,9 @@ import { runIn, unpackPackages } from './unpack-packages.mjs'
 /** `redis-tools` has the executable, and `redis-server` a link to it. */
 const PACKAGES = ['redis-server', 'redis-tools']
 
+/** Offline, every test run repeats the attempt, and would wait for apt's retries. The timeout is in seconds, and also applies to HTTPS. */
+const APT_SETTINGS = 'Acquire::Retries "0";\nAcquire::http::Timeout "5";\n'
+
 /** Starts the unpacked server with the unpacked libraries. */
 const LAUNCHER = `#!/bin/sh
 root=\${0%/*}/..
@@ -45,7 +48,7 @@ export async function unpackRedis(cacheDir, timeoutMs = 120_000) {
  * @param {AbortSignal} signal
  */
 async function unpackInto(workDir, signal) {
-  await unpackPackages(workDir, PACKAGES, ['redis-tools'], signal)
+  await unpackPackages(workDir, PACKAGES, ['redis-tools'], signal, APT_SETTINGS)
   await mkdir(join(workDir, 'root/launcher'))
   await writeFile(join(workDir, 'root/launcher/redis-server'), LAUNCHER, { mode: 0o755 })
   // A server that does not run must not get into the cache.
