@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url'
 import type { TestProject } from 'vitest/node'
 import { type FoundServer, findRedisServer, type NoServer } from '../../scripts/servers/find-redis.mjs'
 import { processState } from '../../scripts/servers/processes.mjs'
+import { mustRunAllTests, removeProductVariables } from './environment.js'
 import { unpackRedis } from './servers/unpack-redis.mjs'
 import { until } from './util/until.js'
 
@@ -22,15 +23,17 @@ const CLOCK_TOLERANCE_MS = 2_000
 const CACHE = fileURLToPath(new URL('../../node_modules/.cache/halocksmith', import.meta.url))
 
 /**
- * Runs once before all tests and locates a Redis server. Without one, the tests that need it are skipped with the reason; in CI the run
- * fails.
+ * Runs once before all tests and locates a Redis server. Without one, the tests that need it are skipped with the reason; in CI on Linux,
+ * the run fails.
  *
  * The teardown kills any process that a test left running, and fails the run.
  */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
+  removeProductVariables(process.env)
+
   const redis = await provideRedis(CACHE)
   if (redis.path === null) {
-    if (process.env.CI) throw new Error(redis.reason)
+    if (mustRunAllTests()) throw new Error(redis.reason)
     console.warn(`redis: ${redis.reason}`)
   }
   project.provide('redisProgram', redis)
@@ -65,7 +68,10 @@ export async function provideRedis(cacheDir: string): Promise<FoundServer | NoSe
   try {
     process.env.PATH = `${process.env.PATH}${delimiter}${await unpackRedis(cacheDir)}`
   } catch (error) {
-    return { path: null, reason: `${installed.reason}. Unpacking Debian's package failed: ${(error as Error).message}` }
+    const { message, cause } = error as Error & { cause?: NodeJS.ErrnoException }
+    const lacksApt = cause?.code === 'ENOENT' && cause.path === 'apt-get'
+    if (lacksApt) return installed
+    return { path: null, reason: `${installed.reason}. Unpacking Debian's package failed: ${message}` }
   }
   return findRedisServer()
 }

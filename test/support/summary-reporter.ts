@@ -1,6 +1,7 @@
 import { relative } from 'node:path'
 import { stripVTControlCharacters } from 'node:util'
 import type { Reporter, SerializedError, TestCase, TestModule } from 'vitest/node'
+import { mustRunAllTests } from './environment.js'
 
 /** The prefix of the note of a test that is skipped by design, and not because something is missing. */
 const NOT_APPLICABLE = 'not applicable: '
@@ -9,7 +10,7 @@ const NOT_APPLICABLE = 'not applicable: '
  * Ends the output with the tests that could not run and why, the failures, and the line `N passed, N failed, N skipped`. Whatever makes the
  * run fail counts as failed, including a file that does not load and an unhandled error.
  *
- * In CI, a test that could not run is a failure too: a missing server, browser or driver must not pass unnoticed.
+ * In CI on Linux, a test that could not run is a failure too: a missing server, browser or driver must not pass unnoticed.
  */
 export default class SummaryReporter implements Reporter {
   onTestRunEnd(modules: readonly TestModule[], unhandledErrors: readonly SerializedError[]): void {
@@ -23,7 +24,7 @@ export default class SummaryReporter implements Reporter {
       ...inState('failed').map((test) => formatFailure(`${test.module.relativeModuleId} > ${test.fullName}`, test.result().errors)),
       ...brokenSuites.map((suite) => formatFailure(suite.type === 'module' ? suite.relativeModuleId : suite.fullName, suite.errors())),
       ...unhandledErrors.map((error) => `${formatFailure(`outside of any test, ${whileRunning(error)}`, [error])}${formatStack(error)}`),
-      ...(process.env.CI && notRun.length > 0 ? ['failed: in CI, all tests must run'] : []),
+      ...(mustRunAllTests() && notRun.length > 0 ? ['failed: in CI, all tests must run'] : []),
     ]
     if (failed.length > 0) process.exitCode = 1
     const counts = `${inState('passed').length} passed, ${failed.length} failed, ${skipped.length} skipped`

@@ -98,6 +98,11 @@ describe('provideRedis()', () => {
     expect(readdirSync(cacheDir)).toEqual([])
   })
 
+  test('only explains how to install a server on a system without apt', async () => {
+    rmSync(join(bin, 'apt-get'))
+    expect(await provideRedis(cacheDir)).toEqual(await findRedisServer())
+  })
+
   test('times out if unpacking hangs', async () => {
     stubProgram('apt-get', 'exec sleep 600')
     await expect(unpackRedis(cacheDir, 100)).rejects.toThrow('apt-get: timed out')
