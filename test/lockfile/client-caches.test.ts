@@ -71,10 +71,11 @@ test('adds a second to its renewals once the mtime has turned out to be truncate
   expect(fs.statSync(`${file}.lock`).mtimeMs - Date.now()).toBeGreaterThan(900)
 })
 
-test.each([
+test.for<[string, number, number | string | undefined]>([
   ['with O_DIRECT on NFS, so that no delegation can delay its renewal', NFS, fs.constants.O_DIRECT],
   ['without O_DIRECT elsewhere', EXT4, 'r'],
-])("opens another machine's claim only %s", (_, type, expected) => {
+])("opens another machine's claim only %s", ([, type, expected], { skip }) => {
+  skip(expected === undefined, 'this system lacks O_DIRECT')
   const claim = `${file}.lock.owner/._1.claim`
   fs.mkdirSync(dirname(claim))
   fs.writeFileSync(claim, '{"v":1,"pid":1,"hostname":"other"}\n')

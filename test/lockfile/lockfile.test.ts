@@ -2,7 +2,7 @@ import fs from 'node:fs'
 import { hostname, uptime } from 'node:os'
 import { dirname, join } from 'node:path'
 import { pathToFileURL } from 'node:url'
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, type TestContext, test, vi } from 'vitest'
 import * as entry from '../../src/lockfile/index.js'
 import { getIdentity } from '../../src/lockfile/liveness.js'
 import { resolveOptions } from '../../src/lockfile/options.js'
@@ -19,6 +19,7 @@ beforeEach(() => {
 })
 afterEach(() => void vi.useRealTimers())
 
+const skipWithoutProc = ({ skip }: TestContext) => skip(process.platform !== 'linux', 'this system lacks /proc')
 const list = () => fs.readdirSync(dirname(file)).sort()
 const getClaimPath = () => join(`${file}.lock.owner`, fs.readdirSync(`${file}.lock.owner`)[0] as string)
 const setAge = (path: string, seconds: number) => fs.utimesSync(path, 0, Math.floor(Date.now() / 1_000) - seconds)
@@ -205,7 +206,8 @@ describe.each(['', 'Sync'] as const)('lock%s', (style) => {
     await second()
   })
 
-  test.runIf(process.platform === 'linux')('ignores a claim that its release could not remove', async () => {
+  test('ignores a claim that its release could not remove', async (context) => {
+    skipWithoutProc(context)
     await (await lock({ fs: replace('unlink', fail('EIO')) }))()
     await (await lock())()
     expect(list()).toEqual(['data'])
@@ -315,7 +317,7 @@ describe.each(['', 'Sync'] as const)('lock%s', (style) => {
   })
 })
 
-test.runIf(process.platform === 'linux').each<[string, object | string, number, boolean]>([
+test.for<[string, object | string, number, boolean]>([
   ['a live thread, however old', { future: 1 }, 3_600, true],
   ['a live thread that locked another directory, when it is stale', { dir: '/' }, 60, false],
   ['a reused PID', { start: '1' }, 0, false],
@@ -326,12 +328,15 @@ test.runIf(process.platform === 'linux').each<[string, object | string, number, 
   ['an invalid PID, when it is stale', { pid: 0 }, 60, false],
   ['another format, while it is fresh', { v: 2, start: '1' }, 0, true],
   ['invalid text', 'null\n{', 0, false],
-])('judges a claim of %s', (_, changes, ageSeconds, isValid) => {
+])('judges a claim of %s', ([, changes, ageSeconds, isValid], context) => {
+  skipWithoutProc(context)
   plantClaim(changes, ageSeconds)
   expect([lockfile.checkSync(file), list()]).toEqual([isValid, ['data', 'data.lock.owner']])
 })
 
-describe.runIf(process.platform === 'linux')('a claim with another boot ID or host name', () => {
+describe('a claim with another boot ID or host name', () => {
+  beforeEach(skipWithoutProc)
+
   const [host, boot, ...namespaces] = `${getIdentity().scope}`.split(' ')
   const toScope = (...start: unknown[]) => [...start, ...namespaces].join(' ')
   const [EXT4, NFS] = [0xef53, 0x6969]
@@ -359,7 +364,9 @@ describe.runIf(process.platform === 'linux')('a claim with another boot ID or ho
   })
 })
 
-describe.runIf(process.platform === 'linux')('the claim of a living holder', () => {
+describe('the claim of a living holder', () => {
+  beforeEach(skipWithoutProc)
+
   test('does not lock the directory under a new name', () => {
     using _ = lockfile.lockSync(file)
     const renamed = join(createTempDir(), 'renamed')

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest'
+import { describe, expect, inject, test } from 'vitest'
 import { startRedis } from '../../../scripts/servers/redis-server.mjs'
 import { createLocksmith } from '../../../src/index.js'
 import { MemoryStore } from '../../../src/memory.js'
@@ -172,8 +172,10 @@ test('does not close an external store', async () => {
   await store.close()
 })
 
-test('closes and rejects waiters while the server is unreachable', async () => {
-  const server = await startRedis()
+test('closes and rejects waiters while the server is unreachable', async ({ skip }) => {
+  const redis = inject('redisProgram')
+  if (redis.path === null) return skip(redis.reason)
+  const server = await startRedis({ redis })
   const locksmith = createLocksmith({ url: server.url })
   await locksmith.acquire('k')
   const waiting = getRejection(locksmith.acquire('k'))

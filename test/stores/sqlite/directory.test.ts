@@ -1,5 +1,5 @@
-import { execFileSync } from 'node:child_process'
-import { chmodSync, existsSync, linkSync, mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
+import { execFileSync, spawnSync } from 'node:child_process'
+import { chmodSync, chownSync, existsSync, linkSync, mkdirSync, readdirSync, statSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { extendPermissions } from '../../../src/store/sqlite/directory/permissions.js'
@@ -12,12 +12,15 @@ import { getRejection } from '../../support/locksmiths.js'
 const createLocksmith = useFileLocksmiths()
 const getMode = (path: string): string => (statSync(path).mode & 0o7777).toString(8)
 
-test("hides its own files from Git, but not the user's", async () => {
+test("hides its own files from Git, but not the user's", async ({ skip }) => {
+  skip(spawnSync('git', ['--version']).status !== 0, 'git not found on PATH')
   const project = createTempDir()
   await createLocksmith(join(project, 'data')).acquire('k')
   writeFileSync(join(project, 'data/users.db'), '')
-  execFileSync('git', ['init', '--quiet'], { cwd: project })
-  expect(execFileSync('git', ['status', '--porcelain', '-uall'], { cwd: project, encoding: 'utf8' })).toBe('?? data/users.db\n')
+  // Without HOME and GIT_DIR, Git applies none of the developer's ignore rules, and uses no other repository.
+  const options = { cwd: project, env: { PATH: process.env.PATH }, encoding: 'utf8' } as const
+  execFileSync('git', ['init', '--quiet'], options)
+  expect(execFileSync('git', ['status', '--porcelain', '-uall'], options)).toBe('?? data/users.db\n')
 })
 
 test('removes the parents of a directory that it cannot create', async () => {
@@ -50,6 +53,8 @@ describe('a URL that', () => {
 describe.skipIf(process.platform === 'win32')('permissions', () => {
   function createWritableDir(mode = 0o777): string {
     const dir = createTempDir()
+    // On macOS, a directory inherits the group of its parent, and only a member of that group may set the setgid bit.
+    chownSync(dir, -1, process.getgid?.() ?? -1)
     chmodSync(dir, mode)
     return dir
   }

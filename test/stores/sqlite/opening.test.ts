@@ -7,6 +7,7 @@ import { DatabaseGuard } from '../../../src/store/sqlite/database/database-guard
 import { DatabaseMutex, getClaimant, MUTEX_FILE, readMutexOwner } from '../../../src/store/sqlite/database/database-mutex.js'
 import { LockDatabase } from '../../../src/store/sqlite/database/lock-database.js'
 import { MutexRecovery } from '../../../src/store/sqlite/database/mutex-recovery.js'
+import { MARKER_FILE } from '../../../src/store/sqlite/directory/file-names.js'
 import { PeerMonitor } from '../../../src/store/sqlite/peers/peer-monitor.js'
 import { PeerSockets } from '../../../src/store/sqlite/peers/peer-sockets.js'
 import { spawnLockWorkers, useFileLocksmiths } from '../../support/file/locks.js'
@@ -108,9 +109,10 @@ test('deletes its socket if it is closed while it waits', async () => {
   expect(listSockets()).toHaveLength(1)
 })
 
-test('deletes the socket of a process that was killed while it waited', async () => {
+test('deletes the socket of a process that was killed while it waited', async ({ skip }) => {
   const unlock = lockMutex()
   const [owner] = listSockets()
+  skip(existsSync(join(dir, MARKER_FILE)), 'TMPDIR is on another mount than /tmp, so sockets stay in the lock directory')
   const [worker] = (await spawnLockWorkers(dir, 1)) as [LockWorker]
   worker.acquire({ name: 'k' }).catch(noop)
   await until(() => listSockets().length === 2)

@@ -14,10 +14,11 @@ import { getRejection } from '../../support/locksmiths.js'
 const makeLocksmith = useFileLocksmiths()
 const DIST = fileURLToPath(new URL('../../../dist', import.meta.url))
 
-test.each([
+test.for<[string, number]>([
   ['NFS', 0x6969],
   ['SMB', 0xff534d42],
-])('rejects a directory on a network file system (%s)', async (fileSystem, type) => {
+])('rejects a directory on a network file system (%s)', async ([fileSystem, type], { skip }) => {
+  skip(process.platform !== 'linux', "this system lacks Linux's statfs types")
   // Stub statfs, because a test cannot mount such a file system.
   const { statfsSync } = fs
   fs.statfsSync = ((path: string) => ({ ...statfsSync(path), type })) as typeof statfsSync

@@ -1,4 +1,4 @@
-import { linkSync, mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
+import { linkSync, mkdirSync, readdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join, relative } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { beforeEach, describe, expect, test } from 'vitest'
@@ -60,9 +60,10 @@ test('every spelling has the same name, before and after the file and its direct
   expect(spellings.map(nameOf)).toEqual(expected)
 })
 
-test('on Linux, different paths have different names', () => {
+test('on Linux, different paths have different names', ({ skip }) => {
   const files = ['a', 'A', 'a ', 'a.', 'a\\b', 'a\nb', '%61', 'a?#', '~', '\u00e9', 'e\u0301', '😀'].map((name) => join(dir, name))
   for (const file of files) writeFileSync(file, '')
+  skip(readdirSync(dir).length < files.length, 'the file system ignores case or Unicode normalization')
   linkSync(join(dir, 'a'), join(dir, 'hard'))
   files.push(join(dir, 'hard'), join(dir, 'a/below-a-file'))
   expect(files.map(nameOf)).toEqual(files)

@@ -1,8 +1,8 @@
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { describe, expect, test } from 'vitest'
 import { parseBashLine, toBashCompletion } from '../../../../src/cli/completion/shell-words.js'
 import { formatCommand } from '../../../../src/cli/output/advice.js'
-import { quoteShellWord } from '../../../../src/util/quote.js'
+import { hasControls, quoteShellWord } from '../../../../src/util/quote.js'
 
 const NAMES = [
   'a',
@@ -24,7 +24,13 @@ const NAMES = [
 ]
 
 describe('shell quoting', () => {
-  test.each(NAMES)('keeps %j as one word', (name) => {
+  const probe = spawnSync('bash', ['-c', "printf %s $'\\u0041'"], { encoding: 'utf8' })
+  // macOS has bash 3.2.
+  const hasUnicodeEscapes = probe.stdout === 'A'
+
+  test.for(NAMES)('keeps %j as one word', (name, { skip }) => {
+    skip(probe.error !== undefined, 'bash not found on PATH')
+    skip(hasControls(name) && !hasUnicodeEscapes, 'bash lacks Unicode escapes. Install bash 4.2 or later')
     const quotes = name === '' ? [] : (['', "'", '"'] as const)
     const words = [
       quoteShellWord(name),
