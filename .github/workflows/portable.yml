@@ -26,3 +26,9 @@ jobs:
           node-version: ${{ matrix.node }}
       - run: npm ci
       - run: npm run test:portable
+      - run: npm run demo
+      # On Linux, all tests must run. On macOS, they skip what the runner lacks.
+      - run: sudo apt-get update && sudo apt-get install --yes redis-server
+        if: runner.os == 'Linux'
+      - run: npm test
+        if: runner.os != 'Windows'
