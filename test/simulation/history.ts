@@ -111,6 +111,14 @@ export interface GuardedTransaction {
   hasLostUpdate?: boolean
 }
 
+/** A write of a guard record, with which a process prepares to pass the lock on. */
+interface GuardRevocation {
+  readonly key: string
+  readonly process: SimulatedProcess
+  readonly sentAtMs: number
+  readonly writtenAtMs: number
+}
+
 /** A call of `using()` or `tryUsing()` of the rate limiter. Its `waitMs` is 0 for a single attempt. */
 export interface LimitedCall extends Call {
   readonly weight: number
@@ -143,6 +151,8 @@ export class History {
   readonly holds: Hold[] = []
   readonly runs: Run[] = []
   readonly transactions: GuardedTransaction[] = []
+  /** Only those that have changed their record. */
+  readonly guardRevocations: GuardRevocation[] = []
   readonly limitedCalls: LimitedCall[] = []
   readonly pauses: Pause[] = []
   /** The forced releases of a limiter's quotas. */

@@ -50,7 +50,7 @@ export class RecordDatabase extends Database {
           'the pruning',
           atomically(() => this.prune([...this.rows.values()].flatMap(({ key, expiresAtMs }) => (expiresAtMs < nowMs ? key : [])))),
         ),
-      guard: this.createGuardBackend(send),
+      guard: this.createGuardBackend(link, send),
       disconnect,
       close: async () => disconnect(),
     }
@@ -113,7 +113,7 @@ export class RecordDatabase extends Database {
       .sort((a, b) => (a.key < b.key ? -1 : 1))
   }
 
-  private createGuardBackend(send: Send): GuardBackend {
+  private createGuardBackend({ process }: Link, send: Send): GuardBackend {
     const raise = (key: string, mark: number) => {
       if (this.isLocked(key)) return false
       this.guardRows.set(key, Math.max(mark, this.guardRows.get(key) ?? 0))
@@ -135,11 +135,17 @@ export class RecordDatabase extends Database {
           'the check of a guard',
           atomically(() => this.isLocked(key)),
         ),
-      tryRevoke: (key, mark) =>
-        send(
-          'the revocation of a guard',
-          atomically(() => raise(key, mark)),
-        ),
+      tryRevoke: (key, mark) => {
+        const sentAtMs = process.nowMs
+        const revoke = () => {
+          const previousMark = this.guardRows.get(key)
+          const isRevoked = raise(key, mark)
+          const hasChanged = this.guardRows.get(key) !== previousMark
+          if (hasChanged) this.history.guardRevocations.push({ key, process, sentAtMs, writtenAtMs: this.world.nowMs })
+          return isRevoked
+        }
+        return send('the revocation of a guard', atomically(revoke))
+      },
     }
   }
 

@@ -1,7 +1,7 @@
 /** The promises that nothing fails or remains without a reason. */
 
 import { inspect } from 'node:util'
-import { type Call, type History, type Hold, type LimitedCall, type LockRequest, NEVER } from '../history.js'
+import { type Call, type GuardedTransaction, type History, type Hold, type LimitedCall, type LockRequest, NEVER } from '../history.js'
 import { APPLICATION_ERROR } from '../workload/holder.js'
 import { TRANSACTION_LIFETIME_MS } from '../workload/transaction.js'
 import {
@@ -90,11 +90,36 @@ export const PROGRESS: Record<string, Invariant> = {
       )
       const isInTime = beganAtMs > hold.startMs && endMs - beganAtMs < TRANSACTION_LIFETIME_MS - 1_000
       if (!isHeld) continue
-      const exceptions = { 'conflicting transaction': conflicts, 'old snapshot': !isInTime }
+      const exceptions = {
+        'conflicting transaction': conflicts,
+        'old snapshot': !isInTime,
+        'overtaken handoff': meetsOvertakenHandoff(history, transaction),
+      }
       if (tally.checks(exceptions, getDisorder(history, beganAtMs, endMs), getRevocations(history, hold, endMs)) && guardedAtMs === NEVER)
         yield [calledAtMs, `guard() rejects ${request.label}`]
     }
   },
+}
+
+/**
+ * A process that passes a lock on first writes its guard record. If a reader has joined since that process read the lock, the handoff fails,
+ * but the write remains. MongoDB then reports a write conflict to the reader's open transaction, which `withTransaction()` would retry.
+ */
+function meetsOvertakenHandoff(
+  { scenario, guardRevocations, participants }: History,
+  { hold, beganAtMs, endMs }: GuardedTransaction,
+): boolean {
+  const { share, names, caller } = hold.request
+  if (scenario.store !== 'mongodb' || share === 'exclusive') return false
+
+  // The reply to a read from before the grant can arrive after the reader has started.
+  const unawareUntilMs = hold.startMs + getRoundTripMs(participants)
+  return guardRevocations.some(({ key, process, sentAtMs, writtenAtMs }) => {
+    const isSameLock = names.some((name) => key === `${name}\tguard`)
+    const isUnawareOfReader = process !== caller.process && sentAtMs < unawareUntilMs
+    const isDuringTransaction = writtenAtMs > beganAtMs && writtenAtMs < endMs
+    return isSameLock && isUnawareOfReader && isDuringTransaction
+  })
 }
 
 function hasMinorityFailed({ minorityFaults, failuresMs }: History, untilMs: number): boolean {

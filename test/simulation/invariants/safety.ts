@@ -13,6 +13,7 @@ import {
   getRelianceEndMs,
   getRevocations,
   getRoundTripMs,
+  getWaitEndMs,
   hasWorked,
   type Invariant,
   isOnImpairedQuorum,
@@ -132,7 +133,8 @@ export const SAFETY: Record<string, Invariant> = {
   },
 
   *'initial lease'({ holds }, tally) {
-    for (const { initialMs = NEVER, request, startMs, origin } of holds) {
+    for (const hold of holds) {
+      const { initialMs = NEVER, request, startMs, origin } = hold
       const { ttlMs, maxHoldMs } = request.options
       // Another step of the owner can release the lock between the resolution of a promise and its continuation.
       const isJustReleased = request.run?.releases.some(
@@ -143,6 +145,7 @@ export const SAFETY: Record<string, Invariant> = {
       const exceptions = {
         'Web Lock': initialMs === NEVER,
         'released by its owner': isJustReleased,
+        'rolled back by its owner': isRolledBackAtStart(hold),
         'rest of maxHoldMs': Boolean(origin && maxHoldMs),
       }
       if (tally.checks(exceptions) && initialMs < (2 / 3) * ttlMs)
@@ -183,6 +186,24 @@ export const SAFETY: Record<string, Invariant> = {
   },
 }
 
+/**
+ * Without `idempotent`, restore() also finds the names that a pending request of the owner has got. If a step releases one of them, that
+ * request releases the others and starts over. In the same process, that can happen between the resolution of restore() and its continuation.
+ */
+function isRolledBackAtStart({ request, startMs, lostAtMs }: Hold): boolean {
+  const { run, method, caller } = request
+  if (run === undefined || run.isIdempotent) return false
+
+  const isLostAtStart = lostAtMs < startMs + 1
+  if (method !== 'restore' || !isLostAtStart) return false
+
+  const pendingRequests = run.requests
+    .filter((other) => other.caller === caller && other.names.length > 1)
+    .filter((other) => other.calledAtMs < startMs && getWaitEndMs(other) > startMs)
+  const releasesOfOtherNames = run.releases.filter((release) => release.calledAtMs <= startMs && !sharesName(release, request))
+  return pendingRequests.some((pending) => releasesOfOtherNames.some((release) => release.calledAtMs > pending.calledAtMs))
+}
+
 /** After a deletion, tokens depend on the server's clock, as estimated when the lock is requested. */
 function getTokenExceptions(history: History, earlier: Hold, later: Hold): Exceptions {
   const { scenario, partialLossesMs, deletionsMs, participants } = history
@@ -197,7 +218,21 @@ function getTokenExceptions(history: History, earlier: Hold, later: Hold): Excep
       [...partialLossesMs, ...deletionsMs].some(isBetween) && mayClockBeBehind(history, requestedMs, later.startMs),
     'spare tokens of a lost grant': usesLostRange(history, earlier) || usesLostRange(history, later),
     'lost data and an early request': deletionsMs.some(isBetween) && readAtMs - earlier.startMs < 100 + getRoundTripMs(participants),
+    'lost data and a late reading of the clock':
+      deletionsMs.some(isBetween) && readAtMs - earlier.startMs < getClockLagMs(history, later, requestedMs),
   }
+}
+
+/**
+ * If a database's reading of its clock reaches a process late, the estimate of that process is behind by the delay until its next reading.
+ * Returns the longest delay that can still have this effect on the holder's request.
+ */
+function getClockLagMs({ scenario }: History, { request }: Hold, requestedMs: number): number {
+  if (scenario.store === 'redis' || scenario.store === 'quorum') return 0
+
+  const { disturbances } = request.caller.process
+  const recent = disturbances.filter(({ untilMs }) => untilMs > requestedMs - SAMPLE_AGE_MS && untilMs <= requestedMs)
+  return Math.max(0, ...recent.map(({ fromMs, untilMs }) => untilMs - fromMs))
 }
 
 /** Whether the clock that tokens come from may, in this period, be behind a time that it has shown before. */
