@@ -101,16 +101,29 @@ function readSources(entryPaths: readonly string[], transform: (code: string) =>
   return sources
 }
 
+function isAtLeast(dist: string, minVersion: string): boolean {
+  const { version }: { version: string } = JSON.parse(readFileSync(resolve(dist, '../package.json'), 'utf8'))
+  return version.localeCompare(minVersion, 'en', { numeric: true }) >= 0
+}
+
+function getEntryPaths(dist: string): string[] {
+  const files = ['index.js', 'fence/index.js', 'store/index.js', 'store/postgres/open.js', 'store/engine/records/record-engine.js']
+  if (isAtLeast(dist, '3.3.0')) files.push('rate-limit/index.js')
+  return files.map((file) => resolve(dist, file))
+}
+
+/** Returns all code that {@link loadPackage} passes to its `transform`, without running it. */
+export function readPackageCode(dist: string): string {
+  const sources = readSources(getEntryPaths(dist), (code) => code)
+  return [...sources.values()].join('\n')
+}
+
 /**
  * @param dist a build, next to its `package.json`. The version decides which features are simulated, so moving a file disables none
  * @param transform changes the code of each file before this function returns, to plant a fault
  */
 export function loadPackage(dist: string, transform = (code: string) => code): Package {
-  const { version }: { version: string } = JSON.parse(readFileSync(resolve(dist, '../package.json'), 'utf8'))
-  const isAtLeast = (minVersion: string): boolean => version.localeCompare(minVersion, 'en', { numeric: true }) >= 0
-  const files = ['index.js', 'fence/index.js', 'store/index.js', 'store/postgres/open.js', 'store/engine/records/record-engine.js']
-  if (isAtLeast('3.3.0')) files.push('rate-limit/index.js')
-  const entryPaths = files.map((file) => resolve(dist, file))
+  const entryPaths = getEntryPaths(dist)
   const sources = readSources(entryPaths, transform)
   const modules = new Map<string, { exports: any }>()
   const load = (path: string): any => {
@@ -127,7 +140,7 @@ export function loadPackage(dist: string, transform = (code: string) => code): P
   World.current = new SimulatedProcess(new World(new Dice(0), false), 0, 1)
   const loaded = Object.assign({}, ...entryPaths.map(load))
   separateByProcess(loaded.openRecordStore({}, '').clock)
-  return { ...loaded, hasIdempotent: isAtLeast('3.4.0') }
+  return { ...loaded, hasIdempotent: isAtLeast(dist, '3.4.0') }
 }
 
 /**
