@@ -743,6 +743,13 @@ export const FAULTS = {
       replacement: 'w: 1',
       foundBy: { file: 'test/stores/mongodb/setups.ci.test.ts', title: 'no majority has confirmed' },
     },
+    {
+      name: 'MongoDB reads a lock that only the primary has',
+      file: 'src/store/mongodb/mongodb-backend.ts',
+      code: "readConcern: { level: 'majority' }",
+      replacement: "readConcern: { level: 'local' }",
+      foundBy: { file: 'test/stores/mongodb/setups.ci.test.ts', title: 'works with a client or a Db' },
+    },
   ],
   'Redis follows its primary with replicas, Sentinel or Cluster': [
     {

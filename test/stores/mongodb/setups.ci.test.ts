@@ -38,11 +38,15 @@ test.each<MongoClientOptions>([{ promoteValues: false }, { useBigInt64: true }, 
     const client = connect(target.url, { ...options, monitorCommands: true, maxPoolSize: 1 })
     const updates: object[] = []
     client.on('commandStarted', ({ command }) => command.update && updates.push(command))
+    const readConcerns = new Set<string | undefined>()
+    client.on('commandStarted', ({ command }) => command.find && readConcerns.add(command.readConcern?.level))
     const [a, b] = [create({ client }), create({ client: client.db() })]
     await a.using('k', async () => expect(await b.tryAcquire('k')).toBeNull())
     await a.close()
     expect(await b.tryAcquire('k')).not.toBeNull()
     expect(updates[0]).toMatchObject({ writeConcern: { w: 'majority', j: true } })
+    // With a weaker level, restore() could find an owner's lock that an election then rolls back.
+    expect([...readConcerns]).toEqual(['majority'])
     expect(JSON.stringify(updates)).not.toMatch(/txnNumber|\$\$NOW/)
   },
 )
