@@ -28,44 +28,51 @@ const SECOND = load('b351d6e')
 export const THIRD_RELEASE = load('28a67e6')
 /** Added SQLite's mutex file, clock tables and linked sockets, and PostgreSQL's schema `halocksmith`. */
 const FOURTH = load('4ea823e')
-/** 3.1.0. Added the records and guard records of MySQL, MongoDB and custom backends, lock files, and PostgreSQL's reservations. */
-const FIFTH = load('a99f9cb')
-/** 3.2.0. Added MySQL's commit row, the current claim of lock files, and the notification `lease end`. */
-const SIXTH = load('d418083')
-/** 3.3.0. Added locks with an owner, and the rate limiter, which keeps one holder for each call. */
-const SEVENTH = load('ab22b93')
-/** 3.4.0. Added idempotent requests, a rate limiter's pauses and merged permits, and the expiry of leases in a voter record. */
-const EIGHTH = load('236b8e8')
-/** 3.5.0. Added a rate limiter's pools with their shares and receipts, and the tombstone that cancels the yields on a quorum. */
-const NINTH = load('2b22b0f')
+/** Added the records and guard records of MySQL, MongoDB and custom backends, lock files, and PostgreSQL's reservations. */
+const V3_1_0 = load('a99f9cb')
+/** Added MySQL's commit row, the current claim of lock files, and the notification `lease end`. */
+const V3_2_0 = load('d418083')
+/** Added locks with an owner, and the rate limiter, which keeps one holder for each call. */
+const V3_3_0 = load('ab22b93')
+/** Added idempotent requests, a rate limiter's pauses and merged permits, and the expiry of leases in a voter record. */
+const V3_4_0 = load('236b8e8')
+/** Added a rate limiter's pools with their shares and receipts, and the tombstone that cancels the yields on a quorum. */
+const V3_5_0 = load('2b22b0f')
 
 /** The versions whose processes may share locks with the current version. */
-export const RELEASES: readonly ReleasedVersion[] = [FIRST_RELEASE, SECOND, THIRD_RELEASE, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH]
+export const RELEASES: readonly ReleasedVersion[] = [FIRST_RELEASE, SECOND, THIRD_RELEASE, FOURTH, V3_1_0, V3_2_0, V3_3_0, V3_4_0, V3_5_0]
 /** The versions that reject a semaphore request while other processes use a different limit. */
 export const WITH_FIXED_LIMITS = [FIRST_RELEASE, SECOND]
 /** The versions whose `once` reads results as plain JSON. */
 export const WITH_PLAIN_RESULTS = [SECOND]
 /** The versions that have the SQLite and PostgreSQL stores. */
-export const ON_ALL_STORES = [THIRD_RELEASE, FOURTH, FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH]
+export const ON_ALL_STORES = [THIRD_RELEASE, FOURTH, V3_1_0, V3_2_0, V3_3_0, V3_4_0, V3_5_0]
 /** The versions that have the formats that 3.1.0 added. */
-export const SINCE_3_1 = [FIFTH, SIXTH, SEVENTH, EIGHTH, NINTH]
+export const SINCE_3_1 = [V3_1_0, V3_2_0, V3_3_0, V3_4_0, V3_5_0]
 /** The versions that have locks with an owner, and the rate limiter. */
-export const SINCE_3_3 = [SEVENTH, EIGHTH, NINTH]
+export const SINCE_3_3 = [V3_3_0, V3_4_0, V3_5_0]
 /** The versions that have the formats that 3.4.0 added. */
-export const SINCE_3_4 = [EIGHTH, NINTH]
+export const SINCE_3_4 = [V3_4_0, V3_5_0]
 /** The versions that have the formats that 3.5.0 added. */
-export const SINCE_3_5 = [NINTH]
+export const SINCE_3_5 = [V3_5_0]
 /** The versions that exchange a document with their backend as a state and a queue, as the current one does. */
-export const WITH_SPLIT_DOCUMENTS = [SIXTH, SEVENTH, EIGHTH, NINTH]
+export const WITH_SPLIT_DOCUMENTS = [V3_2_0, V3_3_0, V3_4_0, V3_5_0]
+/** The versions that store and send exactly what their predecessor does. */
+const WITHOUT_NEW_FORMAT: readonly ReleasedVersion[] = []
 
 /**
- * Selects the versions for a slow suite. With `HALOCKSMITH_FEWER_VERSIONS`, which `.ci/run` sets, it gets `count` of them: the last, and the
- * first ones, which differ the most. It also gets all releases since 3.4.0, so that a new one displaces none. The matrix repeats the suite with all.
+ * Selects the versions for a slow suite. With `HALOCKSMITH_FEWER_VERSIONS`, which `.ci/run` sets, releases without a new format are left out.
+ * Of the others, the suite gets `count`: the last, and the first ones, which differ the most. It also gets those since 3.4.0, so that a new
+ * one displaces none. The matrix repeats the suite with all.
  */
 export function limitInCi<Version>(versions: readonly Version[], count: number): readonly Version[] {
   if (!process.env.HALOCKSMITH_FEWER_VERSIONS) return versions
+
+  const leftToMatrix: readonly unknown[] = WITHOUT_NEW_FORMAT
   const recent: readonly unknown[] = SINCE_3_4
-  return versions.filter((version, index) => index < count - 1 || index === versions.length - 1 || recent.includes(version))
+  const candidates = versions.filter((version) => !leftToMatrix.includes(version))
+  const firstAndLast = [...candidates.slice(0, count - 1), candidates.at(-1)]
+  return candidates.filter((version) => firstAndLast.includes(version) || recent.includes(version))
 }
 
 const unpacked = new Map<string, string>()

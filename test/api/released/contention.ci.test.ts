@@ -1,5 +1,5 @@
-import { SINCE_3_4 } from '../../support/released.js'
+import { limitInCi, SINCE_3_4 } from '../../support/released.js'
 import { testRollingDeploy } from '../../support/rolling-deploy.js'
 
 // The matrix covers the earlier releases.
-testRollingDeploy(SINCE_3_4)
+testRollingDeploy(limitInCi(SINCE_3_4, 2))

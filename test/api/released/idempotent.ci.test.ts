@@ -4,12 +4,12 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../../src/index.js'
 import { FakeClock, TestStore } from '../../../src/testing/index.js'
 import { getRejection, waitForWaiters } from '../../support/locksmiths.js'
-import { requireRelease, SINCE_3_4 } from '../../support/released.js'
+import { limitInCi, requireRelease, SINCE_3_4 } from '../../support/released.js'
 import { describeEachStore } from '../../support/stores.js'
 import { until } from '../../support/util/until.js'
 
 const STEP = { owner: 'run', idempotent: true, ttlMs: 600_000 }
-const ORDERS = SINCE_3_4.flatMap((release) => {
+const ORDERS = limitInCi(SINCE_3_4, 2).flatMap((release) => {
   const createReleased = requireRelease(release, '.').createLocksmith
   return [
     { order: `${release.commit}, then the current version`, createFirst: createReleased, createSecond: createLocksmith },
