@@ -59,6 +59,9 @@ const on = (stores: string) => ({ provide: { stores: `^(?=${process.env.HALOCKSM
 /** The same for `.ci` and `.matrix`, so that a file keeps its stores when it changes its tier. */
 const ON_CI_STORES = on('memory|sqlite|redis|postgres')
 
+/** With a URL, each locksmith on MongoDB starts a thread, which takes longer than most tests. `matrix-api` repeats them with the URL. */
+const ON_RECORD_SERVERS = { provide: { ...on('mysql-mariadb|mongodb-replica-set').provide, sharesMongoClient: true } }
+
 /** The files of `test/api` that check a promise. CI runs them on MySQL and MongoDB too, and the others on the engine that those share. */
 const PROMISED_API = Array.from(
   readFileSync(new URL('promises.md', TEST_DIR), 'utf8').matchAll(/`(api\/\S+\.test\.ts)`/g),
@@ -73,7 +76,7 @@ export default defineConfig({
       project('tidy', 'tidy/*.ci', { exclude: [] }),
       nativeProject('ci', '**/*.ci', ON_CI_STORES),
       nativeProject('ci-api', 'api/**/*', { ...FAST, ...on('records|postgres') }),
-      nativeProject('ci-record-api', PROMISED_API, { ...QUIET, ...on('mysql-mariadb|mongodb-replica-set') }),
+      nativeProject('ci-record-api', PROMISED_API, { ...QUIET, ...ON_RECORD_SERVERS }),
       project('ci-mocking', MOCKING, QUIET),
       project('matrix', '**/*.matrix', { ...ON_CI_STORES, exclude: [...OTHER_DIRECTORIES, 'test/{lockfile,sdks,site,temporal}/**'] }),
       project('matrix-lockfile', 'lockfile/**/*.matrix', { testTimeout: 1_200_000 }),

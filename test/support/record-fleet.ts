@@ -2,18 +2,23 @@
 
 import { describe } from 'vitest'
 import { guard } from '../../src/fence/index.js'
+import type { LocksmithOptions } from '../../src/index.js'
 import { testContention, testHandoff, testProcessExit, testSharedFeatures, testStoredData, useMixedFleet } from './mixed-fleet.js'
 import { useObserver } from './observer.js'
 import { type ReleasedVersion, requireRelease } from './released.js'
 import type { TestServer } from './servers/record-servers.js'
 import { type GuardSubject, testGuard } from './store/guard-suite.js'
 
-/** @param createStore resolves to the URL of an unused database */
+/**
+ * @param createStore resolves to the URL of an unused database
+ * @param getGuardOptions for the locksmiths in the tests of `guard()`, which all run in this process
+ */
 export function testRecordFleet(
   release: ReleasedVersion,
   target: TestServer,
   createStore: () => Promise<string>,
   getLibrary: () => Pick<GuardSubject, 'transact' | 'outside'>,
+  getGuardOptions?: () => LocksmithOptions,
 ): void {
   const observer = useObserver(target)
   const getVersions = useMixedFleet(release, target)
@@ -32,7 +37,7 @@ export function testRecordFleet(
   ] as const)('the %s guard(), with the %s version before the %s one', (guardVersion, first, second) => {
     testGuard(() => {
       let count = 0
-      const create = () => getVersions()[count++ === 0 ? first : second].createLocksmith()
+      const create = () => getVersions()[count++ === 0 ? first : second].createLocksmith(getGuardOptions?.())
       return { ...getLibrary(), create, guard: guardVersion === 'older' ? requireRelease(release, 'fence').guard : guard }
     })
   })

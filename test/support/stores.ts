@@ -12,7 +12,7 @@ import { MemoryDatabase, openMemoryBackend } from '../stores/records/memory-reco
 import { useLockDir } from './file/temp-dir.js'
 import { useLocksmiths } from './locksmiths.js'
 import { usePostgres } from './servers/postgres.js'
-import { RECORD_SERVERS, useRecordServer } from './servers/record-servers.js'
+import { RECORD_SERVERS, useMongoClient, useRecordServer } from './servers/record-servers.js'
 import { type TestRedis, useRedis } from './servers/redis.js'
 import { eventually } from './util/until.js'
 
@@ -20,11 +20,16 @@ declare module 'vitest' {
   interface ProvidedContext {
     /** A regular expression for the names of the stores in this run. Default: memory and Redis. */
     stores: string | undefined
+    /** On MongoDB, `create()` passes one `MongoClient` to all locksmiths, instead of the URL. */
+    sharesMongoClient: boolean | undefined
   }
 }
 
 interface Backend {
+  /** Tests also send these to child processes, so a server is always given by its URL. */
   getOptions(): LocksmithOptions
+  /** Replaces `getOptions()` in `create()`. A test that needs `renewInThread` or its own connections passes the `url`. */
+  getLocalOptions?(): LocksmithOptions
   /** Deletes one lock, or all data, as an operator or a failover would. */
   loseLocks(name?: string): Promise<unknown>
   /** Counts the connections of all locksmiths. Only for servers. */
@@ -129,11 +134,16 @@ const STORES: readonly StoreEntry[] = [
       polls: true,
       use() {
         const target = useRecordServer(name)
-        return {
+        const backend: Backend = {
           getOptions: () => ({ url: target.url }),
           loseLocks: (lock) => target.server.deleteRecords(lock && toPattern(lock)),
           countConnections: () => target.server.countConnections(),
         }
+        const sharesClient = name.startsWith('mongodb') && inject('sharesMongoClient')
+        if (!sharesClient) return backend
+
+        const getClient = useMongoClient(target)
+        return { ...backend, getLocalOptions: () => ({ client: getClient() }) }
       },
     }),
   ),
@@ -168,7 +178,7 @@ function useStore({ use, ...entry }: StoreEntry): StoreFixture {
   const backend = use()
   const { redis, getOptions } = backend
   beforeEach(async () => void (await backend.loseLocks()))
-  const create = useLocksmiths(getOptions)
+  const create = useLocksmiths(backend.getLocalOptions ?? getOptions)
   let nameCount = 100
   return {
     ...entry,

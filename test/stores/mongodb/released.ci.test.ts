@@ -22,6 +22,8 @@ describe.each(limitInCi(SINCE_3_1, 2))('$commit and the current version', (relea
     target,
     async () => target.server.url({ database: `app${databaseCount++}` }),
     () => ({ transact: transactOnSession(client, client.db().collection('counter')), outside: client.startSession() }),
+    // With the URL, each locksmith would start a thread, which takes longer than its test.
+    () => ({ url: undefined, client }),
   )
 
   testRecordedData<Document[]>(release, 'mongodb', async () => {

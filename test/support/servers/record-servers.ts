@@ -2,6 +2,7 @@
 
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import type { MongoClient } from 'mongodb'
 import { afterAll, beforeAll, beforeEach } from 'vitest'
 import { initiateReplicaSet, Mongodb, waitForPrimary } from '../../../scripts/servers/mongodb-server.mjs'
 import { Mysql } from '../../../scripts/servers/mysql-server.mjs'
@@ -95,4 +96,17 @@ export function useRecordServer<Server extends RecordServer>(name: RecordServerN
   beforeEach(async () => void (started.server.pid ?? (await started.server.start())))
   afterAll(() => started.server?.dispose())
   return started
+}
+
+/** Opens a client for the tests of a file or suite. `countConnections()` leaves it out. */
+export function useMongoClient(target: TestServer): () => MongoClient {
+  let client: MongoClient
+  beforeAll(async () => {
+    // The tests of other stores also import this module, and the driver is slow to load.
+    const { MongoClient } = await import('mongodb')
+    client = new MongoClient(target.url, { appName: 'the test' })
+    await client.connect()
+  })
+  afterAll(() => client?.close())
+  return () => client
 }
