@@ -28,21 +28,36 @@ export function encodeNotification(notification: SessionNotification): string {
   return JSON.stringify(toStoredNotification(notification))
 }
 
-/** Returns undefined for an unknown type of notification, which a later version may send. */
+/**
+ * Returns undefined for an unknown type of notification, which a later version may send, and for a malformed one, which any program with
+ * access to the channel may send. Ignoring it is safe, because waiters also poll.
+ */
 export function decodeNotification(payload: string): SessionNotification | undefined {
-  const stored = JSON.parse(payload) as StoredNotification
-  switch (stored.is) {
-    case 'granted':
-      return { type: 'granted', id: stored.id, grant: fromStoredGrant(stored.grant) }
+  const { is: type, id, grant: storedGrant, sessions, inMs } = parseFields(payload)
+  if (!isString(id)) return undefined
+
+  switch (type) {
+    case 'granted': {
+      const grant = fromStoredGrant(Object(storedGrant))
+      return grant && { type, id, grant }
+    }
     case 'changed':
     case 'others wait':
-      return { type: stored.is, id: stored.id }
+      return { type, id }
     case 'holders':
-      return { type: 'holders', id: stored.id, sessions: stored.sessions }
+      return Array.isArray(sessions) && sessions.every(isString) ? { type, id, sessions } : undefined
     case 'lease end':
-      return { type: 'lease end', id: stored.id, inMs: stored.inMs }
+      return isFiniteNumber(inMs) ? { type, id, inMs } : undefined
     default:
       return undefined
+  }
+}
+
+function parseFields(payload: string): Record<string, unknown> {
+  try {
+    return Object(JSON.parse(payload))
+  } catch {
+    return {}
   }
 }
 
@@ -63,6 +78,15 @@ function toStoredGrant({ fencingToken, validUntilMs, othersWait, allowsHandoff }
   return { fencingToken, validUntilMs, othersWait, canHandOn: allowsHandoff }
 }
 
-function fromStoredGrant({ fencingToken, validUntilMs, othersWait, canHandOn }: StoredGrant): Grant {
-  return { fencingToken, validUntilMs, othersWait, allowsHandoff: canHandOn }
+function fromStoredGrant(stored: Record<keyof StoredGrant, unknown>): Grant | undefined {
+  const { fencingToken, othersWait, canHandOn } = stored
+  // JSON turns the end of an unlimited lease into null. The end of a lease may come out early, but never late.
+  const validUntilMs = stored.validUntilMs === null ? 0 : stored.validUntilMs
+  const isValid = isToken(fencingToken) && isFiniteNumber(validUntilMs) && isFlag(othersWait) && isFlag(canHandOn)
+  return isValid ? { fencingToken, validUntilMs, othersWait, allowsHandoff: canHandOn } : undefined
 }
+
+const isString = (value: unknown): value is string => typeof value === 'string'
+const isFiniteNumber = (value: unknown): value is number => Number.isFinite(value)
+const isToken = (value: unknown): value is number => Number.isSafeInteger(value)
+const isFlag = (value: unknown): value is boolean | undefined => value === undefined || typeof value === 'boolean'

@@ -13,11 +13,12 @@ export function encodeMessage(message: SessionMessage): string {
   return JSON.stringify(stored)
 }
 
-/** Returns undefined if the line is not valid JSON: it was truncated, or written by another application. */
+/** Returns undefined if the line is not a message: it was truncated, or written by another application. */
 export function decodeMessage(line: string): SessionMessage | undefined {
   try {
-    const stored = JSON.parse(line) as StoredMessage
-    return { session: stored.session, payload: stored.text }
+    const { session, text }: Record<keyof StoredMessage, unknown> = JSON.parse(line)
+    const isMessage = typeof session === 'string' && typeof text === 'string'
+    return isMessage ? { session, payload: text } : undefined
   } catch {
     return undefined
   }
