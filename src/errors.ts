@@ -226,8 +226,8 @@ function redactUrl(text: string): string {
   return to < from ? withoutQuery : `${text.slice(0, from)}//***${withoutQuery.slice(to)}`
 }
 
-/** Formats a value briefly and unambiguously. Must not run user code such as `toString()`. */
-function formatValue(value: unknown): string {
+/** Formats a value briefly and unambiguously. Must not run user code such as `toString()`. @internal */
+export function formatValue(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(truncate(redactUrl(value)))
   if (value === REDACTED) return '[redacted]'
   if (typeof value === 'bigint') return `${value}n`

@@ -5,6 +5,7 @@ import { LockOptionError, REDACTED } from '../errors.js'
 import type { Warnings } from '../warnings.js'
 import { adaptStore } from './deprecated-names.js'
 import { findMissingStoreMethod } from './misplaced-options.js'
+import { warnAboutNamespace } from './namespace-warning.js'
 import type { StoreProvider, WorkerStart } from './provider.js'
 import type { LockStore } from './store.js'
 import type { StoreOptions } from './store-options.js'
@@ -40,7 +41,10 @@ export function resolveStoreOptions(stores: StoreSet, options: StoreOptions, war
     const reason = `applies only to ${owner.name}, not to the ${provider.name} store. Check the url or client`
     if (option !== undefined) throw new LockOptionError(option, options[option], reason)
   }
-  return { provider, settings: provider.resolve(options, checkPrefix(prefix ?? '__halocksmith:'), warnings, stores), ownsStore: true }
+
+  const checkedPrefix = checkPrefix(prefix ?? '__halocksmith:')
+  warnAboutNamespace('prefix', checkedPrefix, warnings)
+  return { provider, settings: provider.resolve(options, checkedPrefix, warnings, stores), ownsStore: true }
 }
 
 export function openWorkerStore(stores: StoreSet, config: WorkerStoreConfig, warnings: Warnings): LockStore {

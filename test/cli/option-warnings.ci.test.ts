@@ -30,3 +30,9 @@ test('doctor reports the warning as a finding', async () => {
 test('completion prints no warning', async () => {
   expect(await start(['__names', 'fish'], { input: 'halocksmith\0show\0\0' }).exited).toMatchObject({ code: 0, err: '' })
 })
+
+test('a prefix with a carriage return causes one warning', async () => {
+  const { code, err } = await call('run', '--prefix', 'shop:\r', 'x', '--', 'true')
+  expect(code).toBe(0)
+  expect(err.match(/The prefix "shop:\\r"/g)).toHaveLength(1)
+})

@@ -3,6 +3,7 @@
 import { checkObject, rejectUnknownOptions } from '../../checks.js'
 import { LockOptionError } from '../../errors.js'
 import type { Warnings } from '../../warnings.js'
+import { warnAboutNamespace } from '../namespace-warning.js'
 import type { PostgresSettings } from './connection/store-connections.js'
 import type { PostgresDriver } from './drivers/driver-connection.js'
 import { createDriverForClient, createDriverForUrl } from './drivers/drivers.js'
@@ -53,17 +54,18 @@ export function resolvePostgresOptions(
   return {
     driver,
     listenDriver,
-    table: new TableSetup(table === undefined ? undefined : checkTable(table), prefix, warnings),
+    table: new TableSetup(table === undefined ? undefined : checkTable(table, warnings), prefix, warnings),
     create,
     prefix,
   }
 }
 
-function checkTable(table: unknown): string {
+function checkTable(table: unknown, warnings: Warnings): string {
   const isName = typeof table === 'string' && /^[^.\0]+(\.[^.\0]+)?$/.test(table)
   if (!isName) throw new LockOptionError('postgres.table', table, 'must be the name of a table, optionally with its schema (schema.table)')
   if (table.split('.').some((part) => Buffer.byteLength(part) > MAX_IDENTIFIER_BYTES)) {
     throw new LockOptionError('postgres.table', table, `must have at most ${MAX_IDENTIFIER_BYTES} bytes per identifier`)
   }
+  warnAboutNamespace('table', table, warnings)
   return table
 }

@@ -17,6 +17,9 @@ export function parseFileUrl(url: unknown, warnings: Warnings, platform: Platfor
   const normalized = rest.startsWith('//') && startsWithDrive(rest.slice(2), platform) ? `/${rest}` : rest
   const [, host, absolute] = /^\/\/([^/]*)(.*)$/s.exec(normalized) ?? []
   if (host !== undefined && host !== '' && host !== 'localhost') {
+    // The remedy repeats the URL, which may be that of a server with the wrong scheme.
+    const mayHavePassword = /[@?]/.test(rest)
+    if (mayHavePassword) throw new LockOptionError('url', text, 'must name a local directory, but has a host')
     const remedy = `Write file:${host}${absolute} for a relative path, or file:///… for an absolute path`
     throw new LockOptionError('url', text, `must name a local directory, but has the host ${host}. ${remedy}`)
   }
@@ -44,6 +47,7 @@ function findMistake(path: string): string | undefined {
   const [variable] = /\$[{(]?[a-z_]\w*[})]?|%(?![\da-f]{2}%)[a-z_]\w*%/i.exec(path) ?? []
   if (variable !== undefined) return `contains ${variable}, which is not expanded`
   if (/^[\s'"`]|\s$/.test(path)) return 'has white space or quotes around its path'
+  if (/[\r\n]/.test(path)) return 'contains a line break'
   if (/^(undefined|null)(?=$|[/\\])/.test(path)) return 'seems to be built from an unset variable'
   if (HOME_PREFIX.test(path)) return isAbsolute(homedir()) ? undefined : 'starts with ~, but HOME is not an absolute path'
   return path.startsWith('~') ? 'starts with ~ and a user name, which is not expanded' : undefined
