@@ -5,8 +5,8 @@ import { toNativeDate, wallMs } from '../../util/time/native-timers.js'
 import { UsageError } from './usage.js'
 
 const UNITS_MS = [86_400_000, 3_600_000, 60_000, 1_000, 1] as const
-/** A bare number, or components in descending order of unit. */
-const PATTERN = /^(?:(N)|(?:(N)d)? *(?:(N)h)? *(?:(N)m)? *(?:(N)s)? *(?:(N)ms)?)$/.source.replaceAll('N', '\\d+(?:\\.\\d*)?|\\.\\d+')
+/** A bare number, or components in descending order of unit. Spaces belong to the preceding unit, so that they match in only one way. */
+const PATTERN = /^(?:(N)|(?:(N)d *)?(?:(N)h *)?(?:(N)m *)?(?:(N)s *)?(?:(N)ms)?)$/.source.replaceAll('N', '\\d+(?:\\.\\d*)?|\\.\\d+')
 
 /** Returns milliseconds. A number without a unit means seconds. */
 export function parseDuration(option: string, text: string): number {
