@@ -3,7 +3,7 @@
 import type { Locksmith } from '../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../options/locksmith.js'
 import { type OptionSpec, type OptionSpecs, type ParsedArgs, STORE_OPTIONS } from './args/options.js'
-import { findClosestMatch, UsageError } from './args/usage.js'
+import { findClosestMatch, formatUnknownWord, UsageError } from './args/usage.js'
 import type { CliResult } from './output/cli-result.js'
 
 export interface CommandSpec {
@@ -172,8 +172,9 @@ Object.defineProperty(COMMANDS, '__names', {
 export function getCommand(name: string): CommandSpec {
   if (Object.hasOwn(COMMANDS, name)) return COMMANDS[name] as CommandSpec
   const suggestion = findClosestMatch(name, Object.keys(COMMANDS))
-  const hint = suggestion === undefined ? 'Run halocksmith --help for a list of commands' : `Did you mean ${suggestion}?`
-  throw new UsageError(`unknown command ${name}. ${hint}`)
+  const advice = name.startsWith('-') ? 'Write options after the command' : 'Run halocksmith --help for a list of commands'
+  const hint = suggestion === undefined ? advice : `Did you mean ${suggestion}?`
+  throw new UsageError(`unknown command ${formatUnknownWord(name)}. ${hint}`)
 }
 
 export const getCommandOptions = (command: string): OptionSpecs => ({ ...COMMANDS[command]?.options, ...STORE_OPTIONS })

@@ -9,6 +9,7 @@ import { getStoreOptions, hideArguments } from './args/store-options.js'
 import { UsageError } from './args/usage.js'
 import { getCommand, getCommandOptions } from './commands.js'
 import { type CliResult, EXIT } from './output/cli-result.js'
+import { hidePasswords, protectArguments } from './output/passwords.js'
 import { isTerminal, print, printMessage } from './output/terminal.js'
 import { muteRoutineWarnings, printWarnings } from './output/warnings.js'
 import { exitWithSignal, getShutdownSignal, installShutdownHandlers } from './signals/shutdown.js'
@@ -70,10 +71,10 @@ function toErrorResult(error: unknown): CliResult {
   return { code: EXIT.usage, message: `${FLAG_NAMES[option] ?? option}${message.slice(option.length)}` }
 }
 
-function finish({ code, signal, output, message }: CliResult): void {
+function finish({ code, signal, output, isVerbatim, message }: CliResult): void {
   process.exitCode = code
   try {
-    if (output !== undefined) print(output)
+    if (output !== undefined) print(isVerbatim ? output : hidePasswords(output))
   } catch (error) {
     process.exitCode = EXIT.ioError
     printMessage(`failed to write to stdout: ${(error as Error).message}`)
@@ -87,5 +88,6 @@ function finish({ code, signal, output, message }: CliResult): void {
 
 /** Runs the subcommand named by the arguments, then exits the process. */
 export function runProgram(args: readonly string[]): Promise<void> {
+  protectArguments(args)
   return main(args).catch(toErrorResult).then(finish)
 }

@@ -1,7 +1,7 @@
 /** Parses command-line options from declarative specs. Help and shell completions are generated from the same specs. */
 
 import { parseArgs } from 'node:util'
-import { findClosestMatch, UsageError } from './usage.js'
+import { findClosestMatch, formatUnknownWord, UsageError } from './usage.js'
 
 export interface OptionSpec {
   readonly type: 'boolean' | 'string'
@@ -66,5 +66,5 @@ export function parseCommandLine(args: readonly string[], specs: OptionSpecs): P
 function createUnknownOptionError(name: string, specs: OptionSpecs): UsageError {
   const [word, names] = [name.replace(/^-+/, ''), Object.keys(specs)]
   const suggestion = names.find((known) => specs[known]?.suggestedFor?.includes(word)) ?? findClosestMatch(word, names)
-  return new UsageError(`unknown option ${name}${suggestion === undefined ? '' : `. Did you mean --${suggestion}?`}`)
+  return new UsageError(`unknown option ${formatUnknownWord(name)}${suggestion === undefined ? '' : `. Did you mean --${suggestion}?`}`)
 }

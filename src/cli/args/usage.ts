@@ -15,6 +15,9 @@ export function requireNonEmptyName(name: string): string {
   return name
 }
 
+/** Omits the value from an unknown command or option, such as `--url=…` before the command. It may contain a password. */
+export const formatUnknownWord = (word: string): string => word.replace(/([=:]).+/s, '$1…')
+
 /** Returns the candidate that is most similar to `word`, or undefined if none is close. */
 export function findClosestMatch(word: string, candidates: readonly string[]): string | undefined {
   const distances = candidates.map((candidate) => [editDistance(word, candidate), candidate] as const).sort(([a], [b]) => a - b)

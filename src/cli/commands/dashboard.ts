@@ -10,6 +10,7 @@ import type { LocksmithOptions } from '../../options/locksmith.js'
 import type { ParsedArgs } from '../args/options.js'
 import { UsageError } from '../args/usage.js'
 import { type CliResult, EXIT } from '../output/cli-result.js'
+import { hasPassword } from '../output/passwords.js'
 import { queryExisting, reportMissingStore } from './missing-store.js'
 
 const DEFAULT_PORT = 7420
@@ -64,11 +65,14 @@ function parsePort(text = String(DEFAULT_PORT)): number {
   throw new UsageError(`--port must be an integer from 0 to 65535. Received ${JSON.stringify(text)}`)
 }
 
-const parseHostList = (list = ''): string[] =>
-  list
+function parseHostList(list = ''): string[] {
+  // The dashboard rejects a URL. If it were split at a comma in its password, the error could no longer hide that password.
+  if (hasPassword(list)) return [list]
+  return list
     .split(',')
     .map((name) => name.trim())
     .filter((name) => name !== '')
+}
 
 /** Returns the access token. One is generated if none is set and other hosts can reach the dashboard. */
 function getAccessToken(host: string): string | undefined {

@@ -44,7 +44,7 @@ export async function listCommand(locksmith: Locksmith, parsed: ParsedArgs, opti
   const snapshot = await queryOrReport(locksmith, options, filter)
   if (parsed.values.json) {
     const rateLimiters = (await listGroups(snapshot, filter.prefix)).filter(isLimiter).map(toLimiterJson)
-    return { code: EXIT.success, output: toSafeJson({ ...snapshot, ...(rateLimiters.length > 0 && { rateLimiters }) }) }
+    return { code: EXIT.success, isVerbatim: true, output: toSafeJson({ ...snapshot, ...(rateLimiters.length > 0 && { rateLimiters }) }) }
   }
   return { code: EXIT.success, output: formatList(locksmith, await listWithRuns(locksmith, snapshot, filter.prefix), filter.prefix) }
 }
@@ -111,7 +111,7 @@ export async function showCommand(
   const skippedForMs = Math.ceil(resultTtlMs)
   if (values.json) {
     const additions = { ...(skippedForMs > 0 && { skippedForMs }), ...(limiter && { rateLimiter: toLimiterJson(limiter) }) }
-    return { code: EXIT.success, output: toSafeJson({ ...snapshot, ...additions }) }
+    return { code: EXIT.success, isVerbatim: true, output: toSafeJson({ ...snapshot, ...additions }) }
   }
   const groups = [...(await getLockWithRuns(locksmith, snapshot)), ...(limiter === undefined ? [] : [limiter])]
   const sections = groups.map((group) => formatDetails(group, getTerminalInfo()).join('\n'))

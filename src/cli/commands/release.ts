@@ -13,6 +13,7 @@ import { toStoreFlags } from '../args/store-options.js'
 import { requireNonEmptyName, requireSingleName, UsageError } from '../args/usage.js'
 import { formatCommand } from '../output/advice.js'
 import { type CliResult, EXIT } from '../output/cli-result.js'
+import { hidePasswords } from '../output/passwords.js'
 import { isTerminal } from '../output/terminal.js'
 import { describeLimiter, formatDetails, formatHolder, formatOwner, formatProcess, formatStore, getSoleOwner } from './list.js'
 import { describeMissingStore, queryOrReport, reportMissingStore } from './missing-store.js'
@@ -170,7 +171,7 @@ function confirm(group: LockGroup, question: string): Promise<boolean> {
   const prompt = createInterface({ input, output })
   return new Promise((resolve) => {
     prompt.once('close', () => resolve(false))
-    prompt.question(`${question} [y/N] `, (answer) => {
+    prompt.question(`${hidePasswords(question)} [y/N] `, (answer) => {
       resolve(/^y(es)?$/i.test(answer.trim()))
       prompt.close()
     })

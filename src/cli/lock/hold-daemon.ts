@@ -12,6 +12,7 @@ import { AbortController, setTimeout } from '../../util/time/native-timers.js'
 import type { HoldArgs } from '../args/run-args.js'
 import type { HoldReply, HoldRequest } from '../commands/hold.js'
 import { EXIT } from '../output/cli-result.js'
+import { protectArguments } from '../output/passwords.js'
 import { printMessage } from '../output/terminal.js'
 import { createBusyResult, printGrants, reportWaiting } from '../output/wait-messages.js'
 import { muteRoutineWarnings, muteWarning, printWarnings } from '../output/warnings.js'
@@ -32,6 +33,7 @@ async function holdLock({ args, lease, pid, options, isVerbose, isInteractive }:
   if (!isInteractive) muteRoutineWarnings()
   const script = new CallingProcess(pid)
   const locksmith = createLocksmith(ALL_STORES, options)
+  protectArguments([args.name, options.prefix ?? ''])
   // Not earlier, because `hold` has printed the warnings about the options.
   printWarnings()
   if (isVerbose) printGrants()

@@ -3,6 +3,7 @@
 import { hasPosixProcesses } from '../../util/platform.js'
 import { quoteShellWord } from '../../util/quote.js'
 import type { ParsedArgs } from '../args/options.js'
+import { hasPassword } from './passwords.js'
 
 const ADDRESS_OPTIONS = ['url', 'nodes', 'sentinels']
 /** At most a scheme, a host, a port and a path. Any other address may contain a password. */
@@ -21,7 +22,7 @@ export function formatCommand(subcommand: string, flags: ParsedArgs['values'], n
     `halocksmith ${subcommand}`,
     ...Object.entries(flags).flatMap(([option, value]) => (value ? [formatFlag(option, value)] : [])),
     ...(name.startsWith('-') ? ['--'] : []),
-    quoteShellWord(name),
+    hasPassword(name) ? formatSecret('name', name) : quoteShellWord(name),
     ...(command.length > 0 ? ['--'] : []),
     ...command.map((word) => (PASSWORD.test(word) ? formatSecret('argument', word) : quoteShellWord(word))),
   ].join(' ')
@@ -29,7 +30,9 @@ export function formatCommand(subcommand: string, flags: ParsedArgs['values'], n
 
 function formatFlag(option: string, value: string | true): string {
   if (value === true) return `--${option}`
-  const isSecret = ADDRESS_OPTIONS.includes(option) && !/^file:/i.test(value) && !value.split(',').every((one) => PLAIN_ADDRESS.test(one))
+  const isSecretAddress =
+    ADDRESS_OPTIONS.includes(option) && !/^file:/i.test(value) && !value.split(',').every((one) => PLAIN_ADDRESS.test(one))
+  const isSecret = isSecretAddress || hasPassword(value)
   return `--${option}${value.startsWith('--') ? '=' : ' '}${isSecret ? formatSecret(option, value) : quoteShellWord(value)}`
 }
 

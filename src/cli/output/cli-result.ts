@@ -28,6 +28,8 @@ export interface CliResult {
   readonly signal?: NodeJS.Signals | undefined
   /** Written to stdout. */
   readonly output?: string
+  /** The output is stored data for programs, which need exact names even if those contain a password. */
+  readonly isVerbatim?: boolean
   /** A diagnostic message, written to stderr. */
   readonly message?: string
 }

@@ -6,6 +6,7 @@
 import { writeSync } from 'node:fs'
 import { isatty } from 'node:tty'
 import { hasPosixProcesses } from '../../util/platform.js'
+import { hidePasswords } from './passwords.js'
 import { escapeMultiline } from './table.js'
 
 export const isTerminal = (fd: number): boolean => isatty(fd)
@@ -34,7 +35,7 @@ export function print(text: string, end = '\n'): void {
 /** Prints a diagnostic message to stderr. */
 export function printMessage(text: string): void {
   try {
-    write(2, `halocksmith: ${escapeMultiline(text)}\n`)
+    write(2, `halocksmith: ${escapeMultiline(hidePasswords(text))}\n`)
   } catch {
     // There is nowhere left to report the error.
   }

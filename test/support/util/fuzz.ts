@@ -193,3 +193,31 @@ export const hostileReply: fc.Arbitrary<unknown> = fc.letrec<{ reply: unknown }>
     fc.uniqueArray(tie('reply'), { maxLength: 3 }).map((members) => new Set(members)),
   ),
 })).reply
+
+/** Concatenates the words of a syntax, which reaches more of its parser than random characters do. */
+export function anyTextOf(words: readonly string[], maxWords: number): fc.Arbitrary<string> {
+  return fc.array(fc.constantFrom(...words), { maxLength: maxWords }).map((chosen) => chosen.join(''))
+}
+
+/** The last one cannot be converted to a string or a number. */
+const WRONG_JSON = ['null', 'true', '-1', '0.5', '1e30', '1e999', '""', '"x"', '"\\u0000"', '[]', '[null]', '{}', '{"toString":0}']
+
+/** The JSON of a valid value, either truncated, or with one part at any depth replaced or removed. */
+export function damagedJson(valid: unknown): fc.Arbitrary<string> {
+  const MARK = '<damaged>'
+  let partCount = 0
+  const json = JSON.stringify(valid, (_, part) => {
+    partCount++
+    return part
+  })
+  const replacePart = ([target, replacement]: [number, string | undefined]): string => {
+    let index = 0
+    const mark = replacement === undefined ? undefined : MARK
+    const marked = JSON.stringify(valid, (_, part) => (index++ === target ? mark : part)) ?? ''
+    return marked.replace(`"${MARK}"`, replacement ?? '')
+  }
+  return fc.oneof(
+    { weight: 1, arbitrary: fc.nat(json.length).map((length) => json.slice(0, length)) },
+    { weight: 9, arbitrary: fc.tuple(fc.nat(partCount - 1), fc.constantFrom(undefined, ...WRONG_JSON)).map(replacePart) },
+  )
+}

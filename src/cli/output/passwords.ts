@@ -1,0 +1,55 @@
+/**
+ * Hides the passwords of the command line in output. A URL may stand in the place of any argument, and messages of the library and of
+ * Node.js repeat arguments too, so passwords are removed from the finished text.
+ */
+
+import { escapeControls } from '../../util/quote.js'
+
+/** What precedes a password. A Redis URL may omit the colon. In `https://host:443/@name`, which can be a lock name, a port follows it. */
+const BEFORE_PASSWORD = /:\/\/[^/:]*(?=:)(?!(?<=https?:\/\/[^/:]*):\d+\/)|(?:redis|valkey)s?:\/(?=\/[^:]*$)/i
+const PASSWORD_PARAMETER = /(password\d?=).+/is
+
+type Replacement = readonly [secret: string, mask: string]
+
+let ownArguments: readonly string[] = []
+
+/** Sets the arguments whose passwords this process must not print. */
+export function protectArguments(args: readonly string[]): void {
+  ownArguments = args
+}
+
+export const hasPassword = (argument: string): boolean => findPasswords(argument).length > 0
+
+export function hidePasswords(text: string, args = ownArguments): string {
+  // One password may contain another, and would no longer be found after that one is replaced.
+  const longestFirst = args.flatMap(findPasswords).sort(([a], [b]) => b.length - a.length)
+  let hidden = text
+  for (const [secret, mask] of longestFirst) {
+    for (const form of getPrintedForms(secret)) hidden = hidden.replaceAll(form, mask)
+  }
+  return hidden
+}
+
+/** Includes the delimiters, because a password such as `redis` also occurs in ordinary text. */
+function findPasswords(argument: string): Replacement[] {
+  const found: Replacement[] = []
+
+  // A password that is not percent-encoded may contain any delimiter, so only the last `@` certainly ends it.
+  const beforeHost = argument.slice(0, argument.lastIndexOf('@') + 1)
+  const start = BEFORE_PASSWORD.exec(beforeHost)
+  if (start !== null) {
+    const secret = beforeHost.slice(start.index + start[0].length)
+    found.push([secret, `${secret[0]}***@`])
+  }
+
+  const parameter = PASSWORD_PARAMETER.exec(argument)
+  if (parameter !== null) found.push([parameter[0], `${parameter[1]}***`])
+  return found
+}
+
+/** A message may quote an argument, and `doctor --json` quotes that message again. */
+function getPrintedForms(secret: string): string[] {
+  const escapeJson = (text: string) => JSON.stringify(text).slice(1, -1)
+  const quoted = escapeJson(secret)
+  return [escapeJson(quoted), quoted, secret].flatMap((form) => [escapeControls(form), form])
+}
