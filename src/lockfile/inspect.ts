@@ -73,11 +73,14 @@ function* judgeClaim(record: ClaimRecord, path: string, flag: ReadFlag, director
   return verdict === 'unknown' && (yield* orNull(readLease(path, staleMs, flag), 'ENOENT'))?.isFresh ? 'alive' : verdict
 }
 
-/** Returns undefined for a damaged claim, and no members for one of a later format. */
+/** Returns undefined for a damaged claim, and no members for one of a later or unknown format. */
 function parseClaim(text: string): ClaimRecord | undefined {
   for (const line of text.split('\n').reverse()) {
     const record: ClaimRecord | undefined = line && attempt(() => JSON.parse(line)).result
-    if (record?.v !== undefined) return record.v === FORMAT ? record : {}
+    if (record?.v === undefined) continue
+    // These members are converted to numbers or strings, which can fail for an object.
+    const hasWrongType = [record.stale, record.tag, record.start].some((member: unknown) => member instanceof Object)
+    return record.v === FORMAT && !hasWrongType ? record : {}
   }
   return undefined
 }

@@ -102,7 +102,7 @@ function* judgeProcess({ pid, tid, start, dir, handle }: Evidence, claimPath: st
   if (!isId(pid)) return 'unknown'
   if (hasCode(attempt(() => process.kill(pid, 0)).error, 'ESRCH')) return 'dead'
   const verdict = FLAGS ? yield* judgeOpenFile(claimPath, handle, FLAGS[1]) : judgeThread(pid, tid, start)
-  if (verdict !== 'alive' || typeof dir !== 'string') return verdict
+  if (verdict !== 'alive' || typeof dir !== 'string' || dir.includes('\0')) return verdict
   const found = yield* orNull(call<Stats>('stat', dirname(claimPath)), 'ENOENT')
   const isFound = (stats: Stats | null): boolean => found !== null && stats?.ino === found.ino && stats.dev === found.dev
   if (isId(handle)) {
