@@ -1317,4 +1317,84 @@ export const FAULTS = {
       foundBy: { file: 'test/package/bundle-contents.ci.test.ts', title: 'sqlite includes only its store' },
     },
   ],
+  'No other caller acquires or releases a held lock': [
+    {
+      name: 'the engine takes a prefix of an id for the holder',
+      file: 'src/store/engine/rules/lock-state-machine.ts',
+      code: 'claim.id === id && isRetained !== true',
+      replacement: 'claim.id.startsWith(id) && isRetained !== true',
+      foundBy: { file: 'test/stores/memory/conformance.test.ts', title: 'ignores a release by an unknown id' },
+    },
+    {
+      name: 'a Redis notification needs no signature',
+      file: 'src/store/redis/protocol/messages.ts',
+      code: 'match[9] !== sha1(payload + session)',
+      replacement: 'match[9] === undefined',
+      foundBy: { file: 'test/stores/redis/locksmith/session-ids.ci.test.ts', title: 'cannot grant or release a lock' },
+    },
+  ],
+  'Malformed input causes no crash or hang': [
+    {
+      name: 'a serialized lock is assumed to be an object',
+      file: 'src/locks/serialization.ts',
+      code: '= lock ?? {}',
+      replacement: '= lock',
+      foundBy: { file: 'test/unit/fuzz-parsers.ci.test.ts', title: 'damaged serialized lock' },
+    },
+    {
+      name: "a database's notification is assumed to be an object",
+      file: 'src/store/engine/documents/notification-codec.ts',
+      code: 'Object(JSON.parse(payload))',
+      replacement: 'JSON.parse(payload)',
+      foundBy: { file: 'test/stores/postgres/malformed-notifications.ci.test.ts', title: 'ignores malformed notifications' },
+    },
+    {
+      name: 'a number in a Redis reply is not checked',
+      file: 'src/store/redis/protocol/replies.ts',
+      code: 'if (!Number.isSafeInteger(number)) throw unexpectedReplyFailure(value)',
+      replacement: '',
+      foundBy: { file: 'test/unit/store/redis/protocol/fuzz-replies.test.ts' },
+    },
+  ],
+  'Messages contain no password': [
+    {
+      name: 'an option error repeats a URL in full',
+      file: 'src/errors.ts',
+      code: 'truncate(redactUrl(value))',
+      replacement: 'truncate(value)',
+      foundBy: { file: 'test/unit/fuzz-parsers.ci.test.ts', title: 'without revealing its password' },
+    },
+    {
+      name: 'the command line repeats a misplaced URL',
+      file: 'src/cli/output/terminal.ts',
+      code: 'hidePasswords(text)',
+      replacement: 'text',
+      foundBy: { file: 'test/cli/misplaced-url.ci.test.ts', title: 'run x -- URL' },
+    },
+  ],
+  "A request's secret has 128 random bits, and is in no error or event": [
+    {
+      name: "a request's secret has 64 bits",
+      file: 'src/locksmith/session.ts',
+      code: 'randomBytes(16)',
+      replacement: 'randomBytes(8)',
+      foundBy: { file: 'test/stores/redis/locksmith/session-ids.ci.test.ts', title: '16 bytes' },
+    },
+    {
+      name: "events contain a request's secret",
+      file: 'src/events.ts',
+      code: 'toPublicId(message.id)',
+      replacement: 'message.id',
+      foundBy: { file: 'test/stores/redis/locksmith/session-ids.ci.test.ts', title: 'does not appear' },
+    },
+  ],
+  'No required dependencies and no install scripts': [
+    {
+      name: 'the package is built by an install script',
+      file: 'package.json',
+      code: '"prepare":',
+      replacement: '"postinstall":',
+      foundBy: { file: 'test/tidy/package.ci.test.ts', title: 'has no install scripts' },
+    },
+  ],
 }
