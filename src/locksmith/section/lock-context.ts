@@ -17,7 +17,7 @@ export interface HeldLockRef {
 
 /** One section, linked to the section that encloses it. */
 export interface LockContext {
-  readonly locks: readonly HeldLock[]
+  locks: readonly HeldLock[]
   /** Returns a lock's ID in the store, if the locksmith still holds it. Undefined if deadlock detection is off. */
   readonly getStoreId: ((lock: HeldLock) => string | undefined) | undefined
   /** Set if claims of the same `manager` may share the locks. Two locksmiths in one process still exclude each other. */
@@ -35,6 +35,24 @@ export function runWithHeldLocks<T>(
   reentrancy?: LockContext['reentrancy'],
 ): T {
   return storage.run({ locks, getStoreId, reentrancy, outer: pruneFinished(storage.getStore()) }, work)
+}
+
+/**
+ * Like {@link runWithHeldLocks}, but only until the claim settles. Its lease keeps the context, which would otherwise keep `locks` from
+ * being collected.
+ */
+export function claimWithHeldLocks<T>(
+  locks: readonly HeldLock[],
+  getStoreId: LockContext['getStoreId'],
+  claim: () => Promise<T>,
+): Promise<T> {
+  const context: LockContext = { locks, getStoreId, reentrancy: undefined, outer: pruneFinished(storage.getStore()) }
+  const forgetLocks = (): void => {
+    context.locks = []
+  }
+  const claiming = storage.run(context, claim)
+  claiming.then(forgetLocks, forgetLocks)
+  return claiming
 }
 
 export function getLockContext(): LockContext | undefined {
