@@ -13,3 +13,17 @@ test.each([LIST_PAGE_SIZE, 2 * LIST_PAGE_SIZE + 1])('query() lists each of %i lo
   const { held } = await locksmith.query({ prefix: 'many:' })
   expect(held.map(({ name }) => name).sort()).toEqual(names.sort())
 })
+
+test.each([
+  ['state', 'state = left(state, 60)', 'lock "state:7" is damaged'],
+  ['name', `name = name || '"'`, 'row "__halocksmith:name:7\\"" is damaged'],
+])('query() names a row whose %s is damaged, and works again once that is deleted', async (prefix, damage, message) => {
+  const locksmith = makeLocksmith({ url: postgres.url })
+  await locksmith.acquire(`${prefix}:7`, { owner: 'run', ttlMs: 600_000 })
+  const isRow = `name LIKE '__halocksmith:${prefix}:7%'`
+  await postgres.server.query(`UPDATE halocksmith.halocksmith SET ${damage} WHERE ${isRow}`)
+  await expect(locksmith.query({ prefix })).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining(message) })
+
+  await postgres.server.query(`DELETE FROM halocksmith.halocksmith WHERE ${isRow}`)
+  expect(await locksmith.query({ prefix })).toEqual({ held: [], pending: [] })
+})

@@ -260,3 +260,14 @@ test('concurrent queries share their reads, and each gets its own lock', async (
   expect(results.map(({ held }) => held.map(({ name }) => name).join())).toEqual(Array(25).fill(['', '1', '2', '']).flat())
   expect(backend.read.mock.calls.length).toBeLessThan(10)
 })
+
+test.each(['1 {"held":[[secret', '1 {"held":[[1]],"last":[0,0,0]}', '1 {}'])('errors name the lock whose state is %s', async (state) => {
+  await open().locksmith.using('invoice:7', () => {})
+  for (const [key, record] of records) records.set(key, { ...record, value: `${record.value.split('\n')[0]}\n${state}` })
+
+  const { locksmith } = open()
+  for (const request of [() => locksmith.query(), () => locksmith.acquire('invoice:7')]) {
+    const error = await getRejection(request())
+    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('lock "invoice:7" is damaged') })
+  }
+})

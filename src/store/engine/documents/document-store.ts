@@ -40,7 +40,7 @@ import { LocalTimes } from './local-times.js'
 import { decodeNotification, encodeNotification, type SessionNotification } from './notification-codec.js'
 import { OperationBatcher } from './operation-batcher.js'
 import {
-  decodeState,
+  decodeLock,
   encodeState,
   getEndTimesMs,
   getListCodecs,
@@ -242,7 +242,7 @@ export class DocumentStore implements LockStore {
     this.assertOpen()
     // The empty marker matches every document.
     const { entries, nowMs } = await this.backend.list({ name, needsLatest: true }, '')
-    return Math.max(0, (decodeState(entries[0]?.document, nowMs).cachedResult?.freshUntilMs ?? 0) - nowMs)
+    return Math.max(0, (decodeLock(name, entries[0]?.document, nowMs).cachedResult?.freshUntilMs ?? 0) - nowMs)
   }
 
   async query(filter: StoreFilter): Promise<StoreSnapshot> {
@@ -286,7 +286,7 @@ export class DocumentStore implements LockStore {
     const context = this.createContext([])
     await this.forEachDocument(filter, ({ name, document }, { nowMs }) => {
       const listed = filter.holdersOnly ? { state: document.state } : document
-      const state = decodeState(listed, nowMs, getListCodecs(name, listed))
+      const state = decodeLock(name, listed, nowMs, getListCodecs(name, listed))
       names.push(name)
       for (const session of getHolderSessions(state.holders)) sessions.add(session)
       const { held, pending } = new LockStateMachine(name, state, context).inspect(nowMs)
@@ -337,7 +337,7 @@ export class DocumentStore implements LockStore {
       if (!this.backend.mayLag || !isMiss(result)) return result
       const { entries, nowMs } = await this.backend.list({ name, needsLatest: true }, '')
       const snapshot = { document: entries[0]?.document, nowMs, isListening: () => true }
-      const state = decodeState(snapshot.document, nowMs)
+      const state = decodeLock(name, snapshot.document, nowMs)
       if (isMiss(operate(new LockStateMachine(name, state, this.createContext([])), nowMs, state, snapshot))) return result
     }
     throw new StoreFailure('unreachable', 'the server lags behind the other members of its cluster. Retry later')
@@ -355,7 +355,7 @@ export class DocumentStore implements LockStore {
     const { document, nowMs, interval, minTokenMs = 0, isListening, isGuarded } = snapshot
     const messages: SessionMessage[] = []
     const codecs = getListCodecs(name, document)
-    const state = decodeState(document, interval?.latestMs ?? nowMs, codecs)
+    const state = decodeLock(name, document, interval?.latestMs ?? nowMs, codecs)
     const endTimesMs = interval === undefined ? [] : getEndTimesMs(state)
     if (minTokenMs > nowMs) state.lastToken = Math.max(state.lastToken, toTokenTimeUs(minTokenMs))
     const running = state.holders.filter(({ expiresAtMs }) => expiresAtMs > nowMs)

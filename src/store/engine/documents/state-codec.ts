@@ -5,6 +5,7 @@
 
 import { getSessionId } from '../../../util/claim-id.js'
 import { BoundedMap } from '../../../util/collections/bounded-map.js'
+import { StoreFailure } from '../../store.js'
 import {
   type CachedResultEntry,
   type ClaimParams,
@@ -116,6 +117,16 @@ export function decodeState(document: LockDocument | undefined, latestMs: number
   return state
 }
 
+/** Like {@link decodeState}. @throws StoreFailure with the lock's name if the document is damaged */
+export function decodeLock(name: string, document: LockDocument | undefined, latestMs: number, codecs?: ListCodecs): SharedState {
+  try {
+    return decodeState(document, latestMs, codecs)
+  } catch {
+    // The parser's error is left out, because it can quote a result or the ID of a holder.
+    throw new StoreFailure('refused', `the stored state of lock ${JSON.stringify(name)} is damaged. See docs/stores.md#damaged-rows`)
+  }
+}
+
 export function getWriteTimeMs(document: LockDocument | undefined): number {
   return document === undefined ? 0 : Number.parseFloat(document.state)
 }
@@ -216,6 +227,7 @@ function encodeClaim(claim: ClaimParams, connectionKey = 0): ClaimFields {
 
 function decodeClaim(fields: ClaimFields): ClaimParams {
   const [id, info, ttlMs, keepForMs = 0, priority = 0, permits = 0, limit = 0, acceptCachedResult = 0] = fields
+  if (typeof id !== 'string') throw new SyntaxError('An entry in the state of a lock has no ID')
   return {
     id,
     mode: permits === 0 ? 'exclusive' : 'counted',

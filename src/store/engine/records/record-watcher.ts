@@ -10,7 +10,7 @@ import type { BackendListener } from '../documents/backend.js'
 import { getLeaseEndNotification } from '../documents/lease-end.js'
 import { encodeNotification } from '../documents/notification-codec.js'
 import { decodeState, findFirstToken, findQueuePosition, getListCodecs, mentionsSession } from '../documents/state-codec.js'
-import type { SharedState } from '../rules/lock-state.js'
+import { createSharedState, type SharedState } from '../rules/lock-state.js'
 import type { RecordRow } from './record-codec.js'
 
 /** Waiters poll after this fraction of the time since their record last changed, within the limits. */
@@ -167,5 +167,10 @@ export class RecordWatcher {
 }
 
 function decodeRow(key: string, { document }: RecordRow): SharedState {
-  return decodeState(document, Number.POSITIVE_INFINITY, getListCodecs(key, document))
+  try {
+    return decodeState(document, Number.POSITIVE_INFINITY, getListCodecs(key, document))
+  } catch {
+    // A damaged row must not fail the others of its read. Its sessions are told of a change, and their next request reports the damage.
+    return createSharedState()
+  }
 }
