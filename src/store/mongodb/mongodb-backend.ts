@@ -5,6 +5,7 @@ import type {
   BuiltInBackend,
   GuardBackend,
   KeyedReservation,
+  OnProgress,
   RecordReservation,
   RecordWrite,
   StoredRecord,
@@ -50,6 +51,7 @@ function supportsTransactions({ setName, msg, maxWireVersion }: Reply): boolean 
 export class MongodbBackend implements BuiltInBackend, GuardBackend {
   readonly dialect = 'mongodb'
   readonly guard = this
+  readonly readsInParts = true
   readonly label: string
   private readonly runner: CommandRunner
   private readonly collection: string
@@ -85,8 +87,13 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     return this.runner.load?.()
   }
 
-  async read(keys: readonly string[], withTime: boolean): Promise<{ records: StoredRecord[]; nowMs: number | undefined }> {
-    const [records, hello] = await Promise.all([this.find({ _id: { $in: keys } }, keys.length), withTime && this.command({ hello: 1 })])
+  async read(
+    keys: readonly string[],
+    withTime: boolean,
+    onProgress?: OnProgress,
+  ): Promise<{ records: StoredRecord[]; nowMs: number | undefined }> {
+    const finding = this.find({ _id: { $in: keys } }, keys.length, onProgress)
+    const [records, hello] = await Promise.all([finding, withTime && this.command({ hello: 1 })])
     if (hello) {
       this.hasTransactions = supportsTransactions(hello)
       this.check.isSharded = hello.msg === 'isdbgrid'
@@ -119,8 +126,8 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     return this.update(updates)
   }
 
-  scan(fromKey: string, nowMs: number, limit: number): Promise<StoredRecord[]> {
-    return this.find({ _id: { $gte: fromKey }, heldUntil: { $gt: nowMs } }, limit)
+  scan(fromKey: string, nowMs: number, limit: number, onProgress?: OnProgress): Promise<StoredRecord[]> {
+    return this.find({ _id: { $gte: fromKey }, heldUntil: { $gt: nowMs } }, limit, onProgress)
   }
 
   async prune(nowMs: number, limit: number): Promise<number> {
@@ -196,13 +203,16 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     return (await this.command({ update: this.collection, updates, ...options })).n
   }
 
-  private async find(filter: { _id: object; heldUntil?: object }, limit: number): Promise<StoredRecord[]> {
+  private async find(filter: { _id: object; heldUntil?: object }, limit: number, onProgress?: OnProgress): Promise<StoredRecord[]> {
     const batch = { sort: { _id: 1 }, limit, batchSize: limit, singleBatch: true }
     const { cursor } = await this.command({ find: this.collection, filter, ...batch, readConcern: { level: 'majority' } })
     const records = (cursor.firstBatch as LockDocument[]).map(({ _id, version, value, reservedUntil = 0 }) => {
       return { key: _id, version, value: `${value}`, reservedUntilMs: reservedUntil }
     })
     if (records.length === limit || records.reduce((sum, { value }) => sum + value.length, 0) < FULL_REPLY_LENGTH) return records
-    return [...records, ...(await this.find({ ...filter, _id: { ...filter._id, $gt: records.at(-1)?.key } }, limit - records.length))]
+
+    onProgress?.()
+    const remaining = { ...filter, _id: { ...filter._id, $gt: records.at(-1)?.key } }
+    return [...records, ...(await this.find(remaining, limit - records.length, onProgress))]
   }
 }

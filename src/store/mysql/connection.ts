@@ -6,7 +6,7 @@ import { waitForAbandonedStatement, waitForLastReply } from '../abandoned-statem
 import { closedFailure, StoreFailure } from '../store.js'
 import { findLoopbackIdentity, setTlsIdentity } from '../tls-identity.js'
 import { identifyTlsError } from '../tls-settings.js'
-import { isConflict, READ_ONLY, translateMysqlError } from './failures.js'
+import { isConflict, isPacketTooLarge, PACKET_TOO_LARGE, READ_ONLY, translateMysqlError } from './failures.js'
 import type { MysqlSettings } from './options.js'
 import { ignoresVerifyIdentity, type Pool, type PoolConnection } from './pool.js'
 import { FEATURES_SQL, parseFeatures, type ServerFeatures } from './server-features.js'
@@ -33,6 +33,8 @@ const DEFAULT_LOGIN_TIMEOUT_MS = 10_000
 /** Applies if the application has disabled `connectTimeout`. */
 const FALLBACK_LOGIN_TIMEOUT_MS = 30_000
 const SETUP_STATEMENT_TIMEOUT_MS = 5_000
+/** Besides its statement, a packet has the command and, on MySQL, two counts of query attributes. */
+const PACKET_OVERHEAD_BYTES = 3
 const OLD_DRIVER = 'verifying the host name requires mysql2 3.0 or later. Run "npm install mysql2@3", or use ssl-mode=VERIFY_CA'
 
 export type MysqlRow = readonly unknown[]
@@ -136,6 +138,8 @@ export class MysqlConnection {
       const failure = translateMysqlError(error, this.label, this.settings.table, this.hasLoggedIn)
       // After a read-only error too: the address may lead to a new primary by now.
       if (!session?.isReady || (failure.kind === 'unreachable' && !isConflict(failure))) session?.end(failure)
+      // The error advises increasing max_allowed_packet, which takes effect only on a new connection.
+      if (isPacketTooLarge(failure)) session?.logOutIfIdle()
       throw failure
     }
   }
@@ -179,6 +183,13 @@ class Session {
   }
 
   query<Result = MysqlRow[]>(sql: string): Promise<Result> {
+    const { maxPacketBytes } = this.features
+    const packetBytes = Buffer.byteLength(sql) + PACKET_OVERHEAD_BYTES
+    // The server would close the connection while the statement is still being sent. That looks like an outage, so it would be sent again.
+    if (packetBytes >= maxPacketBytes) {
+      const error = new Error(`a statement has ${packetBytes} bytes, and the limit is ${maxPacketBytes}`)
+      return Promise.reject(Object.assign(error, { code: 'ER_NET_PACKET_TOO_LARGE', errno: Number(PACKET_TOO_LARGE) }))
+    }
     return this.run<unknown>((callback) => this.connection?.query(sql, callback)) as Promise<Result>
   }
 

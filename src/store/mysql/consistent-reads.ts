@@ -1,7 +1,7 @@
 /** Runs the reads that wait for a server to catch up. They use a second connection if they can, so that renewals do not wait too. */
 
 import { systemClock, type Timer } from '../../util/time/clock.js'
-import type { ConsistentReader, StoredRecord } from '../engine/records/backend.js'
+import type { ConsistentReader, OnProgress, StoredRecord } from '../engine/records/backend.js'
 import type { MysqlConnection } from './connection.js'
 import { isConnectionLimit } from './failures.js'
 
@@ -20,7 +20,7 @@ export class ConsistentReads implements ConsistentReader {
   constructor(
     private readonly main: MysqlConnection,
     private readonly second: MysqlConnection,
-    private readonly select: (connection: MysqlConnection, keys: readonly string[]) => Promise<StoredRecord[]>,
+    private readonly select: (connection: MysqlConnection, keys: readonly string[], onProgress?: OnProgress) => Promise<StoredRecord[]>,
   ) {
     this.label = main.label
   }
@@ -29,9 +29,9 @@ export class ConsistentReads implements ConsistentReader {
     return this.second.isConnecting
   }
 
-  async read(keys: readonly string[]): Promise<StoredRecord[]> {
+  async read(keys: readonly string[], onProgress?: OnProgress): Promise<StoredRecord[]> {
     try {
-      return await this.select(await this.chooseConnection(), keys)
+      return await this.select(await this.chooseConnection(), keys, onProgress)
     } finally {
       this.idleTimer?.cancel()
       if (!this.isClosed) this.idleTimer = systemClock.after(this.maxIdleMs, () => this.second.logOutIfIdle())

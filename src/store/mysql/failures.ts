@@ -5,6 +5,7 @@ import { StoreFailure } from '../store.js'
 
 export const NO_SUCH_TABLE = '1146'
 export const READ_ONLY = '1290'
+export const PACKET_TOO_LARGE = '1153'
 export const ER_LOCK_WAIT_TIMEOUT = '1205'
 /** Also a deadlock, a failed certification (Galera or Group Replication), `NOWAIT` and a snapshot conflict. The statement had no effect. */
 const CONFLICTS = [ER_LOCK_WAIT_TIMEOUT, '1213', '3101', '3572', '1020']
@@ -44,7 +45,7 @@ const PERMANENT_ERRORS: readonly MysqlErrorClass[] = [
   { codes: [1064, 1149, 1193, 1235, 1305], text: 'the server does not support a statement. See docs/mysql.md#versions' },
   // An invalid name, a missing engine, a trigger that fails, or an isolation level that the binary log cannot record.
   { codes: [NO_SUCH_TABLE, 1046, 1059, 1102, 1103, 1286, 1300, 1449, 1644, 1665, 3161] },
-  { codes: [1153, 1301, 'ER_NET_PACKET_TOO_LARGE'], text: "the lock's data is too large. Increase max_allowed_packet" },
+  { codes: [PACKET_TOO_LARGE, 1301, 'ER_NET_PACKET_TOO_LARGE'], text: "the lock's data is too large. Increase max_allowed_packet" },
   { codes: [1118, 1197], text: "the lock's data is too large" },
 ]
 
@@ -63,6 +64,10 @@ const ERROR_CLASSES: readonly MysqlErrorClass[] = [
 
 export function isConnectionLimit(error: unknown): boolean {
   return error instanceof StoreFailure && ['1040', '1203', '1226'].includes(error.replyCode)
+}
+
+export function isPacketTooLarge(error: unknown): boolean {
+  return error instanceof StoreFailure && error.replyCode === PACKET_TOO_LARGE
 }
 
 export function isConflict(error: unknown): boolean {

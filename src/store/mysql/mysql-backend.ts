@@ -5,6 +5,7 @@ import type {
   BuiltInBackend,
   GuardBackend,
   KeyedReservation,
+  OnProgress,
   RecordReservation,
   RecordWrite,
   StoredRecord,
@@ -13,13 +14,13 @@ import { openRecordStore } from '../engine/records/record-engine.js'
 import type { LockStore, StoreFailure } from '../store.js'
 import { MysqlConnection, type MysqlRow } from './connection.js'
 import { ConsistentReads } from './consistent-reads.js'
-import { ER_LOCK_WAIT_TIMEOUT, isConflict } from './failures.js'
+import { ER_LOCK_WAIT_TIMEOUT, isConflict, isPacketTooLarge } from './failures.js'
 import { GuardRows } from './guard-rows.js'
 import { LockTable, selectByName, toLiteral, toNameCondition } from './lock-table.js'
 import type { MysqlSettings } from './options.js'
+import { completeRecords, getRecordColumns, type SelectRows } from './record-reads.js'
 
 export const TIME_US_SQL = "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))"
-const COLUMNS = ['name', 'version', 'value', 'reserved_until']
 const CHANGED_ROW = 'does not keep the rows that are written to it. Drop the trigger that changes them. See docs/mysql.md#altered-tables'
 
 export function openMysqlStore(settings: MysqlSettings, timings?: DocumentStoreTimings): LockStore {
@@ -31,6 +32,8 @@ export class MysqlBackend implements BuiltInBackend {
   readonly label: string
   readonly consistentReader: ConsistentReads
   readonly maxConcurrentScans = 1
+  readonly readsInParts = true
+  readonly isRequestTooLarge = isPacketTooLarge
   conflictCount = 0
   private readonly connection: MysqlConnection
   private readonly table: LockTable
@@ -39,9 +42,10 @@ export class MysqlBackend implements BuiltInBackend {
 
   constructor(settings: MysqlSettings) {
     this.connection = new MysqlConnection(settings)
-    this.consistentReader = new ConsistentReads(this.connection, new MysqlConnection(settings), async (connection, keys) =>
-      toRecords(await connection.selectConsistently(`${COLUMNS}`, this.buildJoin(keys))),
-    )
+    this.consistentReader = new ConsistentReads(this.connection, new MysqlConnection(settings), async (connection, keys, onProgress) => {
+      const select: SelectRows = (part) => connection.selectConsistently(`${getRecordColumns(part.length)}`, this.buildJoin(part))
+      return completeRecords(await select(keys), select, onProgress)
+    })
     this.label = this.connection.label
     this.table = new LockTable(this.connection, settings.table)
     this.guard = new GuardRows(this.connection, this.table)
@@ -56,9 +60,11 @@ export class MysqlBackend implements BuiltInBackend {
   }
 
   /** Every grant follows a recent read of the time, so that read also checks the table. */
-  async read(keys: readonly string[]): Promise<{ records: StoredRecord[]; nowMs: number }> {
-    const rows = await this.table.selectAndDescribe([...COLUMNS, TIME_US_SQL], this.buildJoin(keys))
-    return { records: toRecords(rows), nowMs: Number(rows[0]?.[4]) / 1_000 }
+  async read(keys: readonly string[], _withTime?: boolean, onProgress?: OnProgress): Promise<{ records: StoredRecord[]; nowMs: number }> {
+    const columns = getRecordColumns(keys.length)
+    const rows = await this.table.selectAndDescribe([...columns, TIME_US_SQL], this.buildJoin(keys))
+    const select: SelectRows = (part) => this.table.selectOnPrimary(`${getRecordColumns(part.length)}`, this.buildJoin(part))
+    return { records: await completeRecords(rows, select, onProgress), nowMs: Number(rows[0]?.[columns.length]) / 1_000 }
   }
 
   checkRecord(record: RecordWrite): StoreFailure | undefined {
@@ -93,11 +99,16 @@ export class MysqlBackend implements BuiltInBackend {
     return this.table.change(`UPDATE ${this.table.byName} SET ${assignments} WHERE ${hasName} AND NOT (${isRefused})`)
   }
 
-  async scan(fromKey: string, nowMs: number, limit: number): Promise<StoredRecord[]> {
-    const condition = `name >= ${toLiteral(fromKey)} AND held_until > ${nowMs}`
-    return (await this.table.query(`SELECT ${COLUMNS} FROM ${this.table.byName} WHERE ${condition} ORDER BY name LIMIT ${limit}`)).map(
-      toRecord,
-    )
+  async scan(fromKey: string, nowMs: number, limit: number, onProgress?: OnProgress): Promise<StoredRecord[]> {
+    const selectWhere = (condition: string, rowCount: number): Promise<MysqlRow[]> =>
+      this.table.query(`SELECT ${getRecordColumns(rowCount)} FROM ${this.table.byName} WHERE ${condition} ORDER BY name LIMIT ${rowCount}`)
+    const rows = await selectWhere(`name >= ${toLiteral(fromKey)} AND held_until > ${nowMs}`, limit)
+    const records = await completeRecords(rows, (keys) => selectWhere(toNameCondition(keys), keys.length), onProgress)
+    if (records.length === rows.length || rows.length < limit) return records
+
+    // A record was deleted between the statements, and a short page would end the listing. No key sorts between a key and this successor.
+    const nextKey = `${rows.at(-1)?.[0]}\0`
+    return [...records, ...(await this.scan(nextKey, nowMs, limit - records.length, onProgress))]
   }
 
   /** A single `DELETE` would lock a range of the index, and wait for guard rows. */
@@ -170,12 +181,4 @@ export class MysqlBackend implements BuiltInBackend {
 /** A read does not show a lock on the gap where a row belongs, so the timeout of the insert has to report that outage. */
 function isLostRace(error: unknown): boolean {
   return isConflict(error) && (error as StoreFailure).replyCode !== ER_LOCK_WAIT_TIMEOUT
-}
-
-function toRecords(joinedRows: readonly MysqlRow[]): StoredRecord[] {
-  return joinedRows.filter(([name]) => name !== null).map(toRecord)
-}
-
-function toRecord([name, version, value, reservedUntil]: MysqlRow): StoredRecord {
-  return { key: `${name}`, version: Number(version), value: `${value}`, reservedUntilMs: Number(reservedUntil) }
 }

@@ -16,11 +16,13 @@ export interface ServerFeatures {
   readonly hasSetStatement: boolean
   /** With the other formats, including MIXED, a statement that reads a system variable is logged as rows. */
   readonly logsStatements: boolean
+  /** `max_allowed_packet`, or Infinity if the server does not report it. */
+  readonly maxPacketBytes: number
 }
 
 /** The version in the greeting may be that of a proxy. */
 export const FEATURES_SQL =
-  "SHOW VARIABLES WHERE Variable_name IN ('version', 'binlog_format', 'wsrep_on', 'wsrep_sync_wait', 'group_replication_single_primary_mode', 'group_replication_consistency', 'max_user_connections')"
+  "SHOW VARIABLES WHERE Variable_name IN ('version', 'binlog_format', 'wsrep_on', 'wsrep_sync_wait', 'group_replication_single_primary_mode', 'group_replication_consistency', 'max_user_connections', 'max_allowed_packet')"
 
 export function parseFeatures(rows: readonly (readonly unknown[])[]): ServerFeatures {
   const variables = new Map(rows.map(([name, value]) => [`${name}`, `${value}`]))
@@ -45,5 +47,6 @@ export function parseFeatures(rows: readonly (readonly unknown[])[]): ServerFeat
     hasUserLimit: Number(variables.get('max_user_connections')) > 0,
     hasSetStatement: isMariadb,
     logsStatements: variables.get('binlog_format') === 'STATEMENT',
+    maxPacketBytes: Number(variables.get('max_allowed_packet')) || Number.POSITIVE_INFINITY,
   }
 }

@@ -16,7 +16,7 @@ import type { GuardRow, StoreFailure, StoreFilter } from '../store.js'
 import { type PostgresSettings, StoreConnections } from './connection/store-connections.js'
 import { isTransactionConflict, isValueError, mayBeQueueFull } from './failures.js'
 import { SharedReads } from './shared-reads.js'
-import { getColumn, LIST_PAGE_SIZE } from './table/lock-table.js'
+import { getColumn, groupOmittedRequests, isOmitted, LIST_PAGE_SIZE } from './table/lock-table.js'
 import { splitReservation } from './table/row-reservations.js'
 import { decodeWriteResult, encodeWrites } from './table/row-writes.js'
 
@@ -88,8 +88,9 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
     const [timeRow, ...rows] = await (name === undefined
       ? this.reads.scan(marker, key, cursor ?? key)
       : this.reads.find({ key, marker, needsPrimary: infoIncludes !== undefined }))
-    const nextCursor = rows.length > LIST_PAGE_SIZE ? getColumn(rows.pop(), 'name') : undefined
-    const entries = await mapYielding(rows, (row) => ({
+    const page = rows.slice(0, LIST_PAGE_SIZE).filter((row) => !isOmitted(row))
+    const nextCursor = rows[page.length]?.name ?? undefined
+    const entries = await mapYielding(page, (row) => ({
       name: fromKey(getColumn(row, 'name')).slice(storePrefix.length),
       document: { state: getColumn(row, 'state'), queue: row.queue },
     }))
@@ -129,8 +130,9 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
     const nowMs = Number(getColumn(timeRow, 'number'))
     this.serverClock.recordSample(nowMs, sentMs)
     const rowsByKey = new Map(rows.map((row) => [getColumn(row, 'name'), row]))
-    const served = requests.filter(({ key }) => rowsByKey.get(key)?.number !== null)
-    return new Map(
+    const unserved = new Set(rows.filter((row) => row.number === null || isOmitted(row)).map(({ name }) => name))
+    const served = requests.filter(({ key }) => !unserved.has(key))
+    const readRows = new Map<string, ReadRow>(
       served.map(({ key, holdersOnly }) => {
         const version = Number(getColumn(rowsByKey.get(key), 'number'))
         const { state: stored, queue = null, checked: checkedKeys } = rowsByKey.get(key) ?? {}
@@ -140,6 +142,13 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
         return [key, { version, document, isReserved, checkedKeys }]
       }),
     )
+
+    for (const group of groupOmittedRequests(requests, rows)) {
+      const largeRows = await this.read(group)
+      if (largeRows === undefined) return undefined
+      for (const [key, row] of largeRows) readRows.set(key, row)
+    }
+    return readRows
   }
 
   /** The statement is safe to repeat, because it depends on the version or expiry of each row. */

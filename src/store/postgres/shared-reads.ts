@@ -5,7 +5,7 @@ import { ScanQueue } from '../scan-queue.js'
 import type { PostgresSettings, StoreConnections } from './connection/store-connections.js'
 import type { PostgresRow } from './drivers/driver-connection.js'
 import { isTransactionConflict, isValueError } from './failures.js'
-import { LIST_PAGE_SIZE } from './table/lock-table.js'
+import { groupOmittedRequests, LIST_PAGE_SIZE } from './table/lock-table.js'
 
 interface Lookup {
   readonly key: string
@@ -40,12 +40,24 @@ export class SharedReads {
   }
 
   private async findAll(lookups: readonly Lookup[]): Promise<LookupOutcome[]> {
-    const pairs = new Set(lookups.map(({ key, marker }) => JSON.stringify([key, marker])))
+    // Each name is read once, so that it can have a reply to itself. The empty marker matches every row.
+    const markers = new Map<string, string>()
+    for (const { key, marker } of lookups) {
+      const hasOtherMarker = markers.has(key) && markers.get(key) !== marker
+      markers.set(key, hasOtherMarker ? '' : marker)
+    }
     const server = lookups.some(({ needsPrimary }) => needsPrimary) ? 'primary' : 'any'
     try {
-      const rows = await this.connections.query(() => this.table.current.lookUpSql, [`[${[...pairs]}]`, server])
+      const rows = await this.connections.query(() => this.table.current.lookUpSql, [JSON.stringify([...markers]), server])
       const rowsByKey = new Map(rows.map((row) => [row.name, row]))
-      return lookups.map(({ key }) => ({ rows: [rows[0], rowsByKey.get(key)].filter((row) => row !== undefined) }))
+      const toOutcome = (key: string): LookupOutcome => ({ rows: [rows[0], rowsByKey.get(key)].filter((row) => row !== undefined) })
+
+      const largeOutcomes = new Map<string, LookupOutcome | undefined>()
+      for (const group of groupOmittedRequests(lookups, rows)) {
+        const outcomes = await this.findAll(group)
+        for (const [index, { key }] of group.entries()) largeOutcomes.set(key, outcomes[index])
+      }
+      return lookups.map(({ key }) => largeOutcomes.get(key) ?? toOutcome(key))
     } catch (error) {
       if (!isValueError(error)) throw error
       // Halving the batch finds the name that the server rejects, for example because its encoding lacks a character.

@@ -25,6 +25,8 @@ export class TcpProxy {
   acceptedCount = 0
   /** How many times the server has started to reply to a client, on all connections. */
   roundTripCount = 0
+  /** The most bytes that one side of a connection has sent before the other side sent any. */
+  longestMessageBytes = 0
 
   private constructor(
     private target: number,
@@ -159,11 +161,19 @@ export class TcpProxy {
       }
     }
     let awaitsReply = false
+    let messageBytes = 0
+    const measure = (bytes: Buffer, startsMessage: boolean) => {
+      if (startsMessage) messageBytes = 0
+      messageBytes += bytes.length
+      this.longestMessageBytes = Math.max(this.longestMessageBytes, messageBytes)
+    }
     client.on('data', (bytes) => {
+      measure(bytes, !awaitsReply)
       awaitsReply = true
       toServer.push(bytes)
     })
     server.on('data', (bytes) => {
+      measure(bytes, awaitsReply)
       if (awaitsReply) this.roundTripCount += 1
       awaitsReply = false
       this.#onReply()

@@ -10,10 +10,11 @@ import { randomInt } from 'node:crypto'
 import { BoundedMap } from '../../../util/collections/bounded-map.js'
 import { withProcessAlive } from '../../../util/process/keep-alive.js'
 import { systemClock } from '../../../util/time/clock.js'
-import { closedFailure } from '../../store.js'
+import { closedFailure, StoreFailure } from '../../store.js'
 import type { Apply, DocumentSnapshot, OperationBatch, TimeInterval } from '../documents/backend.js'
 import { CLOCK_LAG_TOLERANCE_MS } from '../rules/lock-state-machine.js'
 import { type BatchEntry, createEntry, recordRound, rejectEntry, resolveEntry, shouldReserve, type UpdateJob } from './batch-entry.js'
+import { MAX_REPLY_BYTES, splitByLength } from './batch-sizes.js'
 import { KeyedBatcher } from './keyed-batcher.js'
 import type { Doubt, ReadRow, Row, RowStorage, RowWrite } from './row-storage.js'
 import type { ServerClock } from './server-clock.js'
@@ -25,6 +26,8 @@ const CONTENTION_MS = 1_000
 /** Enough for about 10,000 small locks. A character counts as one byte. */
 const CACHE_BYTES = 6_000_000
 const ROW_OVERHEAD_BYTES = 350
+/** The most characters in the documents of one write. A server takes much longer to write them than to read them. */
+const MAX_WRITE_LENGTH = 1_000_000
 
 /** A row as this process last read or wrote it. */
 interface CachedRow extends Row {
@@ -52,10 +55,7 @@ interface PlannedWrite extends RowWrite {
 type Plan = Omit<PlannedWrite, 'document'> & Pick<Row, 'document'>
 
 export class RowUpdater {
-  private readonly cache = new BoundedMap<string, CachedRow>(
-    CACHE_BYTES,
-    ({ document }) => ROW_OVERHEAD_BYTES + (document?.state.length ?? 0) + (document?.queue?.length ?? 0),
-  )
+  private readonly cache = new BoundedMap<string, CachedRow>(CACHE_BYTES, (row) => ROW_OVERHEAD_BYTES + getLength(row))
   private readonly batcher = new KeyedBatcher<UpdateJob | BatchEntry>((jobs) =>
     this.runBatch(jobs.map((job) => ('job' in job ? job : createEntry(job)))),
   )
@@ -157,17 +157,35 @@ export class RowUpdater {
   /** Reads, applies and writes one round of updates. */
   private async attempt(entries: readonly BatchEntry[]): Promise<void> {
     const planned: PlannedWrite[] = []
-    const unread: BatchEntry[] = []
-    const reserving: BatchEntry[] = []
-    const { maxReservations = entries.length } = this.storage
+    const unplanned: BatchEntry[] = []
     for (const entry of entries) {
       const write = entry.isRetry ? undefined : this.planWithoutRead(entry)
       if (write !== undefined) planned.push(write)
-      else if (!entry.isSettled) (shouldReserve(entry) && reserving.length < maxReservations ? reserving : unread).push(entry)
+      else if (!entry.isSettled) unplanned.push(entry)
     }
+
+    const { unread, reserving } = this.selectReservations(unplanned)
     if (unread.length > 0) planned.push(...(await this.planWithRead(unread, false)))
     if (reserving.length > 0) planned.push(...(await this.planWithRead(reserving, true)))
-    if (planned.length > 0) await this.write(planned)
+    if (planned.length > 0) await this.writeInParts(planned)
+  }
+
+  /** A reservation rewrites its row and returns it, so a round limits their size as well as their number. The other rows are only read. */
+  private selectReservations(entries: readonly BatchEntry[]): { unread: BatchEntry[]; reserving: BatchEntry[] } {
+    const { maxReservations = entries.length } = this.storage
+    const unread: BatchEntry[] = []
+    const reserving: BatchEntry[] = []
+    let reservedLength = 0
+    for (const entry of entries) {
+      const hasRoom = reserving.length < maxReservations && reservedLength < MAX_REPLY_BYTES
+      if (hasRoom && shouldReserve(entry)) {
+        reserving.push(entry)
+        reservedLength += getLength(entry.lastRead)
+      } else {
+        unread.push(entry)
+      }
+    }
+    return { unread, reserving }
   }
 
   /** Settles the entries that change nothing, and omits those that have to wait for the reservation of another process. */
@@ -316,8 +334,22 @@ export class RowUpdater {
     }
   }
 
-  /** Settles the entries that were written or have failed. */
-  private async write(planned: readonly PlannedWrite[]): Promise<void> {
+  /** If the writes need several requests, the short ones go first, so that a renewal does not wait for the cached results of its batch. */
+  private async writeInParts(planned: PlannedWrite[]): Promise<void> {
+    const totalLength = planned.reduce((sum, write) => sum + getLength(write), 0)
+    if (totalLength > MAX_WRITE_LENGTH) planned.sort((a, b) => getLength(a) - getLength(b))
+
+    let outage: unknown
+    for (const part of splitByLength(planned, MAX_WRITE_LENGTH, getLength)) {
+      // The remaining parts would time out one after another.
+      if (outage !== undefined) throw outage
+      const failures = await this.write(part)
+      outage = failures.find((failure) => failure instanceof StoreFailure && failure.kind === 'unreachable')
+    }
+  }
+
+  /** Settles the entries that were written or have failed, and resolves to the failures. */
+  private async write(planned: readonly PlannedWrite[]): Promise<unknown[]> {
     const sentMs = systemClock.now()
     const { versions, histories, guarded, hadConflict, failures, doubts } = await this.storage.write(planned).catch((error) => {
       for (const { key } of planned) this.invalidate(key)
@@ -342,6 +374,7 @@ export class RowUpdater {
       this.recordPurpose(write)
     }
     if (doubts !== undefined && doubts.size > 0) await this.settleInDoubt(planned, doubts)
+    return [...(failures?.values() ?? [])]
   }
 
   /** Operations are applied again only if their write certainly had no effect: a forced release would otherwise remove the next holder. */
@@ -376,6 +409,12 @@ export class RowUpdater {
     // The next connection may lead to another server, with another clock.
     this.serverClock.invalidate()
   }
+}
+
+function getLength(row: Pick<Row, 'document'> | undefined): number {
+  const document = row?.document
+  if (document === undefined) return 0
+  return document.state.length + (document.queue?.length ?? 0)
 }
 
 function seemsCurrent({ isContended, recentUntilMs }: CachedRow): boolean {

@@ -6,13 +6,15 @@ import { systemClock, type Timer } from '../../../util/time/clock.js'
 import { setReplyTimer } from '../../../util/time/reply-timer.js'
 import { ReplyTimes } from '../../reply-times.js'
 import { closedFailure, StoreFailure } from '../../store.js'
-import type { BackendConnection } from './backend.js'
+import type { BackendConnection, OnProgress } from './backend.js'
 
 /** Counts from the reply to the previous call, behind which this one may be queued. A reply to a later call may be from another connection. */
 const TIMEOUT_MS = 5_000
 const CHECK_INTERVAL_MS = 1_000
 /** After this long without a reply, the server is reported as unresponsive. */
 const UNRESPONSIVE_MS = 500
+
+type Task<T> = (onProgress: OnProgress) => Promise<T>
 
 interface CallOptions {
   /** Called before the second attempt. The first may have been executed. */
@@ -31,7 +33,7 @@ export class BackendCaller {
   private failure: StoreFailure | undefined
   /** Oldest first. */
   private readonly pending = new Set<PendingCall>()
-  /** Until when the oldest call was waiting for an earlier one, or for a connection. */
+  /** Until when the oldest call was waiting for an earlier one or for a connection, or receiving the parts of its reply. */
   private queuedUntilMs = 0
   private timer: Timer | undefined
   private readonly replyTimes = new ReplyTimes()
@@ -52,7 +54,7 @@ export class BackendCaller {
     return this.failure ?? (silentMs < UNRESPONSIVE_MS ? undefined : this.createTimeoutFailure(silentMs))
   }
 
-  async call<T>(task: () => Promise<T>, { onRetry, isBackground }: CallOptions = {}): Promise<T> {
+  async call<T>(task: Task<T>, { onRetry, isBackground }: CallOptions = {}): Promise<T> {
     if (!isBackground) this.keepAlive.set(++this.awaitedCount > 0)
     // The retry is for a connection that was dropped unnoticed. During a known outage, it would only delay the error.
     const mayRetry = this.failure === undefined
@@ -86,24 +88,24 @@ export class BackendCaller {
     for (const { reject } of this.pending) reject(closedFailure())
   }
 
-  private async attempt<T>(task: () => Promise<T>): Promise<T> {
+  private async attempt<T>(task: Task<T>): Promise<T> {
     if (this.isClosed) throw closedFailure()
     const sentMs = systemClock.now()
     if (this.pending.size === 0) this.lastProgressMs = sentMs
     const call: PendingCall = { sentMs, reject: () => {} }
     this.pending.add(call)
     if (this.timer === undefined) this.scheduleCheck(CHECK_INTERVAL_MS)
+    const onProgress = (): void => {
+      // A task can continue after its call has timed out.
+      if (this.pending.has(call)) this.recordReply(call)
+    }
     try {
       const result = await new Promise<T>((resolve, reject) => {
         call.reject = reject
         // A connection that the task opens must not retain the caller's context.
-        runOutsideContext(task).then(resolve, reject)
+        runOutsideContext(() => task(onProgress)).then(resolve, reject)
       })
-      const nowMs = systemClock.now()
-      // The first reply includes the time to load the driver.
-      if (this.lastReplyAtMs !== undefined) this.replyTimes.record(nowMs - sentMs, nowMs)
-      this.lastReplyAtMs = this.lastProgressMs = nowMs
-      if (call === this.pending.values().next().value) this.queuedUntilMs = this.lastReplyAtMs
+      this.recordReply(call)
       this.setFailure(undefined)
       return result
     } catch (error) {
@@ -113,6 +115,14 @@ export class BackendCaller {
     } finally {
       this.pending.delete(call)
     }
+  }
+
+  private recordReply(call: PendingCall): void {
+    const nowMs = systemClock.now()
+    // The first reply includes the time to load the driver.
+    if (this.lastReplyAtMs !== undefined) this.replyTimes.record(nowMs - call.sentMs, nowMs)
+    this.lastReplyAtMs = this.lastProgressMs = nowMs
+    if (call === this.pending.values().next().value) this.queuedUntilMs = nowMs
   }
 
   private scheduleCheck(delayMs: number): void {

@@ -80,6 +80,9 @@ export interface RecordBackend {
 
 export type KeyedReservation = RecordReservation & { readonly key: string }
 
+/** Reports that a part of a large read has arrived. The next part gets a new timeout. */
+export type OnProgress = () => void
+
 /** What the built-in backends have in addition. */
 export interface BuiltInBackend extends RecordBackend {
   /** Names the server in error messages. */
@@ -95,6 +98,12 @@ export interface BuiltInBackend extends RecordBackend {
   readonly consistentReader?: ConsistentReader
   /** The default suits a backend with a pool of connections. */
   readonly maxConcurrentScans?: number
+  /** `read()` and `scan()` accept `onProgress`. A custom backend gets only the arguments of {@link RecordBackend}. */
+  readonly readsInParts?: boolean
+  read(keys: readonly string[], withTime: boolean, onProgress?: OnProgress): ReturnType<RecordBackend['read']>
+  scan(fromKey: string, nowMs: number, limit: number, onProgress?: OnProgress): ReturnType<RecordBackend['scan']>
+  /** Whether a write was refused for its size, so that smaller batches may succeed. */
+  isRequestTooLarge?(error: unknown): boolean
   /** Returns why the table cannot store a record safely, if so. The record is then not written. */
   checkRecord?(record: RecordWrite): StoreFailure | undefined
   /** Reserves up to 128 distinct records with one request, and resolves to the number that it has reserved. */
@@ -107,7 +116,7 @@ export interface BuiltInBackend extends RecordBackend {
 export type BackendConnection = Pick<BuiltInBackend, 'label' | 'isConnecting' | 'disconnect'>
 
 export interface ConsistentReader extends BackendConnection {
-  read(keys: readonly string[]): Promise<readonly StoredRecord[]>
+  read(keys: readonly string[], onProgress?: OnProgress): Promise<readonly StoredRecord[]>
 }
 
 /** Accesses guard records. No method waits for a transaction for more than a second. */

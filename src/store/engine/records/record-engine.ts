@@ -7,12 +7,13 @@ import { ContentionFailure, type GuardRow, type LockStore, StoreFailure } from '
 import type { Apply, BackendListener, DocumentBackend, DocumentPage, ListFilter, OperationBatch } from '../documents/backend.js'
 import { DocumentStore, type DocumentStoreTimings } from '../documents/document-store.js'
 import { fromKey, toKey } from '../documents/keys.js'
+import { splitByLength } from '../optimistic/batch-sizes.js'
 import { isReservationActive, RESERVATION_HORIZON_MS, type ReservationRequest } from '../optimistic/contention.js'
 import { Pruner } from '../optimistic/pruner.js'
 import type { Doubt, ReadRow, Row, RowRequest, RowStorage, RowWrite, WriteOutcomes } from '../optimistic/row-storage.js'
 import { RowUpdater } from '../optimistic/row-updater.js'
 import { ServerClock } from '../optimistic/server-clock.js'
-import type { BuiltInBackend, ConsistentReader, GuardBackend, StoredRecord } from './backend.js'
+import type { BuiltInBackend, ConsistentReader, GuardBackend, OnProgress, StoredRecord } from './backend.js'
 import { BackendCaller } from './backend-caller.js'
 import { createVersion, decodeRecord, encodeRecord, RETENTION_MS, type RecordRow, toExpiryMs, wasWritten } from './record-codec.js'
 import { RecordWatcher } from './record-watcher.js'
@@ -70,7 +71,7 @@ class RecordEngine implements DocumentBackend, RowStorage {
   }, PAGE_SIZE)
   private readonly readConsistently = coalesce(async (keys: readonly string[]) => {
     const reader = this.backend.consistentReader as ConsistentReader
-    const records = await this.consistentCaller.call(() => reader.read([...new Set(keys)]))
+    const records = await this.consistentCaller.call((onProgress) => reader.read([...new Set(keys)], onProgress))
     return orderBy(keys, records).map((record) => (record === undefined ? [] : [record]))
   }, PAGE_SIZE)
   private readonly scans: ScanQueue<readonly StoredRecord[]>
@@ -125,7 +126,8 @@ class RecordEngine implements DocumentBackend, RowStorage {
     const { records, nowMs } = await this.readOne(start)
     const from = cursor ?? start
     // A shared scan uses the time of its first caller, which can only add expired records.
-    const scan = () => this.caller.call(() => this.backend.scan(from, Math.floor(nowMs), PAGE_SIZE + 1))
+    const scan = () =>
+      this.caller.call((onProgress) => this.backend.scan(from, Math.floor(nowMs), PAGE_SIZE + 1, ...this.toArguments(onProgress)))
     const readNamed = () => (needsLatest && this.mayLag ? this.readConsistently(start) : records)
     const found = await (name === undefined ? this.scans.run(from, scan) : readNamed())
     const page = found.filter(({ key }) => key.startsWith(start))
@@ -187,16 +189,27 @@ class RecordEngine implements DocumentBackend, RowStorage {
       if (failure !== undefined) outcomes.failures.set(record.key, failure)
     }
     const { conflictCount } = this.backend
-    for (const batch of splitByLength(encoded.filter(({ record }) => !outcomes.failures.has(record.key)))) {
-      try {
-        await this.writeBatch(batch, outcomes)
-      } catch (error) {
-        for (const { write } of batch) outcomes.failures.set(write.key, error)
-      }
-    }
+    const storable = encoded.filter(({ record }) => !outcomes.failures.has(record.key))
+    const batches = splitByLength(storable, MAX_BATCH_LENGTH, ({ record }) => record.value.length)
+    for (const batch of batches) await this.writeOrHalve(batch, outcomes)
     outcomes.hadConflict = this.backend.conflictCount !== conflictCount
     if (outcomes.versions.size > 0) this.pruner.onWrite(allowed.filter(({ isNew }) => isNew).length)
     return outcomes
+  }
+
+  /** A server can have a lower limit than {@link MAX_BATCH_LENGTH}. Only a record that exceeds it alone fails. */
+  private async writeOrHalve(batch: readonly EncodedWrite[], outcomes: Outcomes): Promise<void> {
+    try {
+      await this.writeBatch(batch, outcomes)
+    } catch (error) {
+      if (batch.length > 1 && this.backend.isRequestTooLarge?.(error)) {
+        const half = batch.length >> 1
+        await this.writeOrHalve(batch.slice(0, half), outcomes)
+        await this.writeOrHalve(batch.slice(half), outcomes)
+      } else {
+        for (const { write } of batch) outcomes.failures.set(write.key, error)
+      }
+    }
   }
 
   private async writeBatch(batch: readonly EncodedWrite[], { versions, histories, doubts }: Outcomes): Promise<void> {
@@ -230,16 +243,20 @@ class RecordEngine implements DocumentBackend, RowStorage {
     return { ...row, isReserved: isReservationActive(row.reservedUntilMs ?? 0, this.serverClock.estimate()) }
   }
 
+  private toArguments(onProgress: OnProgress): [OnProgress?] {
+    return this.backend.readsInParts === true ? [onProgress] : []
+  }
+
   private readRecords(keys: readonly string[], isBackground = false): Promise<{ records: readonly StoredRecord[] }> {
-    return this.caller.call(() => this.backend.read(keys, false), { isBackground })
+    return this.caller.call((onProgress) => this.backend.read(keys, false, ...this.toArguments(onProgress)), { isBackground })
   }
 
   private async readWithTime(keys: readonly string[]): Promise<{ records: readonly StoredRecord[]; nowMs: number }> {
     const isFirst = this.caller.lastReplyAtMs === undefined
     let sentMs = 0
-    const { records, nowMs } = await this.caller.call(() => {
+    const { records, nowMs } = await this.caller.call((onProgress) => {
       sentMs = systemClock.now()
-      return this.backend.read(keys, true)
+      return this.backend.read(keys, true, ...this.toArguments(onProgress))
     })
     if (typeof nowMs !== 'number' || !(nowMs > 0)) throw new StoreFailure('refused', "the backend's read() must return the time as nowMs")
     // The server may have truncated its time to milliseconds.
@@ -323,18 +340,4 @@ function inferFromCount(batch: readonly EncodedWrite[], count: number, rows: Rea
 function orderBy(keys: readonly string[], records: readonly StoredRecord[]): (StoredRecord | undefined)[] {
   const byKey = new Map(records.map((record) => [record.key, record]))
   return keys.map((key) => byKey.get(key))
-}
-
-function splitByLength(writes: readonly EncodedWrite[]): EncodedWrite[][] {
-  const batches: EncodedWrite[][] = []
-  let length = Number.POSITIVE_INFINITY
-  for (const write of writes) {
-    if (length + write.record.value.length > MAX_BATCH_LENGTH) {
-      batches.push([])
-      length = 0
-    }
-    batches.at(-1)?.push(write)
-    length += write.record.value.length
-  }
-  return batches
 }

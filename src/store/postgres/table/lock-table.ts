@@ -1,6 +1,7 @@
 /** The SQL statements that read and write the PostgreSQL lock table. */
 
 import { MARKER_SEARCH_LENGTH } from '../../engine/documents/backend.js'
+import { groupOmittedRows, MAX_REPLY_BYTES } from '../../engine/optimistic/batch-sizes.js'
 import type { PostgresRow } from '../drivers/driver-connection.js'
 import { CHECK_KEYS_SQL } from './connection-keys.js'
 import { quoteLiteral } from './quote.js'
@@ -18,6 +19,11 @@ const SET_LOCK_TIMEOUT_SQL = `(SELECT current_setting('lock_timeout') <> '0' OR 
 
 /** True on a primary. A standby may lack the latest grants, and fails as it does for a write, because it cannot assign a transaction ID. */
 const REQUIRE_PRIMARY_SQL = 'CASE WHEN pg_is_in_recovery() THEN txid_current() > 0 ELSE true END'
+
+/** The server knows the size of a value without reading it. */
+const ROW_BYTES_SQL = 'octet_length(state) + coalesce(octet_length(queue), 0)'
+/** The share of a reply for each name in the first parameter. It is NULL for a single name, which has no limit. */
+const SHARE_BYTES_SQL = `(SELECT ${MAX_REPLY_BYTES} / nullif(json_array_length($1::text::json), 1))`
 
 /** How many names are listed per query. A driver parses all received rows at once, and blocks the event loop meanwhile. */
 export const LIST_PAGE_SIZE = 1_000
@@ -66,11 +72,14 @@ export class LockTable {
     const guardRow = `SELECT name FROM ${qualifiedName} WHERE part = 1 AND name = g`
     this.isGuardedSql = `SELECT g AS name FROM json_array_elements_text($1::text::json) AS g
       WHERE ${isUnchanged} AND EXISTS (${guardRow} OFFSET 0) AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED)`
-    const timeRow = `SELECT NULL AS name, ${NOW}::text AS state, NULL AS queue WHERE ${isUnchanged}`
+    const timeRow = `SELECT NULL AS name, ${NOW}::text AS state, NULL AS queue, NULL AS omitted WHERE ${isUnchanged}`
     this.lookUpSql = `${timeRow} AND CASE WHEN $2::text = 'any' THEN true ELSE ${REQUIRE_PRIMARY_SQL} END UNION ALL
-      SELECT s.* FROM json_array_elements($1::text::json) AS g, LATERAL (${buildListSql(qualifiedName, 'g->>1')} AND name = g->>0 OFFSET 0) AS s`
-    this.listPageSql = `${timeRow} UNION ALL (${buildListSql(qualifiedName, '$1::text')}
-      AND name >= $3::text AND starts_with(name, $2::text) ORDER BY name LIMIT ${LIST_PAGE_SIZE + 1})`
+      SELECT name, ${buildDocumentSql(`bytes > ${SHARE_BYTES_SQL}`)}
+      FROM json_array_elements($1::text::json) AS g, LATERAL (${buildListSql(qualifiedName, 'g->>1')} AND name = g->>0 OFFSET 0) AS s`
+    const page = `${buildListSql(qualifiedName, '$1::text')}
+      AND name >= $3::text AND starts_with(name, $2::text) ORDER BY name LIMIT ${LIST_PAGE_SIZE + 1}`
+    this.listPageSql = `${timeRow} UNION ALL (SELECT name, ${buildDocumentSql(`earlier_bytes > ${MAX_REPLY_BYTES}`)}
+      FROM (SELECT *, sum(bytes) OVER (ORDER BY name) - bytes AS earlier_bytes FROM (${page}) AS p) AS s ORDER BY name)`
     this.pageCountSql = `SELECT pg_relation_size(${quoteLiteral(qualifiedName)}) / 8192 || '' AS pages`
   }
 
@@ -94,15 +103,36 @@ export class LockTable {
 }
 
 function buildReadSql(table: string, isUnchanged: string, checkKeys: string): string {
-  return `SELECT NULL AS name, ${NOW}::text AS number, NULL AS state, NULL AS queue, NULL AS checked
+  const row = `SELECT name, number, state, CASE WHEN g->>1 = 'all' THEN queue END AS queue FROM ${table} WHERE name = g->>0 AND part = 0`
+  return `SELECT NULL AS name, ${NOW}::text AS number, NULL AS state, NULL AS queue, NULL AS omitted, NULL AS checked
     WHERE ${isUnchanged} AND ${REQUIRE_PRIMARY_SQL} UNION ALL
-    SELECT name, number::text, state, CASE WHEN g->>1 = 'all' THEN queue END, CASE WHEN g->>1 = 'all' AND queue IS NOT NULL THEN ${checkKeys} END
-    FROM json_array_elements($1::text::json) AS g, LATERAL (SELECT * FROM ${table} WHERE name = g->>0 AND part = 0 OFFSET 0) AS s`
+    SELECT name, number::text, ${buildDocumentSql(`bytes > ${SHARE_BYTES_SQL}`)}, CASE WHEN queue IS NOT NULL THEN ${checkKeys} END
+    FROM json_array_elements($1::text::json) AS g, LATERAL (SELECT *, ${ROW_BYTES_SQL} AS bytes FROM (${row}) AS r OFFSET 0) AS s`
+}
+
+/** Returns the columns `state`, `queue` and `omitted`. A row that does not fit the reply has only the last, which is its size in bytes. */
+function buildDocumentSql(omits: string): string {
+  return `CASE WHEN ${omits} THEN NULL ELSE state END, CASE WHEN ${omits} THEN NULL ELSE queue END,
+    CASE WHEN ${omits} THEN bytes::text END`
 }
 
 function buildListSql(table: string, marker: string): string {
-  return `SELECT name, state, queue FROM ${table} WHERE part = 0 AND ends_ms > ${NOW}
+  return `SELECT name, state, queue, ${ROW_BYTES_SQL} AS bytes FROM ${table} WHERE part = 0 AND ends_ms > ${NOW}
     AND (queue IS NOT NULL OR strpos(left(state, ${MARKER_SEARCH_LENGTH}), ${marker}) > 0)`
+}
+
+/** Whether a row lacks its document, because that did not fit the reply. */
+export function isOmitted(row: PostgresRow): boolean {
+  return getColumn(row, 'omitted') !== ''
+}
+
+/** Returns the requests whose rows were omitted, in groups that fit one reply each. */
+export function groupOmittedRequests<Request extends { readonly key: string }>(
+  requests: readonly Request[],
+  rows: readonly PostgresRow[],
+): Request[][] {
+  const omitted = rows.filter(isOmitted).map((row) => ({ key: getColumn(row, 'name'), bytes: Number(row.omitted) }))
+  return groupOmittedRows(omitted).map((keys) => requests.filter(({ key }) => keys.includes(key)))
 }
 
 /** Returns a column's value, or an empty string if the value is NULL or the row is missing. */

@@ -80,3 +80,16 @@ test('the end of a background call does not let the process exit while another c
   await caller.call(async () => {}, { isBackground: true })
   expect(set).toHaveBeenLastCalledWith(true)
 })
+
+test('each part of a large read gets its own timeout', async () => {
+  const { clock, backend, caller } = setUp()
+  const reading = caller.call(async (onProgress) => {
+    for (let part = 0; part < 3; part++) await sleep(clock, 4_000).then(onProgress)
+    await sleep(clock, 60_000)
+  })
+  reading.catch(() => {})
+  await clock.advance(16_000)
+  expect(backend.disconnect).not.toHaveBeenCalled()
+  await clock.advance(2_000)
+  expect(backend.disconnect).toHaveBeenCalledOnce()
+})
