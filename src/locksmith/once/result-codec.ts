@@ -7,14 +7,16 @@
  * compares encoded results across versions. The wording of the reasons after `x` is therefore part of the format.
  */
 
-import { deflateSync, inflateSync } from 'node:zlib'
+import { deflateSync, inflateSync, type ZlibOptions } from 'node:zlib'
 import { isError } from '../../util/time/native-timers.js'
+import { type BoundedJson, stringifyBounded } from './bounded-json.js'
 import {
   applyTypeAnnotations,
   collectTypeAnnotations,
   decodeValue,
   encodeValue,
   isResourceObject,
+  MAX_ENCODED_BYTES,
   NotSerializableError,
   pickErrorFields,
   reviveError,
@@ -39,8 +41,6 @@ const INLINE_WHITESPACE = ' \t'
 const MIN_COMPRESSED_BYTES = 1_024
 /** The first byte of zlib data. Uncompressed input must not start with it. */
 const ZLIB_HEADER = 0x78
-/** Larger than any string that this library encodes. */
-const MAX_INFLATED_BYTES = 64 * 1_048_576
 
 /** Records a successful run whose result the store has rejected. */
 export const REJECTED_RESULT = 'xthe store rejected it'
@@ -52,6 +52,8 @@ export type DecodedResult =
   | { readonly reason: string }
   /** The callback succeeded, but its result was too large to store. */
   | { readonly isTooLong: true }
+  /** The stored text cannot be decoded. */
+  | { readonly isDamaged: true }
 
 export interface EncodedResult {
   readonly encoded: string
@@ -61,49 +63,77 @@ export interface EncodedResult {
 
 export function encodeError(error: unknown): string {
   const { message, ...fields } = pickErrorFields(error)
-  return `e${message}\n${encodeAsWhitespace(JSON.stringify([fields]), INLINE_WHITESPACE)}`
+  const data = compress(Buffer.from(JSON.stringify([fields])))
+  return `e${message}\n${encodeAsWhitespace(data, INLINE_WHITESPACE)}`
 }
 
 export function encodeResult(value: unknown): EncodedResult {
   if (value === undefined) return { encoded: 'u' }
-  const [json, reason = ''] = tryStringify(value)
-  return json === undefined ? encodeWithoutJson(value, reason) : encodeWithJson(value, json)
+  let written: BoundedJson
+  try {
+    written = stringifyBounded(value, MAX_JSON_BYTES)
+  } catch (error) {
+    return encodeWithoutJson(value, `it can't be written as JSON: ${isError(error) ? error.message : String(error)}`)
+  }
+  if ('oversizedBytes' in written) return encodeFailure(`it has ${written.oversizedBytes} bytes as JSON, and may have ${MAX_JSON_BYTES}`)
+  return written.json === undefined ? encodeWithoutJson(value, '') : encodeWithJson(value, written.json)
 }
 
 function encodeWithJson(value: unknown, json: string): EncodedResult {
-  const bytes = Buffer.byteLength(json)
-  if (bytes > MAX_JSON_BYTES) return encodeFailure(`it has ${bytes} bytes as JSON, and may have ${MAX_JSON_BYTES}`)
-  let extra: string | undefined
+  let extra: Buffer
+  let hasTable: boolean
   try {
     const leaves = collectTypeAnnotations(value)
-    if (leaves === undefined) extra = encodeValue(value, true)
-    else if (leaves.length > 0) extra = JSON.stringify({ leaves })
+    hasTable = leaves === undefined
+    extra = leaves === undefined ? encodeValue(value, true) : encodeAnnotations(leaves)
   } catch (error) {
     // Any other error means that the value is nested too deeply for this encoder, though not for JSON.
     return { encoded: `r${json}`, ...(error instanceof NotSerializableError && { incompleteReason: `${error.message}, ${ONLY_JSON}` }) }
   }
-  const whitespace = extra === undefined ? '' : encodeAsWhitespace(extra, JSON_WHITESPACE)
-  if (whitespace.length > MAX_WHITESPACE_BYTES)
-    return { encoded: `r${json}${INCOMPLETE}`, incompleteReason: describeOversizedTypes(whitespace.length) }
-  const isResource = typeof value === 'object' && value !== null && extra?.startsWith('[') !== true && isResourceObject(value, true)
-  return { encoded: `r${json}${whitespace}`, ...(isResource && { incompleteReason: `it is a ${value.constructor?.name}, ${ONLY_JSON}` }) }
+
+  const data = compressWithin(extra, MAX_WHITESPACE_BYTES / getCharsPerByte(JSON_WHITESPACE))
+  if (data === undefined) {
+    const incompleteReason = `it has ${extra.length} bytes or more of data that JSON can't represent, which is too large to store`
+    return { encoded: `r${json}${INCOMPLETE}`, incompleteReason }
+  }
+
+  const encoded = `r${json}${encodeAsWhitespace(data, JSON_WHITESPACE)}`
+  const isResource = !hasTable && typeof value === 'object' && value !== null && isResourceObject(value, true)
+  return isResource ? { encoded, incompleteReason: `it is a ${value.constructor?.name}, ${ONLY_JSON}` } : { encoded }
+}
+
+function encodeAnnotations(leaves: readonly unknown[]): Buffer {
+  return Buffer.from(leaves.length === 0 ? '' : JSON.stringify({ leaves }))
 }
 
 /** @param reason why `JSON.stringify` rejects the value */
 function encodeWithoutJson(value: unknown, reason: string): EncodedResult {
-  let table: string
+  let table: Buffer
   try {
     table = encodeValue(value, false)
   } catch (error) {
     return encodeFailure(error instanceof NotSerializableError ? error.message : reason)
   }
-  const whitespace = encodeAsWhitespace(table, INLINE_WHITESPACE)
-  return whitespace.length > MAX_WHITESPACE_BYTES
-    ? encodeFailure(describeOversizedTypes(whitespace.length))
-    : { encoded: `x${reason}\n${whitespace}` }
+  if (table.length > MAX_ENCODED_BYTES) return encodeFailure(describeOversizedTypes(table.length))
+
+  // Here the exact size is stored, so compression cannot stop at the limit.
+  const data = compress(table)
+  const whitespaceBytes = data.length * getCharsPerByte(INLINE_WHITESPACE)
+  if (whitespaceBytes > MAX_WHITESPACE_BYTES) return encodeFailure(describeOversizedTypes(whitespaceBytes))
+  return { encoded: `x${reason}\n${encodeAsWhitespace(data, INLINE_WHITESPACE)}` }
 }
 
+/** Never throws. */
 export function decodeResult(encoded: string): DecodedResult {
+  try {
+    return decodeByTag(encoded)
+  } catch {
+    // The error is dropped, because a SyntaxError quotes the result, which may be an access token.
+    return { isDamaged: true }
+  }
+}
+
+function decodeByTag(encoded: string): DecodedResult {
   const payload = encoded.slice(1)
   switch (encoded[0]) {
     case 'r':
@@ -140,14 +170,6 @@ function decodeMessage(text: string): [message: string, extra?: string] {
   return extra?.startsWith('[') ? [text.slice(0, end), extra] : [text]
 }
 
-function tryStringify(value: unknown): [json: string | undefined, reason?: string] {
-  try {
-    return [JSON.stringify(value)]
-  } catch (error) {
-    return [undefined, `it can't be written as JSON: ${isError(error) ? error.message : String(error)}`]
-  }
-}
-
 function encodeFailure(reason: string): EncodedResult {
   return { encoded: `x${reason}`, incompleteReason: reason }
 }
@@ -156,10 +178,30 @@ function describeOversizedTypes(bytes: number): string {
   return `it has ${bytes} bytes of data that JSON can't represent, and may have ${MAX_WHITESPACE_BYTES}`
 }
 
-/** Encodes data as whitespace, which JSON parsers and human readers skip. `text` must start with a bracket or a brace. */
-function encodeAsWhitespace(text: string, alphabet: string): string {
-  const plain = Buffer.from(text)
-  const bytes = plain.length < MIN_COMPRESSED_BYTES ? plain : deflateSync(plain)
+/** `plain` must be empty, or start with a bracket or a brace. */
+function compress(plain: Buffer, options: ZlibOptions = {}): Buffer {
+  return plain.length < MIN_COMPRESSED_BYTES ? plain : deflateSync(plain, options)
+}
+
+/** Stops and returns undefined as soon as the data is known to be too large. */
+function compressWithin(plain: Buffer, maxBytes: number): Buffer | undefined {
+  if (plain.length > MAX_ENCODED_BYTES) return undefined
+  try {
+    const data = compress(plain, { maxOutputLength: maxBytes })
+    // Other runtimes may ignore the option.
+    return data.length > maxBytes ? undefined : data
+  } catch {
+    return undefined
+  }
+}
+
+function getCharsPerByte(alphabet: string): number {
+  return 8 / Math.log2(alphabet.length)
+}
+
+/** Encodes data as whitespace, which JSON parsers and human readers skip. */
+function encodeAsWhitespace(bytes: Buffer, alphabet: string): string {
+  if (bytes.length === 0) return ''
   const bits = Math.log2(alphabet.length)
   const codes = Array.from({ length: 256 }, (_, byte) => {
     let code = ''
@@ -172,7 +214,7 @@ function encodeAsWhitespace(text: string, alphabet: string): string {
 /** Returns undefined if the whitespace encodes nothing. */
 function decodeWhitespace(whitespace: string, alphabet: string): string | undefined {
   const bits = Math.log2(alphabet.length)
-  const charsPerByte = 8 / bits
+  const charsPerByte = getCharsPerByte(alphabet)
   if (whitespace === '' || whitespace.length % charsPerByte !== 0) return undefined
   const bytes = Buffer.alloc(whitespace.length / charsPerByte)
   for (let i = 0; i < whitespace.length; i++) {
@@ -181,7 +223,7 @@ function decodeWhitespace(whitespace: string, alphabet: string): string | undefi
   }
   if (bytes[0] !== ZLIB_HEADER) return bytes.toString()
   try {
-    return inflateSync(bytes, { maxOutputLength: MAX_INFLATED_BYTES }).toString()
+    return inflateSync(bytes, { maxOutputLength: MAX_ENCODED_BYTES }).toString()
   } catch {
     return undefined
   }

@@ -9,19 +9,24 @@
 import { EventEmitter } from 'node:events'
 import { types } from 'node:util'
 import { isError } from '../../util/time/native-timers.js'
+import { BytesEntry, writeTable } from './value-table.js'
+
+/** No version reads an encoding that is larger than this before compression. */
+export const MAX_ENCODED_BYTES = 64 * 1_048_576
 
 /** The value is not data: it is a function, a socket or an unread response, for example. */
 export class NotSerializableError extends Error {}
 
 /**
  * @param hasJson whether `JSON.stringify` accepts the value. If so, every object that it serializes counts as data
+ * @returns UTF-8 text, which is incomplete if it is longer than {@link MAX_ENCODED_BYTES}
  * @throws NotSerializableError if the value or a part of it is not data
  */
-export function encodeValue(value: unknown, hasJson: boolean): string {
+export function encodeValue(value: unknown, hasJson: boolean): Buffer {
   if (!hasJsonForm(value)) throw new NotSerializableError(`it is a ${typeof value}`)
   const encoder = new ValueEncoder(hasJson)
   encoder.add(value)
-  return JSON.stringify(encoder.table)
+  return writeTable(encoder.table, MAX_ENCODED_BYTES)
 }
 
 export function decodeValue(text: string): unknown {
@@ -122,9 +127,9 @@ class ValueEncoder {
     if (types.isSet(value)) return ['Set', ...Array.from(value, (element) => this.addElement(element))]
     if (ArrayBuffer.isView(value)) {
       const kind = Buffer.isBuffer(value) ? 'Buffer' : Object.prototype.toString.call(value).slice(8, -1)
-      return ['bytes', kind, Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('base64')]
+      return new BytesEntry(kind, Buffer.from(value.buffer, value.byteOffset, value.byteLength))
     }
-    if (types.isAnyArrayBuffer(value)) return ['bytes', 'ArrayBuffer', Buffer.from(value).toString('base64')]
+    if (types.isAnyArrayBuffer(value)) return new BytesEntry('ArrayBuffer', Buffer.from(value))
     if (isError(value)) return ['Error', pickErrorFields(value)]
     if (isResourceObject(value, this.ancestors.length === 1) && !this.isInJson())
       throw new NotSerializableError(`it has a ${value.constructor?.name} in it`)
@@ -201,7 +206,7 @@ class ValueDecoder {
     if (kind === 'BigInt') return this.register(index, BigInt(first as string))
     if (kind === 'Number') return this.register(index, Number(first))
     if (kind === 'Error') return this.register(index, reviveError(first as Record<string, unknown>))
-    return this.register(index, kind === 'bytes' ? decodeBytes(first as string, second as string) : undefined)
+    return this.register(index, kind === 'bytes' ? decodeBytes(first as string, String(second)) : undefined)
   }
 
   private fill(array: unknown[], indexes: readonly number[]): unknown[] {
@@ -261,11 +266,16 @@ export function applyTypeAnnotations(json: unknown, annotations: readonly TypeAn
   for (const [kind, ...path] of annotations) {
     const steps = ['value', ...path]
     const last = steps.pop() as string | number
-    const parent = steps.reduce<Parent>((object, step) => object[step] as Parent, box)
+    const parent = steps.reduce<Parent>((object, step) => getOwnProperty(object, step) as Parent, box)
     // Assigning to `__proto__` would not create a property.
     Object.defineProperty(parent, last, { value: reviveProperty(kind, parent[last]), configurable: true, enumerable: true, writable: true })
   }
   return box.value
+}
+
+/** In a damaged result, a path could otherwise lead to a prototype, which would then be modified. */
+function getOwnProperty(object: Record<string | number, unknown>, key: string | number): unknown {
+  return Object.hasOwn(object, key) ? object[key] : undefined
 }
 
 function getAnnotationKind(value: unknown): string | undefined {
@@ -289,10 +299,16 @@ function reviveProperty(kind: string, json: unknown): unknown {
       // biome-ignore lint/style/noRestrictedGlobals: the caller may test the result with `instanceof Date`
       return new Date((json as string | null) ?? Number.NaN)
     case 'Buffer':
-      return Buffer.from((json as { data: number[] }).data)
+      return reviveBuffer(json as { data: unknown })
     case 'Uint8Array':
       return Uint8Array.from(Object.values(json as Record<string, number>))
     default:
       return Number(kind)
   }
+}
+
+function reviveBuffer({ data }: { data: unknown }): Buffer {
+  // For an object with a `length`, `Buffer.from()` would allocate and fill that many bytes.
+  if (typeof data === 'object' && !Array.isArray(data)) throw new TypeError('The data of a Buffer is not an array')
+  return Buffer.from(data as number[])
 }

@@ -3,7 +3,7 @@ import { decodeValue, encodeValue } from '../../../../src/locksmith/once/value-c
 
 /** The serialization of `once()` results that JSON rejects or alters. */
 
-const roundTrip = (value: unknown) => decodeValue(encodeValue(value, true))
+const roundTrip = (value: unknown) => decodeValue(encodeValue(value, true).toString())
 
 test.each([0, -0, 1.5, Number.NaN, Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY])('preserves the number %o in a Map', (value) => {
   expect(roundTrip(new Map([['n', value]]))).toStrictEqual(new Map([['n', value]]))
@@ -12,7 +12,7 @@ test.each([0, -0, 1.5, Number.NaN, Number.POSITIVE_INFINITY, Number.NEGATIVE_INF
 test('reads and writes the stored form of an ArrayBuffer', () => {
   const { buffer } = Uint8Array.of(1, 2, 3)
   const stored = '[["bytes","ArrayBuffer","AQID"]]'
-  expect(encodeValue(buffer, true)).toBe(stored)
+  expect(encodeValue(buffer, true).toString()).toBe(stored)
   expect(decodeValue(stored)).toStrictEqual(buffer)
 })
 

@@ -1,0 +1,143 @@
+/**
+ * `JSON.stringify()` for a value that may be far too large. Writing binary data as JSON takes up to 100 times its size in memory, so text and
+ * binary data beyond the limit are only measured. The size is exact, because it is stored, and `forget(name, seen)` compares it across versions.
+ */
+
+import { types } from 'node:util'
+
+/** Replaces a part that is only measured. */
+const PLACEHOLDER = 0
+const PLACEHOLDER_BYTES = 1
+const SLICE_LENGTH = 65_536
+
+/** The JSON, which is undefined for a function or a symbol, or else the size that the JSON would have. */
+export type BoundedJson = { readonly json: string | undefined } | { readonly oversizedBytes: number }
+
+/** @throws the same errors as `JSON.stringify()` */
+export function stringifyBounded(value: unknown, maxBytes: number): BoundedJson {
+  const replacer = new MeasuringReplacer(maxBytes)
+  let json: string | undefined
+  try {
+    json = JSON.stringify(replacer.wrapBuffer(value), (_key, part: unknown) => replacer.replace(part))
+  } catch (error) {
+    if (replacer.isOverLimit) throw error
+    // A deeply nested value may overflow the stack only because of the replacer.
+    json = JSON.stringify(value)
+  }
+  const bytes = Buffer.byteLength(json ?? '') + replacer.omittedBytes
+  return bytes > maxBytes ? { oversizedBytes: bytes } : { json }
+}
+
+/** Yields the JSON of a string in short pieces. */
+export function* stringifyInSlices(text: string): Generator<string> {
+  yield '"'
+  for (let start = 0; start < text.length; ) {
+    let end = start + SLICE_LENGTH
+    const splitsSurrogatePair = (text.codePointAt(end - 1) ?? 0) > 0xffff
+    if (splitsSurrogatePair) end += 1
+    yield JSON.stringify(text.slice(start, end)).slice(1, -1)
+    start = end
+  }
+  yield '"'
+}
+
+class MeasuringReplacer {
+  /** How much longer the real JSON is than the one with placeholders. */
+  omittedBytes = 0
+  /** A lower bound for the size of the JSON so far. */
+  private minBytes = 0
+  /** Each container has one copy, so that `JSON.stringify()` still detects a cycle. */
+  private readonly copies = new WeakMap<object, object>()
+
+  constructor(private readonly maxBytes: number) {}
+
+  get isOverLimit(): boolean {
+    return this.minBytes > this.maxBytes
+  }
+
+  replace(part: unknown): unknown {
+    if (typeof part === 'string') {
+      this.minBytes += part.length
+      return this.isOverLimit ? this.omit(measureString(part)) : part
+    }
+    if (typeof part !== 'object' || part === null) return part
+    if (types.isTypedArray(part)) {
+      this.minBytes += part.length * '"0":0,'.length
+      return this.isOverLimit ? this.omit(measureTypedArray(part)) : part
+    }
+    return types.isBoxedPrimitive(part) ? part : this.wrapBuffersIn(part)
+  }
+
+  /** `JSON.stringify()` calls a Buffer's `toJSON()` before the replacer, and that method copies all bytes into an array. */
+  wrapBuffer(part: unknown): unknown {
+    if (!isStandardBuffer(part)) return part
+    return {
+      toJSON: (): unknown => {
+        this.minBytes += part.length * '0,'.length
+        return this.isOverLimit ? this.omit(measureBuffer(part)) : part.toJSON()
+      },
+    }
+  }
+
+  /** Returns a shallow copy if the container has a Buffer, because the caller's value must not be modified. */
+  private wrapBuffersIn(container: object): object {
+    const existing = this.copies.get(container)
+    if (existing !== undefined) return existing
+
+    const children: unknown[] = Array.isArray(container) ? container : Object.values(container)
+    if (!children.some(Buffer.isBuffer)) return container
+
+    const copy = Array.isArray(container)
+      ? Array.from(container, (child) => this.wrapBuffer(child))
+      : Object.fromEntries(Object.entries(container).map(([key, child]) => [key, this.wrapBuffer(child)]))
+    this.copies.set(container, copy)
+    return copy
+  }
+
+  private omit(bytes: number): number {
+    this.omittedBytes += bytes - PLACEHOLDER_BYTES
+    return PLACEHOLDER
+  }
+}
+
+/** Some applications replace `Buffer.prototype.toJSON`, usually to write base64. */
+function isStandardBuffer(value: unknown): value is Buffer {
+  return Buffer.isBuffer(value) && Array.isArray(value.toJSON.call(Buffer.alloc(0))?.data)
+}
+
+function measureString(text: string): number {
+  let bytes = 0
+  for (const slice of stringifyInSlices(text)) bytes += Buffer.byteLength(slice)
+  return bytes
+}
+
+function measureBuffer(buffer: Buffer): number {
+  return '{"type":"Buffer","data":[]}'.length + measureElements(buffer)
+}
+
+/** JSON writes a typed array as an object: `{"0":7,"1":8}`. */
+function measureTypedArray(array: NodeJS.TypedArray): number {
+  let keyBytes = array.length * '"0":'.length
+  // From each power of ten on, the keys have one more digit.
+  for (let power = 10; power < array.length; power *= 10) keyBytes += array.length - power
+  return '{}'.length + keyBytes + measureElements(array)
+}
+
+/** The size of the numbers, and of the commas between them. */
+function measureElements(array: NodeJS.TypedArray): number {
+  const { length } = array
+  let bytes = Math.max(0, length - 1)
+  for (let index = 0; index < length; index++) bytes += measureNumber(array[index] as number | bigint)
+  return bytes
+}
+
+function measureNumber(value: number | bigint): number {
+  if (typeof value === 'bigint') return JSON.stringify(value).length
+  if (!Number.isFinite(value)) return 'null'.length
+  if (!Number.isSafeInteger(value)) return String(value).length
+
+  // Counting the digits of an integer is much faster than converting it to a string.
+  let bytes = value < 0 ? '-0'.length : '0'.length
+  for (let power = 10; power <= Math.abs(value); power *= 10) bytes++
+  return bytes
+}

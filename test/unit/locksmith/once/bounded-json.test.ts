@@ -1,0 +1,52 @@
+import fc from 'fast-check'
+import { expect, onTestFinished, test, vi } from 'vitest'
+import { stringifyBounded, stringifyInSlices } from '../../../../src/locksmith/once/bounded-json.js'
+import { anyString, fuzzParams } from '../../../support/util/fuzz.js'
+
+const anyJsonValue = fc.anything({
+  withBoxedValues: true,
+  withDate: true,
+  withMap: true,
+  withNullPrototype: true,
+  withTypedArray: true,
+  key: fc.oneof(anyString, fc.constant('__proto__')),
+  values: [fc.double(), fc.constant(undefined), anyString, fc.uint8Array({ size: 'medium' }).map((bytes) => Buffer.from(bytes))],
+})
+
+test('returns the same JSON as JSON.stringify(), or its exact size', () => {
+  const property = fc.property(anyJsonValue, fc.nat(400), (part, maxBytes) => {
+    for (const value of [part, [part, part]]) {
+      const json: string | undefined = JSON.stringify(value)
+      const bytes = Buffer.byteLength(json ?? '')
+      expect(stringifyBounded(value, maxBytes)).toEqual(bytes > maxBytes ? { oversizedBytes: bytes } : { json })
+    }
+  })
+  fc.assert(property, fuzzParams(300))
+})
+
+const circular: Record<string, unknown> = { file: Buffer.alloc(100) }
+circular.list = [circular]
+
+test.each([
+  ['a cycle', circular],
+  ['a BigInt', { file: Buffer.alloc(100), id: 1n }],
+  ['a BigInt64Array', new BigInt64Array(100)],
+])('throws the error of JSON.stringify() for %s, within the limit and beyond it', (_, value) => {
+  expect.assertions(2)
+  try {
+    JSON.stringify(value)
+  } catch (error) {
+    for (const maxBytes of [10, 10_000]) expect(() => stringifyBounded(value, maxBytes)).toThrow(error as Error)
+  }
+})
+
+test("uses the application's Buffer.prototype.toJSON", () => {
+  const spy = vi.spyOn(Buffer.prototype, 'toJSON').mockReturnValue('short')
+  onTestFinished(() => spy.mockRestore())
+  expect(stringifyBounded([Buffer.alloc(100)], 10)).toEqual({ json: '["short"]' })
+})
+
+test.each(['', 'a', '\ud800'])('keeps surrogate pairs together in a long string that starts with %j', (start) => {
+  const text = start + '😀'.repeat(70_000)
+  expect([...stringifyInSlices(text)].join('')).toBe(JSON.stringify(text))
+})

@@ -1,0 +1,67 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { createLocksmith } from '../../../../src/index.js'
+import { decodeResult, encodeResult } from '../../../../src/locksmith/once/result-codec.js'
+import { MemoryStore } from '../../../../src/memory.js'
+import { getRejection } from '../../../support/locksmiths.js'
+import { anyString, expectNoPollution, fuzzParams, SECRET } from '../../../support/util/fuzz.js'
+
+/** Builds a stored result with arbitrary type information. */
+function withTypes(json: unknown, types: unknown): string {
+  const digits = Array.from(Buffer.from(JSON.stringify(types)), (byte) => byte.toString(4).padStart(4, '0')).join('')
+  return `r${JSON.stringify(json)}${digits.replace(/\d/g, (digit) => ' \t\n\r'.charAt(Number(digit)))}`
+}
+
+const anyResult = fc.anything({ maxDepth: 2, withBigInt: true, withDate: true, withMap: true, withSet: true, withTypedArray: true })
+
+test('a result keeps its types', () => {
+  const property = fc.property(anyResult, (value) => {
+    expect(decodeResult(encodeResult(value).encoded)).toEqual({ value })
+  })
+  fc.assert(property, fuzzParams(200))
+})
+
+test('decoding a damaged result neither throws nor modifies a prototype', () => {
+  const edited = fc.tuple(anyResult, fc.nat(200), fc.nat(8), anyString).map(([value, start, length, inserted]) => {
+    const { encoded } = encodeResult(value)
+    return encoded.slice(0, start) + inserted + encoded.slice(start + length)
+  })
+  const word = fc.constantFrom<unknown>('Date', 'Buffer', 'bytes', 'Map', 'BigInt', 'Error', '__proto__', 'constructor', 0, 1, null)
+  const entries = fc.array(fc.array(word, { maxLength: 4 }), { maxLength: 3 })
+  const mistyped = fc.tuple(fc.jsonValue(), fc.oneof(entries, fc.record({ leaves: entries }))).map((parts) => withTypes(...parts))
+  const property = fc.property(fc.oneof(edited, mistyped), (encoded) => {
+    expect(Object.keys(decodeResult(encoded)).join()).toMatch(/^(value|error|reason|isTooLong|isDamaged)$/)
+  })
+  fc.assert(property, fuzzParams(500))
+  expectNoPollution()
+})
+
+test.each([
+  ['a path through a prototype', withTypes({}, { leaves: [['NaN', '__proto__', 'polluted']] })],
+  ['a length instead of bytes', withTypes({ data: { length: 1_000 } }, { leaves: [['Buffer']] })],
+])('type information with %s counts as damaged', (_, encoded) => {
+  expect(decodeResult(encoded)).toEqual({ isDamaged: true })
+})
+
+test('once() names a damaged result without quoting it, and forget() removes it', async () => {
+  class DamagingStore extends MemoryStore {
+    override release(...[name, id, options]: Parameters<MemoryStore['release']>) {
+      return super.release(name, id, options?.outcome && { outcome: { ...options.outcome, text: `r${SECRET}` } })
+    }
+  }
+  const store = new DamagingStore()
+  await using locksmith = createLocksmith({ store })
+  const call = () => locksmith.once('token', { keepMs: 60_000 }, () => 'new')
+  await call()
+
+  const error = await getRejection(call())
+  expect(error).toMatchObject({
+    code: 'LOCK_ONCE_FAILED',
+    message: 'Another caller ran once("token"), but its stored result is damaged. Remove it with forget()',
+  })
+  expect(error.cause).toBeUndefined()
+
+  await locksmith.forget('token')
+  expect(await call()).toBe('new')
+  await store.close()
+})
