@@ -20,9 +20,14 @@ describe('guard()', () => {
     client = new MongoClient(mongodb.url)
     return () => client.close()
   })
-  testGuard(() => {
-    const transact = transactOnSession(client, client.db().collection('counter'))
-    return { guard, create: () => createLocksmith({ client }), transact, outside: client.startSession() }
+  describe.each([
+    ['a client', () => ({ client })],
+    ['a URL', () => ({ url: mongodb.url })],
+  ])('with %s', (_, getOptions) => {
+    testGuard(() => {
+      const transact = transactOnSession(client, client.db().collection('counter'))
+      return { guard, create: () => createLocksmith(getOptions()), transact, outside: client.startSession() }
+    })
   })
 
   const commitGuarded = (lock: HeldLock) => client.withSession((session) => session.withTransaction(() => guard(lock, session)))
