@@ -43,6 +43,10 @@ export class RespDecoder {
   /** @param onReply called with each reply. `isPush` is true for a push message, which the server sends without a request */
   constructor(private readonly onReply: (reply: unknown, isPush: boolean) => void) {}
 
+  get hasPartialReply(): boolean {
+    return this.chunks.length > 0 || this.aggregate !== undefined
+  }
+
   /**
    * @param chunk the caller can reuse it afterward
    * @throws {Error} if the data is not RESP or `onReply` throws. The connection is unusable afterward

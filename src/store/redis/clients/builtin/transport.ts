@@ -182,6 +182,7 @@ export class RespTransport implements BuiltinTransport {
 
   private onData(chunk: Buffer): void {
     this.runOrFail(() => this.decoder.write(chunk))
+    if (this.decoder.hasPartialReply) this.events.onPartialReply?.()
   }
 
   /** Fails the connection if `action` throws, which happens on invalid socket options and on data that is not RESP. */

@@ -231,6 +231,7 @@ export class RedisConnection<T extends Transport> {
   private async openTransport(attempt: number): Promise<T> {
     const transport = await this.options.createTransport({
       onMessage: (channel, payload) => this.subscriptions.deliver(channel, payload),
+      onPartialReply: () => this.watchdog.recordPartialReply(),
       onConnectionLost: (error) => attempt === this.attempt && this.transport !== undefined && this.onLost(this.translateError(error)),
       onChannelMoved: (channel) => attempt === this.attempt && this.subscriptions.onChannelMoved(channel),
     })

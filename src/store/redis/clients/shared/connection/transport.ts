@@ -21,6 +21,8 @@ export interface Transport {
 
 export interface TransportEvents {
   onMessage(channel: string, payload: string): void
+  /** Data has arrived that does not complete its reply. Client libraries do not report this. */
+  onPartialReply?(): void
   onConnectionLost(error: unknown): void
   /** The server ended the subscription to a sharded channel because it no longer serves the channel's slot. */
   onChannelMoved(channel: string): void
