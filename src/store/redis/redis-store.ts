@@ -27,6 +27,7 @@ import {
 } from '../store.js'
 import type { NodeCommand, RedisClient } from './clients/client.js'
 import { ScriptPipeline } from './pipeline/script-pipeline.js'
+import { TransferLimiter } from './pipeline/transfer-limiter.js'
 import { getKeyTypes, Keyspace } from './protocol/keys.js'
 import * as operations from './protocol/operations.js'
 import * as replies from './protocol/replies.js'
@@ -71,6 +72,7 @@ export class RedisStore implements LockStore {
   /** Whether a library adds its key prefix to the keys of a script depends on its version. None adds it to the pattern of SCAN. */
   private readonly scannedKeyspaces: readonly Keyspace[]
   private readonly pipeline: ScriptPipeline
+  private readonly transfers = new TransferLimiter((key, operation) => this.submit(key, operation))
   private readonly subscriber: Subscriber
   private readonly voter: RedisStoreOptions['voter']
   private readonly warnings = new Map<string, string>()
@@ -101,7 +103,7 @@ export class RedisStore implements LockStore {
     this.client.pinDatabase?.(script.source)
     this.voter = options.voter
     const explainConflict = (key: string, failure: StoreFailure) => this.explainConflict(key, failure)
-    this.pipeline = new ScriptPipeline(this.client, this.clock, script, options.batchLimit, explainConflict)
+    this.pipeline = new ScriptPipeline(this.client, this.clock, script, options.batchLimit, explainConflict, () => this.transfers.unsent)
     const warn = (code: string, message: string) => this.warn(code, message)
     this.subscriber = new Subscriber(this.client, this.clock, this.keys, this.pipeline, hasNotifications, warn)
     this.unwatch = this.client.watch({
@@ -243,7 +245,10 @@ export class RedisStore implements LockStore {
   }
 
   private send<T>(name: string, operation: operations.Operation<T>): Promise<T> {
-    const key = this.keys.stateKey(name)
+    return this.transfers.send(this.keys.stateKey(name), operation)
+  }
+
+  private submit<T>(key: string, operation: operations.Operation<T>): Promise<T> {
     if (this.voter === undefined) return this.pipeline.submit(key, operation)
     const [{ text, getText }, proposedUs] = [operation, this.voter.getProposedUs()]
     // The quorum handles a node's failures itself, so the pipeline must not resend.

@@ -8,6 +8,7 @@
 --- @include "includes/settings"
 
 local replies = { server_us_text }
+local max_reply_bytes
 --- @include "includes/state"
 --- @include "includes/queue"
 --- @include "ops/acquire"
@@ -20,7 +21,9 @@ local replies = { server_us_text }
 --- @include "setnx/renew-release"
 local operations = { A = acquire_setnx, R = renew_setnx, L = release_setnx, F = force_release_setnx, Q = inspect }
 for i = 1, #ARGV do
-  local ok, reply = pcall(operations[string.sub(ARGV[i], 1, 1)], KEYS[i], string.sub(ARGV[i], 3))
+  local operation = ARGV[i]
+--- @include "includes/reply-limit"
+  local ok, reply = pcall(operations[opcode], KEYS[i], string.sub(operation, 3))
   if not ok then
     reply = { -1, type(reply) == 'table' and reply.err or tostring(reply) }
   end

@@ -8,9 +8,16 @@ import type { ServerQuirks } from '../protocol/server-quirks.js'
 import type { LuaScript } from '../script.js'
 import type { ReplicaAck } from './replica-ack-queue.js'
 
-/** A submitted operation, and the promise that waits for its reply. */
-export interface ScriptOperation extends Operation<unknown> {
+/** A call with more data would block the server for long, and on a slow network, its connection would appear to be dead. */
+const MAX_CALL_BYTES = 2 ** 19
+
+/** An operation, and the state key of its lock. */
+export interface KeyedOperation extends Operation<unknown> {
   readonly key: string
+}
+
+/** A submitted operation, and the promise that waits for its reply. */
+export interface ScriptOperation extends KeyedOperation {
   /** When its timeout starts. */
   startedAtMs: number
   /** Whether it was already sent on a connection that was lost, so that the server may receive it twice. */
@@ -35,8 +42,19 @@ export function shouldRetry({ retryable, replicaAck, isRepeated }: ScriptOperati
   return retryable && replicaAck === undefined && (isRepeated !== true || isCluster)
 }
 
+/** Returns the index after the last operation of the batch that starts at `from`. A batch has at least one operation. */
+export function findBatchEnd(operations: readonly ScriptOperation[], from: number, batchLimit: number): number {
+  const end = Math.min(operations.length, from + batchLimit)
+  let totalBytes = 0
+  for (let i = from; i < end; i++) {
+    totalBytes += operations[i]?.sizeBytes ?? 0
+    if (totalBytes > MAX_CALL_BYTES && i > from) return i
+  }
+  return end
+}
+
 export function buildScriptCommand(
-  operations: readonly ScriptOperation[],
+  operations: readonly KeyedOperation[],
   script: LuaScript,
   { declareAllKeys, sendFullScript }: ServerQuirks,
 ): string[] {
@@ -46,7 +64,7 @@ export function buildScriptCommand(
   args[1] = sendFullScript ? script.source : script.sha1
   args[2] = String(count)
   for (let i = 0; i < count; i++) {
-    const { key, text, getText } = operations[i] as ScriptOperation
+    const { key, text, getText } = operations[i] as KeyedOperation
     args[3 + i] = key
     args[3 + count + i] = getText?.() ?? text
   }
@@ -55,8 +73,8 @@ export function buildScriptCommand(
 }
 
 /** Groups operations by lock, preserving their order. A call to a Cluster must not contain the keys of two locks. */
-export function groupByKey(operations: readonly ScriptOperation[]): Iterable<ScriptOperation[]> {
-  const groups = new Map<string, ScriptOperation[]>()
+export function groupByKey<T extends KeyedOperation>(operations: readonly T[]): Iterable<T[]> {
+  const groups = new Map<string, T[]>()
   for (const operation of operations) {
     const group = groups.get(operation.key)
     if (group === undefined) groups.set(operation.key, [operation])
@@ -69,7 +87,7 @@ export function groupByKey(operations: readonly ScriptOperation[]): Iterable<Scr
  * Declares the keys that the script derives from the state keys. During a slot migration, a Cluster then rejects a call whose keys are not
  * all on one node, instead of running it on some of them.
  */
-function declareKeys(args: string[], operations: readonly ScriptOperation[], script: LuaScript): void {
+function declareKeys(args: string[], operations: readonly KeyedOperation[], script: LuaScript): void {
   const stateKeys = new Set(operations.map(({ key }) => key))
   const derivedKeys = [...stateKeys].flatMap((state) => getKeyTypes(state).slice(1)).map(([key]) => key)
   for (const { key, kind } of operations) {
@@ -88,7 +106,7 @@ const ALL_QUIRKS = { oneNamePerCall: true, declareAllKeys: true, sendFullScript:
  * At process exit, sends the releases and cancellations among `operations`, even those already sent, so that their locks are free before
  * the leases expire. Other operations are dropped: a lock granted now would have no holder.
  */
-export function flushReleasesOnExit(client: RedisClient, script: LuaScript, operations: readonly ScriptOperation[]): void {
+export function flushReleasesOnExit(client: RedisClient, script: LuaScript, operations: readonly KeyedOperation[]): void {
   const releases = operations.filter(({ kind }) => kind === 'release' || kind === 'releaseWithResult')
   for (const group of groupByKey(releases)) {
     const args = buildScriptCommand(group, script, ALL_QUIRKS)

@@ -32,7 +32,16 @@ import { AdaptiveTimeout } from './adaptive-timeout.js'
 import { Backlog } from './backlog.js'
 import { CommandRunner } from './command-runner.js'
 import { MIN_WAIT_MS, type ReplicaAck, ReplicaAckQueue } from './replica-ack-queue.js'
-import { buildScriptCommand, flushReleasesOnExit, groupByKey, type ScriptBatch, type ScriptOperation, shouldRetry } from './script-batch.js'
+import {
+  buildScriptCommand,
+  findBatchEnd,
+  flushReleasesOnExit,
+  groupByKey,
+  type KeyedOperation,
+  type ScriptBatch,
+  type ScriptOperation,
+  shouldRetry,
+} from './script-batch.js'
 
 /** The maximum number of operations per script call, so that no call blocks the server for long. */
 const DEFAULT_BATCH_LIMIT = 128
@@ -88,7 +97,7 @@ export class ScriptPipeline {
   private readonly unwatch: () => void
   private readonly onExit = (): void => {
     const sent = [...this.inFlight].flatMap(({ operations }) => operations)
-    flushReleasesOnExit(this.client, this.script, [...sent, ...this.backlog, ...this.pending])
+    flushReleasesOnExit(this.client, this.script, [...sent, ...this.backlog, ...this.pending, ...this.getUnsubmitted()])
   }
 
   constructor(
@@ -98,6 +107,8 @@ export class ScriptPipeline {
     private readonly batchLimit = DEFAULT_BATCH_LIMIT,
     /** Adds details that the server's error lacks to a conflict. */
     private readonly explainConflict: (key: string, conflict: StoreFailure) => Promise<StoreFailure> = async (_, conflict) => conflict,
+    /** Returns the operations that the caller is holding back, so that their releases are also sent at process exit. */
+    private readonly getUnsubmitted: () => readonly KeyedOperation[] = () => [],
   ) {
     this.keepAlive = new KeepAlive(clock, (active) => {
       client.keepProcessAlive(active)
@@ -130,12 +141,12 @@ export class ScriptPipeline {
    * Sends an operation in one batch with the others of this tick, and resolves to its parsed reply. Operations that replicas must
    * acknowledge are sent in a separate call, so that they do not delay the others.
    */
-  submit<T>(key: string, { kind, retryable, text, getText, replicaAck, parse }: Operation<T>): Promise<T> {
+  submit<T>(key: string, { kind, retryable, text, getText, replicaAck, sizeBytes, parse }: Operation<T>): Promise<T> {
     if (this.closed) return Promise.reject(closedFailure())
     return new Promise((resolve, reject) => {
       if (!this.isFlushScheduled) this.tickStartMs = this.clock.now()
       const startedAtMs = this.tickStartMs
-      const operation: ScriptOperation = { key, kind, retryable, text, getText, replicaAck, parse, startedAtMs, resolve, reject }
+      const operation: ScriptOperation = { key, kind, retryable, text, getText, replicaAck, sizeBytes, parse, startedAtMs, resolve, reject }
       if (this.ackQueue.accepts(operation)) this.ackQueue.add(operation)
       else this.pending.push(operation)
       this.loneCount = this.isFlushScheduled || this.inFlight.first !== undefined ? 0 : this.loneCount + 1
@@ -215,8 +226,11 @@ export class ScriptPipeline {
   }
 
   private dispatchInBatches(operations: readonly ScriptOperation[]): void {
-    if (operations.length > 0 && operations.length <= this.batchLimit) return this.dispatch(operations)
-    for (let from = 0; from < operations.length; from += this.batchLimit) this.dispatch(operations.slice(from, from + this.batchLimit))
+    for (let from = 0; from < operations.length; ) {
+      const end = findBatchEnd(operations, from, this.batchLimit)
+      this.dispatch(end - from === operations.length ? operations : operations.slice(from, end))
+      from = end
+    }
   }
 
   /** @param nowMs restarts the timeout of the operations, because they had to wait for an earlier WAIT. Default: no restart */

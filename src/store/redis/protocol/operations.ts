@@ -31,6 +31,8 @@ export interface Operation<T> {
   readonly getText?: (() => string) | undefined
   /** Set if replicas must acknowledge the operation. */
   readonly replicaAck?: ReplicaAck | undefined
+  /** The size of the request or of its expected reply, if that is large. */
+  readonly sizeBytes?: number | undefined
   /** Converts the reply to the result. @throws StoreFailure if the reply is malformed, or too few replicas acknowledged the write */
   parse(reply: replies.OperationReply): T
 }
@@ -38,6 +40,11 @@ export interface Operation<T> {
 /** Whether a second execution could remove a holder or a result that is newer than the first execution. */
 export function mustNotRepeat({ kind, retryable }: Operation<unknown>): boolean {
   return !retryable && (kind === 'forceRelease' || kind === 'forget' || kind === 'steal')
+}
+
+/** Makes the script withhold a cached result or a listing of more than `maxBytes`. */
+export function addReplyLimit(text: string, maxBytes: number): string {
+  return `<${maxBytes} ${text}`
 }
 
 /** `0`: do not queue; `1`: queue; `2:…`: yield a grant, then queue; `3:…`: only yield it. See `lua/ops/acquire.lua`. */

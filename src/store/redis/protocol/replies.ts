@@ -134,6 +134,11 @@ export function getReplyFailure(reply: RawReply, key: string): StoreFailure | un
   return classifyServerError(/^-?([A-Z]+)\b/.exec(text)?.[1] ?? 'ERR', text, key)
 }
 
+/** Returns the size of a cached result or a listing that exceeded the operation's reply limit, or undefined for any other reply. */
+export function parseWithheldBytes({ fields }: OperationReply): number | undefined {
+  return replyToString(fields[0]) === '7' ? parseNatural(fields[1]) : undefined
+}
+
 /** The maximum error of the server time in the scripts, which round it down to ms. */
 export const SERVER_ROUNDING_MS = 1
 
