@@ -1035,6 +1035,15 @@ export const FAULTS = {
       foundBy: { file: 'test/unit/locksmith/diagnostics/deadlock-detector.ci.test.ts', title: 'two writers that each ask to read' },
     },
   ],
+  'The stated limits work in bulk': [
+    {
+      name: 'query() lists only the first page of a database',
+      file: 'src/store/engine/documents/document-store.ts',
+      code: 'cursor = page.nextCursor',
+      replacement: 'cursor &&= page.nextCursor',
+      foundBy: { file: 'test/api/limits-together.ci.test.ts', title: 'lists 10,000 locks', store: 'sqlite' },
+    },
+  ],
   '`guard()` keeps a holder that has lost its lock from committing': [
     {
       name: 'PostgreSQL keeps the old token in the guard row when a batch grants the lock',
@@ -1323,14 +1332,14 @@ export const FAULTS = {
       file: 'src/store/engine/rules/lock-state-machine.ts',
       code: 'claim.id === id && isRetained !== true',
       replacement: 'claim.id.startsWith(id) && isRetained !== true',
-      foundBy: { file: 'test/stores/memory/conformance.test.ts', title: 'ignores a release by an unknown id' },
+      foundBy: { file: 'test/stores/memory/claim-ids.test.ts' },
     },
     {
       name: 'a Redis notification needs no signature',
       file: 'src/store/redis/protocol/messages.ts',
       code: 'match[9] !== sha1(payload + session)',
       replacement: 'match[9] === undefined',
-      foundBy: { file: 'test/stores/redis/locksmith/session-ids.ci.test.ts', title: 'cannot grant or release a lock' },
+      foundBy: { file: 'test/unit/fuzz-parsers.ci.test.ts', title: 'unless it is signed' },
     },
   ],
   'Malformed input causes no crash or hang': [
