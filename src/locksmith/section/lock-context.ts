@@ -38,8 +38,8 @@ export function runWithHeldLocks<T>(
 }
 
 /**
- * Like {@link runWithHeldLocks}, but only until the claim settles. Its lease keeps the context, which would otherwise keep `locks` from
- * being collected.
+ * Like {@link runWithHeldLocks}, but only until the claim settles. The listeners of its lock later run in the same context, and their
+ * own claims must not count as enclosed by `locks`.
  */
 export function claimWithHeldLocks<T>(
   locks: readonly HeldLock[],

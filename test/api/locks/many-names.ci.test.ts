@@ -1,13 +1,11 @@
 import { expect, test } from 'vitest'
 import type { AcquireOptions } from '../../../src/index.js'
-import { getLockParts } from '../../../src/locksmith/section/lock-context.js'
 import { FakeClock, TestStore } from '../../../src/testing/index.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { heapUsedAfterGc } from '../../support/util/leaks.js'
-import { eventually } from '../../support/util/until.js'
 
 /** The lists of names are kept above the store, so one store is enough. */
-const create = useLocksmiths(() => ({ store: new TestStore() }))
+const create = useLocksmiths()
 
 const LISTS: Record<string, AcquireOptions> = {
   'a plain lock': {},
@@ -40,13 +38,4 @@ test.each(Object.entries(LISTS))('a name of %s takes about the same memory among
   await measureBytesPerName(20, options)
   const amongFew = await measureBytesPerName(500, options)
   expect(await measureBytesPerName(5_000, options)).toBeLessThan(1.5 * amongFew)
-})
-
-test('the leases of a list do not keep its forgotten locks from being collected', async () => {
-  const locksmith = create({ onWarning() {} })
-  const parts = await locksmith.acquire(['a', 'b', 'c']).then((lock) => getLockParts(lock).map((part) => new WeakRef(part)))
-  await eventually(() => {
-    heapUsedAfterGc()
-    expect(parts.filter((part) => part.deref() !== undefined).length).toBe(0)
-  })
 })

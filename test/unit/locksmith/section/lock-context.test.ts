@@ -2,7 +2,8 @@ import { AsyncResource } from 'node:async_hooks'
 import { setImmediate as nextTick } from 'node:timers/promises'
 import { expect, test } from 'vitest'
 import type { SingleHeldLock } from '../../../../src/locks/held-lock.js'
-import { getEnclosingLocks, runWithHeldLocks } from '../../../../src/locksmith/section/lock-context.js'
+import { claimWithHeldLocks, getEnclosingLocks, runWithHeldLocks } from '../../../../src/locksmith/section/lock-context.js'
+import { captureContext } from '../../../../src/util/async/context.js'
 import { heapUsedAfterGc } from '../../../support/util/leaks.js'
 
 /** The lock context: the locks that enclosing sections hold in the current async context. */
@@ -50,4 +51,12 @@ test('does not retain released locks when each section starts inside the previou
 test('omits the locks of a reentrant section whose locksmith does not detect deadlocks', () => {
   const inner = () => runWithLock({ name: 'b', state: 'held' }, names)
   expect(runWithHeldLocks([{ name: 'a', state: 'held' } as SingleHeldLock], undefined, inner)).toEqual(['b'])
+})
+
+test('the earlier names of a list enclose a claim only until it settles', async () => {
+  const earlier = [{ name: 'a', state: 'held' } as SingleHeldLock]
+  const claim = async () => ({ enclosing: getEnclosingLocks(), context: captureContext() })
+  const { enclosing, context } = await claimWithHeldLocks(earlier, () => 'id', claim)
+  expect(enclosing).toEqual([{ name: 'a', id: 'id' }])
+  expect(getEnclosingLocks(context)).toEqual([])
 })
