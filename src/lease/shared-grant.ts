@@ -12,6 +12,12 @@ import { TokenRange } from './token-ranges.js'
 /** The minimum number of microseconds that the store's clock advances per local millisecond. `lease-timing.ts` explains the 1% drift. */
 const TOKENS_PER_MS = 990
 
+/**
+ * The store does not see a handoff, so other processes report the age of the grant as its holder's `heldMs`. Operators release a lock by
+ * that age. An older grant therefore goes back to the store, or a backlog of short jobs would look like one stuck holder.
+ */
+const MAX_HANDOFF_AGE_MS = 5_000
+
 /** Whether other processes wait for a lock: `unknown`, `none`, or the time at which they started waiting. */
 export type Contention = 'unknown' | 'none' | number
 
@@ -159,6 +165,7 @@ export class SharedGrant {
    */
   handOff(nowMs: number, priority: number, contention: Contention, limits: HandoffLimits): number | undefined {
     if (!this.allowsHandoff || this.isHandoffDisabled || this.isTokenUnconfirmed || limits.maxCount === 0) return undefined
+    if (nowMs - this.receivedAtMs > MAX_HANDOFF_AGE_MS) return undefined
     if (this.deadlineMs - nowMs < minStartingLeaseMs(this.request.ttlMs)) return undefined
     // `extend` may have made the lease longer than the next holder requested. After a crash, other processes would have to wait it out.
     if (this.validUntilMs - nowMs > this.leaseMs) return undefined

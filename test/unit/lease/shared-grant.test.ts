@@ -99,7 +99,7 @@ describe('a handoff fails', () => {
     [30_000, 21_310],
     [600, 436],
   ])('if a lease of %i ms has less than %i ms left, including the safety margin', (ttlMs, minRemainingMs) => {
-    const validUntilMs = START_MS + ttlMs
+    const validUntilMs = START_MS + minRemainingMs + 100
     const sharedGrant = createGrant({ ttlMs, validUntilMs })
     expect(sharedGrant.handOff(validUntilMs - minRemainingMs + 0.1, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeUndefined()
     expect(sharedGrant.handOff(validUntilMs - minRemainingMs - 0.1, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeGreaterThan(FIRST_TOKEN)
@@ -107,16 +107,26 @@ describe('a handoff fails', () => {
     expect(sharedGrant.handOff(validUntilMs - minRemainingMs + 0.1, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeGreaterThan(FIRST_TOKEN)
   })
 
+  test.each<SharedGrantOverrides>([{}, { mode: 'counted', limit: 5 }, { mode: 'counted', limit: 0 }, { spareTokensOnly: true }])(
+    'if the grant is older than five seconds, even after a renewal and a handoff: %j',
+    (overrides) => {
+      const sharedGrant = createGrant(overrides)
+      sharedGrant.confirm(START_MS + 34_000, 30_000)
+      expect(sharedGrant.handOff(START_MS + 5_000, 0, UNCONTENDED, HANDOFF_LIMITS)).toBe(FIRST_TOKEN + 1)
+      expect(sharedGrant.handOff(START_MS + 5_001, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeUndefined()
+    },
+  )
+
   test('if the lease was extended beyond the ttlMs of the next waiter', () => {
     const sharedGrant = createGrant({ ttlMs: 1_000 })
-    sharedGrant.confirm(START_MS + 6_000, 6_000)
+    sharedGrant.confirm(START_MS + 4_000, 4_000)
     expect(handOffLater(sharedGrant)).toBeUndefined()
-    expect(sharedGrant.handOff(START_MS + 5_100, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeGreaterThan(FIRST_TOKEN)
+    expect(sharedGrant.handOff(START_MS + 3_100, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeGreaterThan(FIRST_TOKEN)
   })
 })
 
 describe('without contention', () => {
-  test('handoffs are limited only by the 1,000 reserved tokens', () => {
+  test('the number of handoffs is limited only by the 1,000 reserved tokens', () => {
     const sharedGrant = createGrant({ validUntilMs: START_MS + 30_000 })
     for (let i = 1; i <= 1_000; i++) expect(sharedGrant.handOff(START_MS + i, 0, UNCONTENDED, HANDOFF_LIMITS)).toBe(FIRST_TOKEN + i)
     expect(sharedGrant.handOff(START_MS + 1_001, 0, UNCONTENDED, HANDOFF_LIMITS)).toBeUndefined()

@@ -145,11 +145,10 @@ describe('a lock received by handoff', () => {
 
   test('inherits the deadline from a renewal by the previous holder', async () => {
     const { first, entry } = await acquireWithWaiter()
-    await clock.advance(TTL_MS / 3)
-    while (store.pending[0] === 'acquire') await store.take('acquire').reply(waitingReply())
-    const renewal = store.take('renew')
-    await renewal.reply(heldReply())
-    while (store.pending.includes('acquire')) await store.take('acquire').reply(waitingReply())
+    await clock.advance(1_000)
+    const extending = first.extend()
+    await store.take('renew').reply(heldReply())
+    await extending
     void first.release()
     await flushPromises()
     expect(entry.lock?.remainingMs).toBe(TTL_MS - 310)
