@@ -9,6 +9,18 @@
  */
 export const MAX_REPLY_BYTES = 8_000_000
 
+/** The most characters in the first part of a write, when the speed of the network and the server is still unknown. */
+export const FIRST_WRITE_LENGTH = 1_000_000
+const MAX_WRITE_LENGTH = 8_000_000
+/** How long a part should take: much less than a statement's timeout, and much more than a round trip. */
+const TARGET_WRITE_MS = 1_500
+
+/** Sizes a part by the speed of the previous one. With a round trip for each result, leases would expire before their results were stored. */
+export function getNextWriteLength(previousLength: number, elapsedMs: number): number {
+  const length = (previousLength * TARGET_WRITE_MS) / Math.max(1, elapsedMs)
+  return Math.min(MAX_WRITE_LENGTH, Math.max(FIRST_WRITE_LENGTH, length))
+}
+
 /** A row that exceeded its share of a reply. */
 export interface OmittedRow {
   readonly key: string

@@ -14,7 +14,7 @@ import { closedFailure, StoreFailure } from '../../store.js'
 import type { Apply, DocumentSnapshot, OperationBatch, TimeInterval } from '../documents/backend.js'
 import { CLOCK_LAG_TOLERANCE_MS } from '../rules/lock-state-machine.js'
 import { type BatchEntry, createEntry, recordRound, rejectEntry, resolveEntry, shouldReserve, type UpdateJob } from './batch-entry.js'
-import { MAX_REPLY_BYTES, splitByLength } from './batch-sizes.js'
+import { FIRST_WRITE_LENGTH, getNextWriteLength, MAX_REPLY_BYTES, splitByLength } from './batch-sizes.js'
 import { KeyedBatcher } from './keyed-batcher.js'
 import type { Doubt, ReadRow, Row, RowStorage, RowWrite } from './row-storage.js'
 import type { ServerClock } from './server-clock.js'
@@ -26,8 +26,6 @@ const CONTENTION_MS = 1_000
 /** Enough for about 10,000 small locks. A character counts as one byte. */
 const CACHE_BYTES = 6_000_000
 const ROW_OVERHEAD_BYTES = 350
-/** The most characters in the documents of one write. A server takes much longer to write them than to read them. */
-const MAX_WRITE_LENGTH = 1_000_000
 
 /** A row as this process last read or wrote it. */
 interface CachedRow extends Row {
@@ -336,15 +334,21 @@ export class RowUpdater {
 
   /** If the writes need several requests, the short ones go first, so that a renewal does not wait for the cached results of its batch. */
   private async writeInParts(planned: PlannedWrite[]): Promise<void> {
-    const totalLength = planned.reduce((sum, write) => sum + getLength(write), 0)
-    if (totalLength > MAX_WRITE_LENGTH) planned.sort((a, b) => getLength(a) - getLength(b))
+    if (getTotalLength(planned) > FIRST_WRITE_LENGTH) planned.sort((a, b) => getLength(a) - getLength(b))
 
-    let outage: unknown
-    for (const part of splitByLength(planned, MAX_WRITE_LENGTH, getLength)) {
-      // The remaining parts would time out one after another.
-      if (outage !== undefined) throw outage
+    let remaining = planned
+    let maxLength = FIRST_WRITE_LENGTH
+    for (;;) {
+      const [part = []] = splitByLength(remaining, maxLength, getLength)
+      const sentMs = systemClock.now()
       const failures = await this.write(part)
-      outage = failures.find((failure) => failure instanceof StoreFailure && failure.kind === 'unreachable')
+      remaining = remaining.slice(part.length)
+      if (remaining.length === 0) return
+
+      // In an outage, the remaining parts would time out one after another.
+      const outage = failures.find((failure) => failure instanceof StoreFailure && failure.kind === 'unreachable')
+      if (outage !== undefined) throw outage
+      maxLength = getNextWriteLength(getTotalLength(part), systemClock.now() - sentMs)
     }
   }
 
@@ -415,6 +419,10 @@ function getLength(row: Pick<Row, 'document'> | undefined): number {
   const document = row?.document
   if (document === undefined) return 0
   return document.state.length + (document.queue?.length ?? 0)
+}
+
+function getTotalLength(writes: readonly PlannedWrite[]): number {
+  return writes.reduce((sum, write) => sum + getLength(write), 0)
 }
 
 function seemsCurrent({ isContended, recentUntilMs }: CachedRow): boolean {
