@@ -5,9 +5,13 @@
 
 import { escapeControls } from '../../util/quote.js'
 
-/** What precedes a password. A Redis URL may omit the colon. In `https://host:443/@name`, which can be a lock name, a port follows it. */
-const BEFORE_PASSWORD = /:\/\/[^/:]*(?=:)(?!(?<=https?:\/\/[^/:]*):\d+\/)|(?:redis|valkey)s?:\/(?=\/[^:]*$)/i
-const PASSWORD_PARAMETER = /(password\d?=).+/is
+const STORE_SCHEME = /(?:redis|valkey|postgres|mysql|mariadb|mongodb)[\w+-]{0,20}:\/\//i
+/** What precedes a password. A Redis URL may omit the colon. */
+const BEFORE_PASSWORD = /:\/\/[^/:]*(?=:)|(?:redis|valkey)s?:\/(?=\/[^:]*$)/i
+/** Lock names can resemble URLs, as `app://tenant:42/a@b` does. With an unknown scheme, only a well-formed URL counts. */
+const WELL_FORMED_CREDENTIALS = /:\/\/[^/:]*:[^/]*@[^/:@]*(?::\d+)?(?:[/?,]|$)/
+/** A parameter of a URL or a connection string, but not the end of a name such as `reset-password=1`. */
+const PASSWORD_PARAMETER = /(?<=^|[?&;\s])(\w*password\d?=).+/is
 
 type Replacement = readonly [secret: string, mask: string]
 
@@ -37,7 +41,8 @@ function findPasswords(argument: string): Replacement[] {
   // A password that is not percent-encoded may contain any delimiter, so only the last `@` certainly ends it.
   const beforeHost = argument.slice(0, argument.lastIndexOf('@') + 1)
   const start = BEFORE_PASSWORD.exec(beforeHost)
-  if (start !== null) {
+  const isUrl = STORE_SCHEME.test(argument) || WELL_FORMED_CREDENTIALS.test(argument)
+  if (start !== null && isUrl) {
     const secret = beforeHost.slice(start.index + start[0].length)
     found.push([secret, `${secret[0]}***@`])
   }

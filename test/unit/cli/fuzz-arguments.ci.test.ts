@@ -93,3 +93,10 @@ test('completion accepts any unfinished line', () => {
   })
   fc.assert(property, fuzzParams(500))
 })
+
+test.each(['reset-password=1', 'docker://nginx:1.25@sha256:ab', 'app://tenant:42/user/a@b.c'])(
+  'the lock name %s is printed in full',
+  (name) => {
+    expect(hidePasswords(name, [name])).toBe(name)
+  },
+)
