@@ -20,8 +20,9 @@ export function stringifyBounded(value: unknown, maxBytes: number): BoundedJson 
   try {
     json = JSON.stringify(replacer.wrapBuffer(value), (_key, part: unknown) => replacer.replace(part))
   } catch (error) {
-    if (replacer.isOverLimit) throw error
     // A deeply nested value may overflow the stack only because of the replacer.
+    const mayBeStackOverflow = Object(error).name === 'RangeError'
+    if (!mayBeStackOverflow || replacer.isOverLimit) throw error
     json = JSON.stringify(value)
   }
   const bytes = Buffer.byteLength(json ?? '') + replacer.omittedBytes
@@ -79,13 +80,12 @@ class MeasuringReplacer {
     }
   }
 
-  /** Returns a shallow copy if the container has a Buffer, because the caller's value must not be modified. */
+  /** Returns a shallow copy if the container may have a Buffer, because the caller's value must not be modified. */
   private wrapBuffersIn(container: object): object {
     const existing = this.copies.get(container)
     if (existing !== undefined) return existing
 
-    const children: unknown[] = Array.isArray(container) ? container : Object.values(container)
-    if (!children.some(Buffer.isBuffer)) return container
+    if (!mayHaveBuffer(container)) return container
 
     const copy = Array.isArray(container)
       ? Array.from(container, (child) => this.wrapBuffer(child))
@@ -98,6 +98,15 @@ class MeasuringReplacer {
     this.omittedBytes += bytes - PLACEHOLDER_BYTES
     return PLACEHOLDER
   }
+}
+
+/** Calls no getter of an object, because a second call may return something else. */
+function mayHaveBuffer(container: object): boolean {
+  if (Array.isArray(container)) return container.some(Buffer.isBuffer)
+  return Object.keys(container).some((key) => {
+    const property = Object.getOwnPropertyDescriptor(container, key)
+    return property?.get !== undefined || Buffer.isBuffer(property?.value)
+  })
 }
 
 /** Some applications replace `Buffer.prototype.toJSON`, usually to write base64. */

@@ -50,3 +50,13 @@ test.each(['', 'a', '\ud800'])('keeps surrogate pairs together in a long string 
   const text = start + '😀'.repeat(70_000)
   expect([...stringifyInSlices(text)].join('')).toBe(JSON.stringify(text))
 })
+
+test('calls a getter once', () => {
+  let count = 0
+  const value = {
+    get count() {
+      return ++count
+    },
+  }
+  expect(stringifyBounded(value, 100)).toEqual({ json: '{"count":1}' })
+})
