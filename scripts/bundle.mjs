@@ -47,6 +47,7 @@ const CHUNKS = {
   ],
   sqlite: ['store/sqlite/open'],
   summaries: ['locks/limiter-summary', 'locks/run-summary', 'labels'],
+  'wait-reason': ['locks/wait-reason'],
   cli: ['cli/program'],
   'cli-list': ['cli/commands/list'],
   'cli-run': ['cli/args/run-args', 'cli/commands/run'],

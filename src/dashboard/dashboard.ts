@@ -4,6 +4,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isLockError, type Locksmith } from '../api.js'
 import { getStoreLabel } from '../labels.js'
 import { queryLimiter, resetLimiter } from '../locks/limiter-summary.js'
+import { supportsGuard } from '../locks/wait-reason.js'
 import { setImmediate } from '../util/time/native-timers.js'
 import { hasToken, passesCsrfCheck, TOKEN_HEADER } from './auth.js'
 import { getHostRejection } from './host-names.js'
@@ -106,9 +107,10 @@ class Dashboard {
     const listed = summaries[form]
     const history = this.cache.getHistory(form)
     const common = { allowRelease: this.settings.allowRelease, store, names: listed.length, problem: lastError, nextInMs }
+    const canGuard = supportsGuard(this.locksmith)
     const name = query.get('name')
-    if (name !== null) return json(200, { ...common, ...getLockDetails(summaries, form, name) } satisfies NameReply)
-    const list = await searchLocks(listed, query.get('search') ?? '', query.get('sort') ?? '')
+    if (name !== null) return json(200, { ...common, ...getLockDetails(summaries, form, name, canGuard) } satisfies NameReply)
+    const list = await searchLocks(listed, query.get('search') ?? '', query.get('sort') ?? '', canGuard)
     return json(200, { ...common, ...list, history } satisfies ListReply)
   }
 

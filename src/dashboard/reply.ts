@@ -44,6 +44,8 @@ export interface LockListRow {
   readonly rateLimiter?: LimiterSummary | undefined
   /** Set if the lock orders the attempts of an owner to acquire another lock with `idempotent`. */
   readonly turn?: Turn | undefined
+  /** Set if requests wait although no holder blocks them, on a store that supports `guard()`. */
+  readonly mayBeGuarded?: boolean
 }
 
 /** The details of one lock, with its first holders and waiters. */
@@ -66,6 +68,10 @@ export interface NameReply extends BaseReply {
   readonly isQuota?: boolean
   /** See {@link LockListRow.turn}. */
   readonly turn?: Turn | undefined
+  /** Set if the store supports `guard()`, whose transaction outlasts a force release. */
+  readonly canGuard?: boolean
+  /** Why requests may be waiting, if the entries do not show it. The text can change between versions. */
+  readonly hint?: string | undefined
 }
 
 export interface LimiterDetails extends LimiterSummary {

@@ -15,6 +15,7 @@ import {
   summarizeProcesses,
 } from '../locks/limiter-summary.js'
 import { addWaitingRuns, isTurn } from '../locks/run-summary.js'
+import { getWaitHint, getWaitReason, toSlotsName, WAIT_HINTS } from '../locks/wait-reason.js'
 import { forEachYielding, mapYielding } from '../util/async/yielding.js'
 import type { BaseReply, LimiterDetails, ListReply, LockListRow, NameReply } from './reply.js'
 
@@ -73,7 +74,12 @@ const COMPARATORS: ReadonlyMap<string, Comparator> = new Map<string, Comparator>
 ])
 
 /** Returns the first rows of the locks that match `search` by name, or by the label, host, PID, owner or metadata of a holder or waiter. */
-export async function searchLocks(locks: readonly LockSummary[], search: string, sort: string): Promise<Pick<ListReply, 'found' | 'rows'>> {
+export async function searchLocks(
+  locks: readonly LockSummary[],
+  search: string,
+  sort: string,
+  canGuard = false,
+): Promise<Pick<ListReply, 'found' | 'rows'>> {
   const term = search.trim().toLowerCase()
   const compare = COMPARATORS.get(sort) ?? COMPARATORS.get('waiting')
   let matchCount = 0
@@ -85,10 +91,12 @@ export async function searchLocks(locks: readonly LockSummary[], search: string,
     // Sorting all locks at once would block the event loop.
     if (top.length === SORT_BATCH_SIZE) top = top.sort(compare).slice(0, MAX_ROWS)
   })
-  return { found: matchCount, rows: top.sort(compare).slice(0, MAX_ROWS).map(toRow) }
+  const shown = top.sort(compare).slice(0, MAX_ROWS)
+  return { found: matchCount, rows: shown.map((lock) => toRow(lock, canGuard)) }
 }
 
-const toRow = ({ name, held, pending, waiting, waitedMs, limiter }: LockSummary): LockListRow => {
+const toRow = (lock: LockSummary, canGuard: boolean): LockListRow => {
+  const { name, held, pending, waiting, waitedMs, limiter } = lock
   if (limiter !== undefined)
     return {
       name,
@@ -107,6 +115,7 @@ const toRow = ({ name, held, pending, waiting, waitedMs, limiter }: LockSummary)
     waiting,
     waitedMs,
     turn: getTurn(held[0] ?? pending[0]),
+    ...(getWaitReason(lock, canGuard) === 'transaction' && { mayBeGuarded: true }),
   }
 }
 
@@ -121,7 +130,7 @@ function matches({ name, held, pending }: LockSummary, term: string): boolean {
 }
 
 /** Returns the first holders and waiters of a lock, and the rate limiter of the same name. */
-export function getLockDetails(summaries: Summaries, form: ListForm, name: string): Omit<NameReply, keyof BaseReply> {
+export function getLockDetails(summaries: Summaries, form: ListForm, name: string, canGuard = false): Omit<NameReply, keyof BaseReply> {
   const { locks, grouped } = summaries
   const limiter = grouped.find((group): group is LockSummary & LimiterGroup => isLimiter(group) && group.name === name)
   const isMatch = (lock: LockSummary) => lock.name === name && !isLimiter(lock)
@@ -138,7 +147,18 @@ export function getLockDetails(summaries: Summaries, form: ListForm, name: strin
     partOf: getLimiterName({ held, pending }),
     turn: getTurn(held[0] ?? pending[0]),
     ...(held.length > 0 && held.every(isQuota) && { isQuota: true }),
+    ...(canGuard && { canGuard }),
+    hint: getHint({ name, held, pending }, limiter, canGuard).join(' ') || undefined,
   }
+}
+
+function getHint(lock: LockGroup, limiter: LimiterGroup | undefined, canGuard: boolean): readonly string[] {
+  if (limiter !== undefined && getWaitReason(limiter, canGuard) === 'slots')
+    return [...WAIT_HINTS.slots, `If the calls hang, force-release the lock ${toSlotsName(limiter.name)}.`]
+
+  // Requests that have timed out leave no waiter, so a blocked lock can look unused.
+  const seemsUnused = limiter === undefined && lock.held.length + lock.pending.length === 0
+  return seemsUnused && canGuard ? WAIT_HINTS.transaction : getWaitHint(lock, canGuard)
 }
 
 function getLimiterDetails(group: LimiterGroup): LimiterDetails {

@@ -5,6 +5,9 @@ import { parseLimiterLockName } from '../limiter-contract.js'
 import type { LimiterSummary } from '../locks/limiter-summary.js'
 import type { RateLimiterOptions } from './options.js'
 
+/** A slot that was taken this soon after a call began is one that made it wait, and does not show that calls end. */
+const CONCURRENT_GRANT_MS = 1_000
+
 export const describeCall = (name: string): string => `start a call of rate limiter ${JSON.stringify(name)}`
 
 interface Timeout {
@@ -24,15 +27,23 @@ export function createTimeoutError(name: string, limits: RateLimiterOptions, tim
   const { waitMs, key, holders, summary, cause } = timeout
   const retry = summary?.retryAfterMs ? `Retry in ${formatDuration(summary.retryAfterMs)}` : 'Retry later'
   const within = waitMs === undefined ? 'in time' : `within ${waitMs} ms`
-  const message = `Failed to ${describeCall(name)} ${within}: ${describeLimit(limits, timeout)}. ${retry}, or increase waitMs`
+  const doubt = summary === undefined ? ', or it is paused, or the store was too slow' : ''
+  const mayHang = summary !== undefined && lacksSlot(timeout) && !hasMoved(timeout)
+  const hint = mayHang ? `. A call that hangs keeps its slot until the lock ${JSON.stringify(key)} is force-released` : ''
+  const message = `Failed to ${describeCall(name)} ${within}: ${describeLimit(limits, timeout)}${doubt}. ${retry}, or increase waitMs${hint}`
   return new LockTimeoutError(message, { key, holders, ...(cause !== undefined && { cause }) })
 }
 
+const lacksSlot = ({ key = '', hasQuota }: Timeout): boolean => hasQuota && parseLimiterLockName(key)?.kind === 'concurrency'
+
+/** Whether another call has acquired the busy lock during the wait. */
+const hasMoved = ({ holders, waitMs = 0 }: Timeout): boolean => holders.some(({ heldMs = 0 }) => heldMs + CONCURRENT_GRANT_MS < waitMs)
+
 function describeLimit({ windowMs, maxCalls, maxWeight, concurrency }: RateLimiterOptions, timeout: Timeout): string {
-  const { key = '', weight, summary, hasQuota } = timeout
+  const { weight, summary } = timeout
   if (summary?.pausedMs) return 'it is paused'
-  if (hasQuota && parseLimiterLockName(key)?.kind === 'concurrency')
-    return `its concurrency is ${concurrency}, and no call has ended in time`
+  if (lacksSlot(timeout))
+    return `its concurrency is ${concurrency}, and ${hasMoved(timeout) ? 'other calls were ahead' : 'no call has ended in time'}`
   const describeUse = (used: number | undefined, limit: number) => (used === undefined ? `up to ${limit}` : `${used} of ${limit}`)
   const used = [
     maxCalls !== undefined && `${describeUse(summary?.calls, maxCalls)} calls`,

@@ -217,6 +217,18 @@ const ADVICE: readonly Advice[] = [
     sources: [['cli/commands/release.ts', 'To end all']],
     follow: (context) => followReset(context, `halocksmith release --yes ${STORE} -- "$NAME:calls"`),
   },
+  ...['release --yes STORE -- "$NAME"', 'release --yes STORE -- "$NAME:calls"', 'reset --yes STORE -- "$NAME"'].map(
+    (command): Advice => ({
+      title: `${command}: free the slots of calls that hang`,
+      sources: [['cli/commands/list.ts', 'free their slots']],
+      async follow(context) {
+        const limiter = createRateLimiter(createLocksmith({ onWarning() {} }), NAME, { windowMs: 3_600_000, maxCalls: 5, concurrency: 1 })
+        await new Promise((started) => void limiter.using(() => new Promise(() => started(undefined))))
+        await confirm(context, await getAdvice(`halocksmith ${command.replace('STORE', STORE)}`))
+        expect(await limiter.tryUsing(() => {})).toMatchObject({ ran: true })
+      },
+    }),
+  ),
   {
     title: 'release: list the holders',
     sources: [['cli/commands/release.ts', 'To list the holders']],

@@ -73,6 +73,7 @@ const SHARED_INTERNALS = [
   'limiter-contract.ts',
   'locks/limiter-summary.ts',
   'locks/run-summary.ts',
+  'locks/wait-reason.ts',
   'version.generated.ts',
   'store/deprecated-names.ts',
 ]

@@ -13,6 +13,7 @@ import {
   summarizeProcesses,
 } from '../../locks/limiter-summary.js'
 import type { LockInfo } from '../../locks/lock-info.js'
+import { getWaitHint, getWaitReason, supportsGuard, toSlotsName, WAIT_HINTS } from '../../locks/wait-reason.js'
 import { getResultTtlMs, type Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { escapeControls } from '../../util/quote.js'
@@ -50,7 +51,7 @@ export async function listCommand(locksmith: Locksmith, parsed: ParsedArgs, opti
 }
 
 export function formatList(locksmith: Locksmith, groups: readonly LockGroup[], prefix: string | undefined): string {
-  if (groups.length > 0) return formatLockTable(groups, getTerminalInfo()).join('\n')
+  if (groups.length > 0) return formatLockTable(groups, getTerminalInfo(), supportsGuard(locksmith)).join('\n')
   return `no locks ${prefix === undefined ? '' : `starting with "${escapeControls(prefix)}" `}in ${formatStore(locksmith)}`
 }
 
@@ -59,15 +60,19 @@ export const formatStore = (locksmith: Locksmith): string => escapeControls(getS
 
 const toLimiterJson = ({ name, limiter }: LimiterGroup) => ({ name, ...limiter })
 
-/** Returns the header, and one line for each group. */
-export function formatLockTable(groups: readonly LockGroup[], stream: TerminalInfo): string[] {
-  const rows = groups.map(({ name, held, pending, limiter }) => {
+/** Returns the header, and one line for each group. @param canGuard see {@link supportsGuard} */
+export function formatLockTable(groups: readonly LockGroup[], stream: TerminalInfo, canGuard = false): string[] {
+  const rows = groups.map((group) => {
+    const { name, held, pending, limiter } = group
     if (limiter !== undefined) return [escapeControls(name)]
     const [first] = held
     const usage = getUsageLabel(held)
     const others = (held.length > 1 ? ` and ${held.length - 1} more` : '') + (usage === undefined ? '' : `, ${usage}`)
     const waiting = String(countRequests(pending))
-    if (first === undefined) return [escapeControls(name), 'none', '', '', waiting]
+    if (first === undefined) {
+      const isBlocked = getWaitReason(group, canGuard) === 'transaction'
+      return [escapeControls(name), isBlocked ? 'none (open transaction?)' : 'none', '', '', waiting]
+    }
     const { heldMs = 0 } = first
     return [escapeControls(name), formatHolder(first) + others, formatDuration(heldMs), formatLease(first), waiting, formatPastTime(heldMs)]
   })
@@ -114,16 +119,25 @@ export async function showCommand(
     return { code: EXIT.success, isVerbatim: true, output: toSafeJson({ ...snapshot, ...additions }) }
   }
   const groups = [...(await getLockWithRuns(locksmith, snapshot)), ...(limiter === undefined ? [] : [limiter])]
-  const sections = groups.map((group) => formatDetails(group, getTerminalInfo()).join('\n'))
+  const canGuard = supportsGuard(locksmith)
+  const sections = groups.map((group) => [...formatDetails(group, getTerminalInfo()), ...getWaitHint(group, canGuard)].join('\n'))
   // The cached result of a turn records its last attempt, and skips no job.
   const isSkipped = skippedForMs > 0 && !isTurnName(name)
   const location = isSkipped ? '' : ` in ${formatStore(locksmith)}`
   const lines = [sections.join('\n\n') || `${escapeControls(name)} has no holders or waiters${location}`]
+  // Requests that have timed out leave no waiter, so a blocked lock can look unused.
+  const seemsUnused = groups.length === 0 && !isSkipped
+  if (seemsUnused && canGuard) lines.push(...WAIT_HINTS.transaction)
+  if (limiter !== undefined && getWaitReason(limiter, canGuard) === 'slots') lines.push(adviseFreeingSlots(name, options))
   const parent = getLimiterName(snapshot)
   if (parent !== undefined)
     lines.push(`This lock is part of a rate limiter. To see its state: ${formatCommand('show', toStoreFlags(options), parent)}`)
   if (isSkipped) lines.push(describeSkippedJob(name, skippedForMs, options))
   return { code: EXIT.success, output: lines.join('\n') }
+}
+
+export function adviseFreeingSlots(limiterName: string, options: LocksmithOptions): string {
+  return `If the limiter's calls hang, free their slots: ${formatCommand('release', toStoreFlags(options), toSlotsName(limiterName))}`
 }
 
 /** Never includes the cached result, which may be a secret. */
@@ -181,7 +195,7 @@ function formatLockDetails({ name, held, pending }: LockGroup, stream: TerminalI
 
 /** Returns the cells of a holder or waiter. The store knows less about requests that wait in their process, which have no position. */
 function formatEntry(info: LockInfo): string[] {
-  const { heldMs, waitingMs, position, claims } = info
+  const { heldMs, waitingMs, position, claims, priority = 0 } = info
   const ageMs = heldMs ?? waitingMs
   if (ageMs === undefined) return ['waits', `${claims} more ${claims === 1 ? 'request' : 'requests'} by ${formatProcess(info)}`]
   const [requester, age, since] = [formatRequester(info), formatDuration(ageMs), formatPastTime(ageMs)]
@@ -189,7 +203,8 @@ function formatEntry(info: LockInfo): string[] {
   if (heldMs !== undefined)
     return ['holds', requester, age, formatLease(info), permits, String(info.fencingToken), since, formatMetadata(info)]
   if (position === undefined) return ['waits', requester, age, '', '', '', since]
-  const state = `waits ${position}${claims === undefined ? '' : ` (${claims} requests)`}`
+  const notes = [claims !== undefined && `${claims} requests`, priority !== 0 && `priority ${priority}`].filter(Boolean)
+  const state = `waits ${position}${notes.length === 0 ? '' : ` (${notes.join(', ')})`}`
   return [state, requester, age, '', permits, '', since, formatMetadata(info)]
 }
 

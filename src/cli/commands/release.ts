@@ -5,6 +5,7 @@ import { PAUSE_OWNER } from '../../limiter-contract.js'
 import { isQuota, type LockGroup, queryLimiter, resetLimiter } from '../../locks/limiter-summary.js'
 import type { LockInfo } from '../../locks/lock-info.js'
 import { withWaitingRuns } from '../../locks/run-summary.js'
+import { countRunningCalls, getWaitReason, isOutOfSlots, supportsGuard, WAIT_HINTS } from '../../locks/wait-reason.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { escapeControls } from '../../util/quote.js'
@@ -14,8 +15,17 @@ import { requireNonEmptyName, requireSingleName, UsageError } from '../args/usag
 import { formatCommand } from '../output/advice.js'
 import { type CliResult, EXIT } from '../output/cli-result.js'
 import { hidePasswords } from '../output/passwords.js'
-import { isTerminal } from '../output/terminal.js'
-import { describeLimiter, formatDetails, formatHolder, formatOwner, formatProcess, formatStore, getSoleOwner } from './list.js'
+import { getTerminalInfo, isTerminal } from '../output/terminal.js'
+import {
+  adviseFreeingSlots,
+  describeLimiter,
+  formatDetails,
+  formatHolder,
+  formatOwner,
+  formatProcess,
+  formatStore,
+  getSoleOwner,
+} from './list.js'
 import { describeMissingStore, queryOrReport, reportMissingStore } from './missing-store.js'
 
 const OWNER_RISK = "An owner's lock is meant to outlive its process. The workflow may still be running and writing."
@@ -63,8 +73,21 @@ export async function releaseCommand(
       }
     }
     const count = await locksmith.forceRelease(name, selector === undefined ? undefined : held[0])
-    return { code: EXIT.success, output: `released ${escapeControls(name)}${describeReleased(held, count)}` }
+    const lines = [`released ${escapeControls(name)}${describeReleased(held, count)}`, ...(await describeRemainingBlock(locksmith, name))]
+    return { code: EXIT.success, output: lines.join('\n') }
   }
+}
+
+/** A forced release does not end the holder's guarded transaction. Returns no lines if nothing points to one. */
+async function describeRemainingBlock(locksmith: Locksmith, name: string): Promise<readonly string[]> {
+  if (!supportsGuard(locksmith)) return []
+
+  // The release has succeeded, so a failed query must not fail the command.
+  const snapshot = await locksmith.query({ name }).catch(() => undefined)
+  if (snapshot === undefined) return WAIT_HINTS.transaction
+
+  const isBlocked = getWaitReason({ name, ...snapshot }, true) === 'transaction'
+  return isBlocked ? ['No waiter has acquired the lock yet.', ...WAIT_HINTS.transaction] : []
 }
 
 /** An owner may have no running process to notify. @param count how many of the holders still had the lock */
@@ -80,9 +103,19 @@ const hasOwner = (held: readonly LockInfo[]): boolean => held.some(({ owner }) =
 /** Mentions a rate limiter of that name, which the user probably means. */
 async function describeFreeLock(locksmith: Locksmith, name: string, options: LocksmithOptions): Promise<string> {
   const limiter = describeMissingStore(options) === undefined ? await queryLimiter(locksmith, name) : undefined
-  const hint =
-    limiter === undefined ? '' : `. To reset the rate limiter of that name: ${formatCommand('reset', toStoreFlags(options), name)}`
-  return `${escapeControls(name)} is not held in ${formatStore(locksmith)}${hint}`
+  const summary = `${escapeControls(name)} is not held in ${formatStore(locksmith)}`
+  if (limiter === undefined) return [summary, ...(supportsGuard(locksmith) ? WAIT_HINTS.transaction : [])].join('\n')
+  if (isOutOfSlots(limiter)) return `${summary}. The rate limiter of that name has no free slot.\n${adviseFreeingSlots(name, options)}`
+
+  const lines = [`${summary}. To reset the rate limiter of that name: ${formatCommand('reset', toStoreFlags(options), name)}`]
+  if (countRunningCalls(limiter) > 0) lines.push(adviseFreeingSlots(name, options))
+  return lines.join('\n')
+}
+
+/** Returns the end of a message about freed quota, which starts no call while all slots are taken. */
+function describeTakenSlots(limiter: LockGroup | undefined, options: LocksmithOptions): string {
+  if (limiter === undefined || !isOutOfSlots(limiter)) return ''
+  return `\nAll slots are still taken. ${adviseFreeingSlots(limiter.name, options)}`
 }
 
 /** The holders of a quota change with every call, and protect no work, so one confirmation also covers later ones. */
@@ -105,12 +138,14 @@ async function releaseQuota(
     const question = `Force-release ${escapeControls(name)}? This ${effect}. ${RESET_RISK}`
     if (!(await confirm(shown, question))) return { code: EXIT.busy, message: 'nothing was released' }
   }
+  // Afterwards, the calls that have only waited for quota would count as running.
+  const slotsNote = describeTakenSlots(await queryLimiter(locksmith, limiterName), options)
   await locksmith.forceRelease(name, holder)
   const lines = [`released ${escapeControls(name)}: this ${effect}`]
   // A pause is on each quota.
   const pausedMs = (await queryLimiter(locksmith, limiterName))?.limiter.pausedMs ?? 0
   if (pausedMs > 0) lines.push(`Another pause still applies. To end all: ${formatCommand('reset', toStoreFlags(options), limiterName)}`)
-  return { code: EXIT.success, output: lines.join('\n') }
+  return { code: EXIT.success, output: lines.join('\n') + slotsNote }
 }
 
 export async function resetCommand(
@@ -120,17 +155,18 @@ export async function resetCommand(
 ): Promise<CliResult> {
   const name = positionals[0] as string
   const group = reportMissingStore(options) ? undefined : await queryLimiter(locksmith, name)
+  const slotsNote = describeTakenSlots(group, options)
   if (!group?.held.some(isQuota))
     return {
       code: EXIT.success,
-      output: `no rate limiter named "${escapeControls(name)}" has used quota or a pause in ${formatStore(locksmith)}`,
+      output: `no rate limiter named "${escapeControls(name)}" has used quota or a pause in ${formatStore(locksmith)}${slotsNote}`,
     }
   const question = `Reset this rate limiter? This frees its used quota and ends any pause. ${RESET_RISK}`
   if (!values.yes && !(await confirm(group, question))) return { code: EXIT.busy, message: 'nothing was reset' }
   await resetLimiter(locksmith, group)
   return {
     code: EXIT.success,
-    output: `reset rate limiter "${escapeControls(name)}" (before: ${describeLimiter(group.limiter).join(', ')})`,
+    output: `reset rate limiter "${escapeControls(name)}" (before: ${describeLimiter(group.limiter).join(', ')})${slotsNote}`,
   }
 }
 
@@ -167,7 +203,7 @@ function getReleaseQuestion({ held }: LockGroup): string {
 /** Shows the lock or limiter, and prompts for confirmation. Ctrl-C, Ctrl-D and any answer other than yes decline. */
 function confirm(group: LockGroup, question: string): Promise<boolean> {
   const { stdin: input, stderr: output } = process
-  output.write(`${formatDetails(withWaitingRuns(group), { isTTY: output.isTTY, columns: output.columns }).join('\n')}\n`)
+  output.write(`${formatDetails(withWaitingRuns(group), getTerminalInfo('stderr')).join('\n')}\n`)
   const prompt = createInterface({ input, output })
   return new Promise((resolve) => {
     prompt.once('close', () => resolve(false))

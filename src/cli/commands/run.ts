@@ -50,7 +50,7 @@ export async function runCommand(locksmith: Locksmith, parsed: ParsedArgs, optio
     const fileStore = getFileStoreContext(options, locksmith)
     return await runInMode(locksmith, { ...args, options, isVerbose, lease, acquireOptions, fileStore })
   } catch (error) {
-    if ((error as { code?: string }).code === 'LOCK_TIMEOUT') return createBusyResult(args, error as LockTimeoutError)
+    if ((error as { code?: string }).code === 'LOCK_TIMEOUT') return createBusyResult(args, error as LockTimeoutError, locksmith)
     throw error
   } finally {
     unsubscribe()

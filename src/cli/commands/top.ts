@@ -3,6 +3,7 @@
 import { emitKeypressEvents } from 'node:readline'
 import { countRequests, isLimiter, type LockGroup } from '../../locks/limiter-summary.js'
 import type { QueryResult } from '../../locks/lock-info.js'
+import { getWaitHint, supportsGuard } from '../../locks/wait-reason.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { escapeControls } from '../../util/quote.js'
@@ -33,7 +34,15 @@ export async function topCommand(locksmith: Locksmith, parsed: ParsedArgs, optio
   const groups = await toGroups(await queryOrReport(locksmith, options, filter))
   if (!isTerminal(0) || !isTerminal(1)) return { code: EXIT.success, output: formatList(locksmith, groups, filter.prefix) }
   const query = async () => toGroups(await queryExisting(locksmith, options, filter))
-  const signal = await new TopScreen(query, formatStore(locksmith), toStoreFlags(options), groups, describeMissingStore(options)).run()
+  const screen = new TopScreen(
+    query,
+    formatStore(locksmith),
+    toStoreFlags(options),
+    supportsGuard(locksmith),
+    groups,
+    describeMissingStore(options),
+  )
+  const signal = await screen.run()
   return { code: EXIT.success, signal }
 }
 
@@ -70,6 +79,7 @@ class TopScreen {
     private readonly query: () => Promise<LockGroup[]>,
     private readonly storeLabel: string,
     private readonly storeFlags: ParsedArgs['values'],
+    private readonly canGuard: boolean,
     private allGroups: LockGroup[],
     private errorMessage = '',
   ) {}
@@ -210,7 +220,8 @@ class TopScreen {
       if (group === undefined)
         return [`${escapeControls(this.opened.name)} ${isLimiter(this.opened) ? 'is idle' : 'has no holders or waiters'}`]
       const details = formatDetails(group, size)
-      if (details.length <= maxRows) return details
+      const hint = getWaitHint(group, this.canGuard).map((line) => truncate(line, columns))
+      if (details.length <= maxRows) return [...details, ...hint].slice(0, maxRows)
       const more = `and ${details.length - maxRows + 1} more`
       const advice = `${more}. To see all: ${formatCommand('show', this.storeFlags, group.name)}`
       // A truncated command would name another lock.
@@ -222,7 +233,7 @@ class TopScreen {
     const selectedIndex = this.getSelectedIndex()
     // Scroll to keep the selected row visible.
     const firstIndex = Math.max(0, selectedIndex - maxRows + 2)
-    const [header = '', ...lines] = formatLockTable(groups.slice(firstIndex, firstIndex + maxRows - 1), size)
+    const [header = '', ...lines] = formatLockTable(groups.slice(firstIndex, firstIndex + maxRows - 1), size, this.canGuard)
     const rows = lines.map((line, i) =>
       firstIndex + i === selectedIndex ? `\u001b[7m${line}${' '.repeat(Math.max(0, columns - getDisplayWidth(line)))}\u001b[27m` : line,
     )

@@ -59,7 +59,7 @@ async function holdLock({ args, lease, pid, options, isVerbose, isInteractive }:
     renewer.stop()
     await releaseTransferredLock(lock)
   } catch (error) {
-    await reply(toFailureReply(error, args))
+    await reply(toFailureReply(error, args, locksmith))
   } finally {
     await locksmith.close()
     if (process.connected) process.disconnect()
@@ -136,9 +136,11 @@ function redirectStderr(path: string): void {
   }
 }
 
-function toFailureReply(error: unknown, args: HoldArgs): HoldReply {
+function toFailureReply(error: unknown, args: HoldArgs, locksmith: Locksmith): HoldReply {
   const { code, option, message } = error as LockTimeoutError & { option?: string }
-  return code === 'LOCK_TIMEOUT' ? { result: createBusyResult(args, error as LockTimeoutError) } : { error: { code, option, message } }
+  return code === 'LOCK_TIMEOUT'
+    ? { result: createBusyResult(args, error as LockTimeoutError, locksmith) }
+    : { error: { code, option, message } }
 }
 
 // A supervisor such as systemd sends SIGTERM to all processes at once. The script needs the lock until it has finished shutting down.

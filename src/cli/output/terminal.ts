@@ -17,10 +17,10 @@ export interface TerminalInfo {
   readonly columns: number
 }
 
-/** Describes stdout. The width is unlimited for pipes, and for terminals that report no size. */
-export function getTerminalInfo(): TerminalInfo {
-  const isTTY = isTerminal(1)
-  return { isTTY, columns: (isTTY && process.stdout.columns) || Number.POSITIVE_INFINITY }
+/** Describes stdout or stderr. The width is unlimited for pipes, and for terminals that report no size. */
+export function getTerminalInfo(stream: 'stdout' | 'stderr' = 'stdout'): TerminalInfo {
+  const isTTY = isTerminal(stream === 'stdout' ? 1 : 2)
+  return { isTTY, columns: (isTTY && process[stream].columns) || Number.POSITIVE_INFINITY }
 }
 
 /** Prints to stdout. Ignores EPIPE, because a reader such as `head` may close the pipe early. */

@@ -3,6 +3,7 @@
 import { hostname } from 'node:os'
 import { onLockEvent } from '../../events.js'
 import type { LockInfo } from '../../locks/lock-info.js'
+import { supportsGuard, WAIT_HINTS } from '../../locks/wait-reason.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import { formatDuration, formatPastTime } from '../args/duration.js'
 import type { LockArgs } from '../args/run-args.js'
@@ -14,16 +15,21 @@ import { isTerminal, printMessage } from './terminal.js'
 export function createBusyResult(
   { name, conflictExitCode, waitMs }: LockArgs,
   { message, holders = [] }: { message: string; holders?: readonly LockInfo[] },
+  locksmith: Locksmith,
 ): CliResult {
   const lock = `the lock ${JSON.stringify(name)}`
   if (waitMs !== 0 && holders.length === 0) return { code: conflictExitCode, message }
   const summary = waitMs === 0 ? `${lock} is busy` : `${lock} was busy for ${waitMs} ms`
-  return { code: conflictExitCode, message: holders.length === 0 ? summary : `${summary}: ${describeHolders(holders)}` }
+  if (holders.length > 0) return { code: conflictExitCode, message: `${summary}: ${describeHolders(holders)}` }
+  return { code: conflictExitCode, message: supportsGuard(locksmith) ? `${summary}. ${WAIT_HINTS.transaction.join(' ')}` : summary }
 }
 
 /** Prints the lock's holder if stderr is a terminal, and always if the holder is an enclosing `halocksmith run`: a probable deadlock. */
 export async function reportWaiting(locksmith: Locksmith, name: string, isInteractive = isTerminal(2)): Promise<void> {
-  const { held } = await locksmith.query({ name }).catch(() => ({ held: [] }))
+  const { held, pending } = await locksmith.query({ name }).catch(() => ({ held: [], pending: [] }))
+  const mayBeGuarded = held.length === 0 && pending.length > 0 && supportsGuard(locksmith)
+  if (mayBeGuarded && isInteractive)
+    printMessage(`waiting for ${JSON.stringify(name)}, which has no holder. ${WAIT_HINTS.transaction.join(' ')}`)
   // This process may have acquired the lock in the meantime.
   if (held.length === 0 || held.some(({ host, pid, owner }) => owner === undefined && host === hostname() && pid === process.pid)) return
   const isHeldByParent = held.some(({ fencingToken }) => String(fencingToken) === process.env.HALOCKSMITH_TOKEN)

@@ -103,12 +103,13 @@ function createLimiterCells(limiter, usage = '') {
 }
 
 /** @param {import('../reply.js').LockListRow} row */
-function createHolderCells({ holder, holders }) {
+function createHolderCells({ holder, holders, mayBeGuarded }) {
   const holderCell = element('td', 'holder', element('bdi', 'who', holder === undefined ? 'none' : formatHolder(holder)))
   if (holder?.owner !== undefined) holderCell.append(element('bdi', 'small', `acquired by ${formatLabeledProcess(holder)}`))
   else if (holder?.label) holderCell.append(element('bdi', 'small', formatProcess(holder)))
   if (holder?.metadata) holderCell.append(element('bdi', 'small', formatMetadata(holder.metadata)))
   if (holders > 1) holderCell.append(element('span', 'small', `and ${pluralize(holders - 1, 'other', 'others')}`))
+  if (mayBeGuarded) holderCell.append(element('span', 'small', 'an open transaction may block it'))
   const durationCell = element('td', 'since', holder === undefined ? '' : formatDuration(holder.heldMs ?? 0))
   if (holder !== undefined) durationCell.append(element('span', 'small', `since ${formatTime(holder.heldMs ?? 0, {})}`))
   return [holderCell, durationCell]

@@ -17,8 +17,10 @@ import {
 } from './text.mjs'
 
 /** @param {import('../reply.js').NameReply} reply */
-export function showDetails({ name, holders, usage, waiting, held, pending, allowRelease, rateLimiter, partOf, isQuota, turn }) {
+export function showDetails({ name, holders, usage, waiting, held, pending, allowRelease, rateLimiter, partOf, isQuota, turn, hint }) {
   setText(byId('name'), sanitize(name) || '(empty name)')
+  byId('wait-hint').hidden = hint === undefined
+  setText(byId('wait-hint'), sanitize(hint ?? ''))
   byId('limiter').hidden = rateLimiter === undefined
   if (rateLimiter !== undefined) showLimiter(rateLimiter)
   byId('lock').hidden = rateLimiter !== undefined && holders + waiting === 0

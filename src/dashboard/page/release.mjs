@@ -15,9 +15,11 @@ let resolveDialog = () => {}
  * @param {import('../reply.js').NameReply} reply the rendered state. Nothing is released if the holders have changed since.
  * @param {import('../../index.js').LockInfo} [selected] the only holder to release
  */
-export async function release({ name, held, holders, newestToken }, selected) {
-  if (held.length === 0 || !(await confirmRelease(name, selected === undefined ? held : [selected], holders, selected !== undefined)))
-    return undefined
+export async function release({ name, held, holders, newestToken, canGuard = false, partOf }, selected) {
+  if (held.length === 0) return undefined
+  const affected = selected === undefined ? held : [selected]
+  const mayBeGuarded = canGuard && partOf === undefined
+  if (!(await confirmRelease(name, affected, holders, selected !== undefined, mayBeGuarded))) return undefined
   /** @type {Record<string, string>} */
   const query = selected === undefined ? { name, newestToken: String(newestToken) } : { name, holder: String(selected.fencingToken) }
   const response = await post(query)
@@ -31,7 +33,8 @@ export async function release({ name, held, holders, newestToken }, selected) {
  * @param {string} name
  */
 export async function reset(name) {
-  const warning = "This frees its used quota and ends any pause. Waiting calls start at once, and may exceed the provider's limit."
+  const warning =
+    "This frees its used quota and ends any pause. Waiting calls start at once, and may exceed the provider's limit. Running calls keep their concurrency slots."
   if (!(await confirm(`Reset the rate limiter ${sanitize(name)}?`, warning, 'Reset'))) return undefined
   const response = await post({ rateLimiter: name })
   const { error } = await response.json()
@@ -46,8 +49,9 @@ const post = (query) => request('release.json', query, { method: 'POST', headers
  * @param {readonly import('../../index.js').LockInfo[]} affected the holders to release, oldest first
  * @param {number} holders
  * @param {boolean} isSingle whether other holders keep the lock
+ * @param {boolean} mayBeGuarded whether a holder can have a transaction that called `guard()`
  */
-function confirmRelease(name, affected, holders, isSingle) {
+function confirmRelease(name, affected, holders, isSingle, mayBeGuarded) {
   const holder = /** @type {import('../../index.js').LockInfo} */ (affected[0])
   const releasesAll = holders > 1 && !isSingle
   const scope = releasesAll ? ` from all ${holders.toLocaleString('en')} holders` : ''
@@ -59,7 +63,8 @@ function confirmRelease(name, affected, holders, isSingle) {
     ? `The oldest holder, ${holderName}, has held the lock for ${heldFor}.`
     : `${holderName} has held the lock for ${heldFor}.${others}`
   const risk = affected.some(({ owner }) => owner !== undefined) ? ` ${OWNER_RISK}` : ''
-  const warning = `${summary}${risk} Work in progress is not stopped, and the next waiter acquires the lock immediately.`
+  const transaction = mayBeGuarded ? ' An open transaction that called guard() still blocks the lock until it ends.' : ''
+  const warning = `${summary}${risk} Work in progress is not stopped, and the next waiter may acquire the lock immediately.${transaction}`
   return confirm(`Force-release ${sanitize(name)}${scope}?`, warning, 'Release')
 }
 

@@ -1,10 +1,12 @@
-/** The `doctor` checks on locks themselves: a test acquire, and abandoned locks. */
+/** The `doctor` checks on locks themselves: a test acquire, and abandoned or blocked locks. */
 
 import { randomBytes } from 'node:crypto'
 import { hostname } from 'node:os'
 import { onLockEvent } from '../../../events.js'
 import { getTurn } from '../../../labels.js'
-import type { LockInfo } from '../../../locks/lock-info.js'
+import { groupByLimiter, groupByName } from '../../../locks/limiter-summary.js'
+import type { LockInfo, QueryResult } from '../../../locks/lock-info.js'
+import { getWaitReason, supportsGuard, WAIT_HINTS } from '../../../locks/wait-reason.js'
 import type { Locksmith } from '../../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../../options/locksmith.js'
 import { uptimeMs } from '../../../util/time/native-timers.js'
@@ -12,6 +14,7 @@ import { formatDuration } from '../../args/duration.js'
 import { toStoreFlags } from '../../args/store-options.js'
 import { formatCommand } from '../../output/advice.js'
 import { getStartTime, isAlive } from '../../process/proc.js'
+import { adviseFreeingSlots } from '../list.js'
 import { type Finding, note, problem, unchecked, warning } from './finding.js'
 
 const WAIT_MS = 5_000
@@ -48,8 +51,8 @@ export async function checkAcquire(locksmith: Locksmith, remedy: string, page: s
   return findings
 }
 
-/** Finds locks whose holder process has exited. This works only for processes on this host. */
-export async function checkAbandonedLocks(locksmith: Locksmith, options: LocksmithOptions): Promise<Finding[]> {
+/** Finds locks and rate limiters that their waiters cannot expect to be released. */
+export async function checkStuckLocks(locksmith: Locksmith, options: LocksmithOptions): Promise<Finding[]> {
   const snapshot = await locksmith.query().catch(({ message }: Error) => message)
   if (typeof snapshot === 'string')
     return [
@@ -59,6 +62,30 @@ export async function checkAbandonedLocks(locksmith: Locksmith, options: Locksmi
         'Fix the error above, then run doctor again.',
       ),
     ]
+  return [...findExitedHolders(snapshot, options), ...(await findBlockedWaiters(snapshot, supportsGuard(locksmith), options))]
+}
+
+/** A slow transaction or call looks the same as one that hangs, so these findings do not affect the exit code. */
+async function findBlockedWaiters(snapshot: QueryResult, canGuard: boolean, options: LocksmithOptions): Promise<Finding[]> {
+  const findings: Finding[] = []
+  for (const group of await groupByLimiter(await groupByName(snapshot))) {
+    if (group.pending.length === 0) continue
+
+    const name = JSON.stringify(group.name)
+    const reason = getWaitReason(group, canGuard)
+    if (reason === 'transaction') {
+      const [risk = '', remedy = ''] = WAIT_HINTS.transaction
+      findings.push(unchecked(`why requests wait for lock ${name}, which no holder blocks`, risk, remedy))
+    } else if (reason === 'slots') {
+      const remedy = adviseFreeingSlots(group.name, options)
+      findings.push(unchecked(`whether the calls of rate limiter ${name} hang`, WAIT_HINTS.slots.join(' '), remedy))
+    }
+  }
+  return findings
+}
+
+/** This works only for processes on this host. */
+function findExitedHolders(snapshot: QueryResult, options: LocksmithOptions): Finding[] {
   return (
     snapshot.held
       // A lock with an owner is meant to outlive its process. That includes a rate limiter's used quota and its pause.
@@ -72,7 +99,7 @@ export async function checkAbandonedLocks(locksmith: Locksmith, options: Locksmi
         const flags = { ...toStoreFlags(options), holder: String(fencingToken) }
         return warning(
           `lock ${JSON.stringify(name)} is held by process ${pid}, which has exited`,
-          `Waiters are blocked for another ${formatDuration(expiresInMs)}.`,
+          `Waiters are blocked for another ${formatDuration(expiresInMs)}. That is intended if the holder has set minHoldMs.`,
           `The lock will expire. If it is renewed instead, its holder is running in a container. To release it now: ${formatCommand('release', flags, name)}`,
         )
       })

@@ -6,7 +6,7 @@ import { withTimeout } from '../../../util/async/timeout.js'
 import { systemClock } from '../../../util/time/clock.js'
 import { type Finding, unchecked } from './finding.js'
 import { measureLatency } from './latency.js'
-import { checkAbandonedLocks, checkAcquire } from './locks.js'
+import { checkAcquire, checkStuckLocks } from './locks.js'
 
 const REMEDY = 'Fix the error above, then run doctor again.'
 const TIMEOUT_MS = 10_000
@@ -26,6 +26,6 @@ export async function checkRecordStore(
   return [
     ...server,
     ...acquired,
-    ...(canLock ? [...(await measureLatency(locksmith, options)), ...(await checkAbandonedLocks(locksmith, options))] : []),
+    ...(canLock ? [...(await measureLatency(locksmith, options)), ...(await checkStuckLocks(locksmith, options))] : []),
   ]
 }

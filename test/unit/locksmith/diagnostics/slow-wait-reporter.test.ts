@@ -266,7 +266,9 @@ test('does not warn about nesting for a claim outside the section that holds the
     await clock.advance(0)
     const second = getRejection(locksmith.using('a', { waitMs: 30_000 }, () => {}))
     await clock.advance(30_000)
-    expect((await second).message).toMatch(/is held by this process for 30 s\. Retry later or increase waitMs$/)
+    expect((await second).message).toMatch(
+      /is held by this process for 30 s\. Retry later or increase waitMs\. A holder that has crashed[^.]*$/,
+    )
     finish()
     await first
   })

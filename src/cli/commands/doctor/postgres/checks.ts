@@ -10,7 +10,7 @@ import { isUnlogged, UNLOGGED } from '../../../../store/postgres/table/unlogged-
 import { wallMs } from '../../../../util/time/native-timers.js'
 import { type Finding, note, problem, unchecked, warning } from '../finding.js'
 import { checkClockSkew, measureLatency } from '../latency.js'
-import { checkAbandonedLocks, checkAcquire, collectWarnings } from '../locks.js'
+import { checkAcquire, checkStuckLocks, collectWarnings } from '../locks.js'
 import { checkOtherRoles, checkPrivileges } from './table.js'
 
 const REMEDY = 'Fix the error above, then run doctor again.'
@@ -91,7 +91,7 @@ async function checkLocking(locksmith: Locksmith, options: LocksmithOptions): Pr
   const findings = [...warnings.slice(0, 1), ...acquireFindings]
   // After such a warning, the wake-up latency would only repeat it.
   const hasWarned = findings.some(({ level }) => level === 'warning')
-  return [...findings, ...(hasWarned ? latencies.slice(0, 1) : latencies), ...(await checkAbandonedLocks(locksmith, options))]
+  return [...findings, ...(hasWarned ? latencies.slice(0, 1) : latencies), ...(await checkStuckLocks(locksmith, options))]
 }
 
 /** Returns an error handler for an optional check, which may fail because the role cannot execute a function, for example. */

@@ -7,7 +7,7 @@ import type { RedisSettings } from '../../../../store/redis/options/redis-option
 import { wallMs } from '../../../../util/time/native-timers.js'
 import { type Finding, note, problem, unchecked, warning } from '../finding.js'
 import { CLOCK_SKEW_RISK, checkClockSkew, measureLatency } from '../latency.js'
-import { checkAbandonedLocks, checkAcquire } from '../locks.js'
+import { checkAcquire, checkStuckLocks } from '../locks.js'
 import { createInfoDeniedFinding, createUnavailableFinding, type DiscoveredServer, discoverServers } from './discovery.js'
 
 const MAX_REPLICA_LAG_BYTES = 1_000_000
@@ -30,7 +30,7 @@ export async function checkRedis(locksmith: Locksmith, settings: RedisSettings, 
     if (!canLock) return findings
     const acquired = await checkAcquire(locksmith, ACL_REMEDY, 'docs/redis.md')
     const latency = acquired.some(({ level }) => level === 'problem') ? [] : await measureLatency(locksmith, options)
-    findings.push(...acquired, ...latency, ...(await checkAbandonedLocks(locksmith, options)))
+    findings.push(...acquired, ...latency, ...(await checkStuckLocks(locksmith, options)))
     return findings
   } finally {
     await Promise.all(servers.map(({ client }) => client.close()))

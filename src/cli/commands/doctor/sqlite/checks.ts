@@ -9,7 +9,7 @@ import { findProcessFileProblem } from '../../../../store/sqlite/directory/acces
 import { readProcFile } from '../../../../util/process/proc-file.js'
 import { type Finding, note, unchecked, warning } from '../finding.js'
 import { measureLatency } from '../latency.js'
-import { checkAbandonedLocks, checkAcquire } from '../locks.js'
+import { checkAcquire, checkStuckLocks } from '../locks.js'
 
 const MEGABYTE = 1_000_000
 /** A lock needs only a few kilobytes, but other programs on the disk need more. */
@@ -36,7 +36,7 @@ export async function checkSqliteStore(locksmith: Locksmith, dir: string, option
     ...checkProcessFiles(dir),
     ...acquireFindings,
     ...(await measureLatency(locksmith, options, SLOW_WAKEUP)),
-    ...(await checkAbandonedLocks(locksmith, options)),
+    ...(await checkStuckLocks(locksmith, options)),
   ]
 }
 

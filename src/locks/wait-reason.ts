@@ -1,0 +1,93 @@
+/** Infers why requests wait from the result of a query, for the command line and the dashboard. The store records no reason. */
+
+import { countRequests, getLimiterName, isLimiter, type LockGroup } from './limiter-summary.js'
+import type { LockInfo } from './lock-info.js'
+
+/** A lock that is changing hands can briefly have waiters but no holder. */
+const MIN_BLOCKED_MS = 1_000
+/** Local handoffs add up to five seconds to a holder's age, so a shorter time would not show that the queue has stopped. */
+const MIN_STALLED_MS = 10_000
+const STORES_WITH_GUARD = ['PostgreSQL', 'MySQL', 'MongoDB']
+
+export type WaitReason = 'transaction' | 'readers' | 'order' | 'holder' | 'slots'
+
+/** Each line fits a terminal of 80 columns. */
+export const WAIT_HINTS: Readonly<Record<WaitReason, readonly string[]>> = {
+  transaction: [
+    'An open transaction that called guard() blocks a lock without being listed.',
+    'To find and end it, see docs/errors.md#an-open-transaction.',
+  ],
+  readers: ['A writer waits for all readers, and later readers wait behind it.'],
+  order: ['The first waiter needs more permits than are free. The others wait behind it.'],
+  holder: [
+    'A holder that keeps its lease is working, hangs, or waits for another lock.',
+    'If the lease is running out, it may have crashed, or released within minHoldMs.',
+  ],
+  slots: ['All slots are taken by calls that are slow, hang or have crashed.', 'A reset does not free them.'],
+}
+
+/** Returns false if the object, such as a wrapper of a locksmith, does not describe its store. */
+export function supportsGuard(locksmith: object): boolean {
+  const { store = '' } = (locksmith as { toJSON?(): { store?: string } }).toJSON?.() ?? {}
+  return STORES_WITH_GUARD.includes(store)
+}
+
+/**
+ * Returns undefined if the queue is moving, or if the entries already show the reason: an owner, used quota or a pause.
+ *
+ * @param canGuard see {@link supportsGuard}
+ */
+export function getWaitReason(group: LockGroup, canGuard: boolean): WaitReason | undefined {
+  if (isLimiter(group)) return isOutOfSlots(group) && getSlots(group).every(isOld) ? 'slots' : undefined
+
+  const { held, pending } = group
+  const [first] = pending
+  if (first === undefined || getLimiterName(group) !== undefined) return undefined
+
+  const hasRoomFor = createRoomCheck(held)
+  if (hasRoomFor(first)) {
+    // guard() rejects a semaphore with several permits.
+    const mayBeGuarded = canGuard && (first.limit ?? 1) === 1
+    const hasWaited = (first.waitingMs ?? 0) >= MIN_BLOCKED_MS
+    return mayBeGuarded && hasWaited ? 'transaction' : undefined
+  }
+
+  if (!held.every(isOld)) return undefined
+  if (held.every(isReader)) return 'readers'
+  if (pending.some(hasRoomFor)) return 'order'
+  return held.some(({ owner }) => owner === undefined) ? 'holder' : undefined
+}
+
+/** Returns the lines that explain the result of {@link getWaitReason}, if any. */
+export function getWaitHint(group: LockGroup, canGuard: boolean): readonly string[] {
+  const reason = getWaitReason(group, canGuard)
+  return reason === undefined ? [] : WAIT_HINTS[reason]
+}
+
+export const toSlotsName = (limiterName: string): string => `${limiterName}:concurrency`
+
+/** Counts a limiter's slots, without those of the calls that wait for quota. */
+export function countRunningCalls(group: LockGroup): number {
+  const waitingForQuota = group.pending.filter(({ name }) => name !== toSlotsName(group.name))
+  return Math.max(0, getSlots(group).length - countRequests(waitingForQuota))
+}
+
+/** Whether running calls have all slots of a limiter, so that more quota would start no call. */
+export function isOutOfSlots(group: LockGroup): boolean {
+  const concurrency = group.limiter?.concurrency
+  return concurrency !== undefined && countRunningCalls(group) >= concurrency
+}
+
+/** Returns a function that tells whether a request could hold the lock together with these holders. */
+function createRoomCheck(held: readonly LockInfo[]): (request: LockInfo) => boolean {
+  const usedPermits = held.reduce((sum, { permits }) => sum + permits, 0)
+  return ({ mode, permits, limit }) => {
+    if (held.length === 0) return true
+    if (mode === 'exclusive' || held[0]?.mode === 'exclusive') return false
+    return limit === null || usedPermits + permits <= limit
+  }
+}
+
+const getSlots = (group: LockGroup): LockInfo[] => group.held.filter(({ name }) => name === toSlotsName(group.name))
+const isOld = ({ heldMs = 0 }: LockInfo): boolean => heldMs >= MIN_STALLED_MS
+const isReader = ({ mode, limit }: LockInfo): boolean => mode === 'shared' && limit === null
