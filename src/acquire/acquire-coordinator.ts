@@ -90,6 +90,7 @@ export class AcquireCoordinator {
     if (queue?.parkedSlot !== undefined) this.abandonParkedSlot(queue, queue.parkedSlot)
     if (queue === undefined || nextWaiter === undefined || !isHandoffCompatible(sharedGrant.request, nextWaiter.claim)) return false
     if (this.maybeRevoked.get(sharedGrant.id)) return false
+    if (sharedGrant.isTooOldForHandoff(nowMs)) queue.recordReturnedGrant()
     const fencingToken = sharedGrant.handOff(nowMs, nextWaiter.priority, queue.contention, this.options.handoffLimits)
     if (fencingToken === undefined) return false
     nextWaiter.reportWaiting()
@@ -264,7 +265,8 @@ export class AcquireCoordinator {
     switch (result.kind) {
       case 'granted': {
         const { sharedGrant, fencingToken, grantedAtMs, hasCapacity } = result
-        return this.complete(slot, () => pending.grant(sharedGrant, fencingToken, grantedAtMs), hasCapacity)
+        if (queue?.takeReturnedGrant()) this.giveToFirstWaiter(slot, queue)
+        return this.complete(slot, () => slot.pending.grant(sharedGrant, fencingToken, grantedAtMs), hasCapacity)
       }
       case 'busy':
         return queue === undefined ? this.complete(slot, () => pending.resolve(null)) : this.requeueLocally(slot, queue)
@@ -276,6 +278,20 @@ export class AcquireCoordinator {
       case 'unclaimed':
         return this.abandonParkedSlot(queue as WaitQueue, slot)
     }
+  }
+
+  /** If the slot of a later claim was granted, exchanges it with that of the first claim. */
+  private giveToFirstWaiter(grantedSlot: QueueSlot, queue: WaitQueue): void {
+    const firstSlot = queue.waiters.first?.slot
+    if (firstSlot === undefined || firstSlot === grantedSlot) return
+    const canExchange = firstSlot.request.queue && grantedSlot.isCompatibleWith(firstSlot.pending)
+    if (!canExchange) return
+
+    const laterClaim = grantedSlot.pending
+    grantedSlot.transferTo(firstSlot.pending)
+    firstSlot.transferTo(laterClaim)
+    // Deadlock detection needs the later claim's info in the store.
+    this.requester.resend(firstSlot)
   }
 
   /** Resolves all claims that accept a cached result. Settles them before closing their slots, or each in turn would send a request. */

@@ -158,6 +158,10 @@ export class SharedGrant {
     this.isHandoffDisabled = true
   }
 
+  isTooOldForHandoff(nowMs: number): boolean {
+    return nowMs - this.receivedAtMs > MAX_HANDOFF_AGE_MS
+  }
+
   /**
    * Hands the lock off to the next local waiter and returns its token, or undefined if the lock must be released in the store.
    *
@@ -165,7 +169,7 @@ export class SharedGrant {
    */
   handOff(nowMs: number, priority: number, contention: Contention, limits: HandoffLimits): number | undefined {
     if (!this.allowsHandoff || this.isHandoffDisabled || this.isTokenUnconfirmed || limits.maxCount === 0) return undefined
-    if (nowMs - this.receivedAtMs > MAX_HANDOFF_AGE_MS) return undefined
+    if (this.isTooOldForHandoff(nowMs)) return undefined
     if (this.deadlineMs - nowMs < minStartingLeaseMs(this.request.ttlMs)) return undefined
     // `extend` may have made the lease longer than the next holder requested. After a crash, other processes would have to wait it out.
     if (this.validUntilMs - nowMs > this.leaseMs) return undefined

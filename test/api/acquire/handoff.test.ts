@@ -260,7 +260,7 @@ describeEachStore((store) => {
         await store.expectNoLocks()
       })
 
-    test('expires after maxHoldMs, counted from the handoff', async () => {
+    test('expires after maxHoldMs, counted from the release of the previous holder', async () => {
       const locksmith = makeLocksmith()
       const options = { ttlMs: 600_000, maxHoldMs: 600_000 }
       const first = await locksmith.acquire('n', options)

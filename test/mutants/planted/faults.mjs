@@ -1026,6 +1026,22 @@ export const FAULTS = {
       foundBy: { file: 'test/api/locksmith/lead.test.ts', title: 'holds the lock until the callback returns', store: 'memory' },
     },
   ],
+  'A backlog of short jobs keeps its order, and does not look like a stuck holder': [
+    {
+      name: 'a grant of any age is handed off',
+      file: 'src/lease/shared-grant.ts',
+      code: 'if (this.isTooOldForHandoff(nowMs)) return undefined',
+      replacement: '',
+      foundBy: { file: 'test/api/acquire/handoff-age.test.ts', title: 'starts again', store: 'memory' },
+    },
+    {
+      name: 'a nested request overtakes the backlog when an old grant ends',
+      file: 'src/acquire/acquire-coordinator.ts',
+      code: 'if (queue?.takeReturnedGrant()) this.giveToFirstWaiter(slot, queue)',
+      replacement: '',
+      foundBy: { file: 'test/testing/backlog.test.ts', title: 'whose last request is nested' },
+    },
+  ],
   'A deadlock is detected': [
     {
       name: 'deadlock detection misses a reader that waits for a writer',

@@ -102,7 +102,9 @@ describe('release()', () => {
 
   test('does not hand off while the state is unknown', async () => {
     const { first, entry } = await acquireWithWaiter()
-    await clock.advance(10_000)
+    // A reconnect causes a renewal while the grant is still young enough for a handoff.
+    await clock.advance(1)
+    store.listener?.restored()
     for (const method of store.pending) await store.take(method).fail(unreachableFailure())
     expect(first.state).toBe('unknown')
     void first.release()
@@ -162,13 +164,14 @@ test('garbage collection of a released handle does not affect the next holder', 
   const emitted = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
   const reloaded = await import('../../support/store/lock-manager.js')
   replaceFixture(reloaded.createLockManagerFixture())
-  const { first, entry } = await acquireWithWaiter()
+  const ttlMs = 12_000
+  const { first, entry } = await acquireWithWaiter({ ttlMs })
   // The handle is registered for finalization only once the lock has been held for a while.
-  await clock.advance(TTL_MS / 3)
-  store.autoReply('renew', () => heldReply())
+  await clock.advance(ttlMs / 3)
+  store.autoReply('renew', () => heldReply(ttlMs))
   while (store.pending.length > 0) {
     if (store.pending[0] === 'acquire') await store.take('acquire').reply(waitingReply())
-    else await store.take('renew').reply(heldReply())
+    else await store.take('renew').reply(heldReply(ttlMs))
   }
   expect(registered.map(({ target }) => target)).toEqual([first])
   void first.release()

@@ -1,0 +1,124 @@
+// A backlog of one process that outlasts several grants, each of which goes back to the store after five seconds.
+
+import { beforeEach, expect, test } from 'vitest'
+import type { Locksmith } from '../../src/index.js'
+import { createRateLimiter } from '../../src/rate-limit/index.js'
+import { FakeClock, TestStore } from '../../src/testing/index.js'
+import { useLocksmiths } from '../support/locksmiths.js'
+
+type RunJob = (job: () => Promise<void>, index: number) => Promise<unknown>
+
+const JOB_MS = 2_000
+const ROUNDS = 10
+const openLocksmith = useLocksmiths()
+let clock: FakeClock
+let locksmith: Locksmith
+let other: Locksmith
+
+beforeEach(() => {
+  clock = new FakeClock(0)
+  const store = new TestStore({ clock })
+  locksmith = openLocksmith({ store, onWarning() {} })
+  other = openLocksmith({ store, onWarning() {} })
+})
+
+const work = () => new Promise<void>((resolve) => void clock.after(JOB_MS, resolve))
+const createLimiter = (owner: Locksmith) => createRateLimiter(owner, 'n', { windowMs: 1_000, maxCalls: 100, concurrency: 3 })
+const plain: RunJob = (job) => locksmith.using('n', job)
+/** For deadlock detection, a nested request joins the store's queue while earlier ones still wait locally. */
+const nested: RunJob = (job, index) => locksmith.using(`outer-${index}`, () => plain(job, index))
+
+test.each<[string, number, RunJob]>([
+  ['a mutex', 1, plain],
+  ['a mutex with metadata', 1, (job, index) => locksmith.using('n', { metadata: { job: `${index}` } }, job)],
+  ['a mutex whose last request is nested', 1, (job, index) => (index === ROUNDS - 1 ? nested : plain)(job, index)],
+  ['a write lock', 1, (job) => locksmith.readWriteLock('n').write.using(job)],
+  ['a semaphore', 3, (job) => locksmith.semaphore('n', 3).using(job)],
+  ['a limiter', 3, (job) => createLimiter(locksmith).using(job)],
+])('the jobs of %s start in order and without delay, and none appears over five seconds older', async (_, concurrency, runJob) => {
+  const indexes = Array.from({ length: ROUNDS * concurrency }, (_, index) => index)
+  const starts: { index: number; atMs: number }[] = []
+  const initialAgesMs: number[] = []
+  const jobs = indexes.map((index) =>
+    runJob(() => {
+      starts.push({ index, atMs: clock.now() })
+      return work()
+    }, index),
+  )
+
+  for (let round = 0; round < ROUNDS; round++) {
+    await clock.advance(JOB_MS)
+    const holders = (await other.query()).held.filter(({ name }) => name === 'n' || name === 'n:concurrency')
+    initialAgesMs.push(...holders.map(({ heldMs = 0 }) => heldMs))
+  }
+  await Promise.all(jobs)
+
+  expect(starts).toEqual(indexes.map((index) => ({ index, atMs: Math.floor(index / concurrency) * JOB_MS })))
+  expect(Math.max(...initialAgesMs)).toBe(2 * JOB_MS)
+})
+
+test('nested requests do not overtake the backlog of a semaphore whose permits return together', async () => {
+  const semaphore = locksmith.semaphore('n', 2)
+  const indexes = Array.from({ length: 14 }, (_, index) => index)
+  const started: number[] = []
+  let round = Promise.resolve()
+  const jobs = indexes.map((index) => {
+    const run = () =>
+      semaphore.using(() => {
+        started.push(index)
+        if (started.length % 2 === 1) round = work()
+        return round
+      })
+    return index < 12 ? run() : locksmith.using(`outer-${index}`, run)
+  })
+  await clock.advance(ROUNDS * JOB_MS)
+  await Promise.all(jobs)
+  expect(started).toEqual(indexes)
+})
+
+test('a backlog that keeps its place ahead of a nested request does not keep it ahead of another process', async () => {
+  // Each job outlasts the age limit of its grant.
+  const longJobMs = 3 * JOB_MS
+  const longWork = () => new Promise<void>((resolve) => void clock.after(longJobMs, resolve))
+  const jobs = Array.from({ length: ROUNDS }, (_, index) => (index === ROUNDS - 1 ? nested : plain)(longWork, index))
+  await clock.advance(1.5 * longJobMs)
+  const startedAtMs = other.using('n', () => clock.now())
+  await clock.advance(ROUNDS * longJobMs)
+  await Promise.all(jobs)
+  // It waits for the second job, which is running, and for the two that are in the store's queue.
+  expect(await startedAtMs).toBe(4 * longJobMs)
+})
+
+test('maxHoldMs counts from the handoff, not from the grant', async () => {
+  const options = { maxHoldMs: 60_000 }
+  const first = await locksmith.acquire('n', options)
+  const next = locksmith.acquire('n', options)
+  await clock.advance(4_000)
+  await first.release()
+  const second = await next
+  expect(second.fencingToken).toBe(first.fencingToken + 1)
+
+  await clock.advance(58_000)
+  expect(second.state).toBe('held')
+  await clock.advance(2_000)
+  expect(second.signal.aborted).toBe(true)
+})
+
+test('two processes with a backlog get equal shares of a limiter', async () => {
+  const started: Locksmith[] = []
+  const jobs = [locksmith, other].flatMap((owner) => {
+    const limiter = createLimiter(owner)
+    const job = () => {
+      started.push(owner)
+      return work()
+    }
+    return Array.from({ length: 3 }, async () => {
+      while (clock.now() < ROUNDS * JOB_MS) await limiter.using(job)
+    })
+  })
+  await clock.advance(ROUNDS * JOB_MS - 1)
+  const counts = [locksmith, other].map((owner) => started.filter((entry) => entry === owner).length)
+  await clock.advance(3 * JOB_MS)
+  await Promise.all(jobs)
+  expect(counts).toEqual([15, 15])
+})
