@@ -1,6 +1,7 @@
 /** Merges the holders and waiters that the nodes of a quorum report into one snapshot. */
 
 import type { HolderRecord, StoreFilter, StoreSnapshot, WaiterRecord } from '../../store.js'
+import type { QuorumReplies } from './poll.js'
 import { findSharedToken } from './vote-tally.js'
 
 /**
@@ -25,9 +26,36 @@ export function mergeSnapshots(snapshots: readonly StoreSnapshot[], majority: nu
 }
 
 /** Whether the holders whose info contains `text` are the same, whatever the remaining nodes reply. */
-export function areHoldersDecided(snapshots: readonly StoreSnapshot[], pendingCount: number, majority: number, text = ''): boolean {
+function areHoldersDecided(snapshots: readonly StoreSnapshot[], pendingCount: number, majority: number, text = ''): boolean {
   const selected = groupHolders(snapshots).filter((records) => records.some(({ info }) => info.includes(text)))
   return selected.every(({ length }) => length >= majority || length + pendingCount < majority)
+}
+
+/** Whether the remaining nodes cannot add a waiter, and the others agree on the info of each. */
+function areWaitersDecided(snapshots: readonly StoreSnapshot[], pendingCount: number, majority: number): boolean {
+  const infosById = new Map<string, string[]>()
+  for (const { id, info } of snapshots.flatMap(({ held, pending }) => [...held, ...pending])) {
+    infosById.set(id, [...(infosById.get(id) ?? []), info])
+  }
+
+  const isDecided = ({ id, info }: WaiterRecord): boolean => {
+    const infos = infosById.get(id) as string[]
+    if (infos.length < majority) return infos.length + pendingCount < majority
+    return infos.every((other) => other === info)
+  }
+  return snapshots.every(({ pending }) => pending.every(isDecided))
+}
+
+/** Whether the replies so far answer a query, so that it need not wait for a node that hangs. */
+export function isQueryDecided(replies: QuorumReplies<StoreSnapshot>, filter: StoreFilter, majority: number): boolean {
+  const { received, pendingCount, failureCount } = replies
+  if (received.length < majority) return false
+  if (pendingCount === 0) return true
+
+  const missingCount = pendingCount + failureCount
+  if (!needsWaiters(received, filter)) return areHoldersDecided(received, missingCount, majority, filter.infoIncludes)
+  // What a waiter waits for depends on the claims of others too.
+  return areHoldersDecided(received, missingCount, majority) && areWaitersDecided(received, pendingCount, majority)
 }
 
 /** Whether the caller may need a waiter. A claim that a majority of the nodes does not list is none. */

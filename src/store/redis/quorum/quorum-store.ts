@@ -36,8 +36,8 @@ import {
 import type { RedisClient } from '../clients/client.js'
 import { voterKey } from '../protocol/keys.js'
 import { HybridClock } from './hybrid-clock.js'
-import { describeSilentNodes, pollQuorum } from './poll.js'
-import { areHoldersDecided, areRecordsDecided, mergeSnapshots, needsWaiters } from './query.js'
+import { describeSilentNodes, pollQuorum, type QuorumReplies } from './poll.js'
+import { areRecordsDecided, isQueryDecided, mergeSnapshots, needsWaiters } from './query.js'
 import { PUSH_WINDOW_MS, QuorumAcquirer, type QuorumAttempt } from './quorum-acquirer.js'
 import { QuorumNode, type QuorumNodeOptions } from './quorum-node.js'
 import { hasTokenBelow, type MissingVote, type VotedLock } from './vote-copier.js'
@@ -60,8 +60,11 @@ const RELEASE_GRACE_MS = 20
 /** How long `close()` waits for a vote that is being restored. */
 const RESTORE_GRACE_MS = 200
 
-/** How long a query waits for the remaining nodes if the others disagree on the token or the info of a holder. */
-const RECORD_GRACE_MS = 100
+/** How long a query waits for the remaining nodes if they can change only the order of the waiters, or a holder's token or info. */
+const QUERY_GRACE_MS = 100
+
+/** How long the forced release of one holder waits for the remaining nodes. Unlike a release, it is not repeated on those that miss it. */
+const FORCED_RELEASE_GRACE_MS = 1_000
 
 export class QuorumStore implements LockStore {
   readonly capabilities = ALL_CAPABILITIES
@@ -249,9 +252,11 @@ export class QuorumStore implements LockStore {
       (replies) => {
         const released = replies.countReplies(({ status }) => status === 'released')
         if (released >= this.majority) return { status: 'released' }
-        if (replies.pendingCount > 0 || replies.countReplies() < this.majority) return undefined
-        // The lock was held if a majority had it. Nodes that failed may be part of that majority.
-        return { status: released > 0 && released + replies.failureCount >= this.majority ? 'released' : 'absent' }
+        if (replies.replyCount < this.majority) return undefined
+        // The lock was held if a majority had it. Nodes that have not replied may be part of that majority.
+        const mayHaveBeenHeld = released + replies.failureCount + replies.pendingCount >= this.majority
+        if (!mayHaveBeenHeld) return { status: 'absent' }
+        return replies.pendingCount === 0 ? { status: 'released' } : undefined
       },
       // Keeps the next claim from finding the lock still held on a slow node.
       { clock: this.clock, graceMs: RELEASE_GRACE_MS },
@@ -274,32 +279,43 @@ export class QuorumStore implements LockStore {
     return pollQuorum<QuorumNode, StoreSnapshot, StoreSnapshot>(
       this.nodes,
       (node) => node.request(proposedUs, (store) => store.query(filter)),
-      ({ received, pendingCount, failureCount }) => {
-        // `restore()` looks up an owner, and its lease must not run out because of a slow node.
-        const isComplete =
-          pendingCount === 0 ||
-          (!needsWaiters(received, filter) && areHoldersDecided(received, pendingCount + failureCount, majority, filter.infoIncludes))
-        return isComplete && received.length >= majority ? mergeSnapshots(received, majority, pendingCount + failureCount) : undefined
+      (replies) => {
+        if (!isQueryDecided(replies, filter, majority)) return undefined
+        return mergeSnapshots(replies.received, majority, replies.pendingCount + replies.failureCount)
       },
-      { clock, graceMs: RECORD_GRACE_MS, isFinal: ({ received }) => areRecordsDecided(received, majority) },
+      // `restore()` looks up an owner, and its lease must not run out because of a slow node.
+      {
+        clock,
+        graceMs: QUERY_GRACE_MS,
+        isFinal: ({ received }) => !needsWaiters(received, filter) && areRecordsDecided(received, majority),
+      },
     )
   }
 
-  forceRelease(name: string, id?: string, warn?: (message: string) => void): Promise<number> {
+  async forceRelease(name: string, id?: string, warn?: (message: string) => void): Promise<number> {
     const proposedUs = this.hybridClock.next()
-    return pollQuorum<QuorumNode, number, number>(
-      this.nodes,
+    const { nodes, majority, clock } = this
+    const isDecided = (replies: QuorumReplies<number>): boolean => {
+      if (replies.replyCount < majority) return false
+      if (replies.pendingCount === 0) return true
+      // Without an ID, a request that arrives late would remove the next holder, so every node that may still reply is awaited.
+      if (id === undefined) return false
+      const removedCount = replies.countReplies((count) => count > 0)
+      return removedCount >= majority || removedCount + replies.pendingCount < majority
+    }
+    const replies = await pollQuorum<QuorumNode, number, QuorumReplies<number>>(
+      nodes,
       (node) => node.request(proposedUs, (store) => store.forceRelease(name, id)),
-      // Waits for every node that may still reply, and counts only holders that were removed on a majority.
-      (replies) => {
-        const count = replies.pendingCount === 0 ? replies.received.sort((a, b) => b - a)[this.majority - 1] : undefined
-        if (count !== undefined && replies.failureCount > 0) {
-          const summary = `Lock ${JSON.stringify(name)} was force-released on only ${replies.replyCount} of ${this.nodes.length} servers`
-          warn?.(`${summary}, so its holder may not notice at once. No response from ${describeSilentNodes(this.nodes, replies)}`)
-        }
-        return count
-      },
+      (soFar) => (isDecided(soFar) ? soFar : undefined),
+      { clock, graceMs: FORCED_RELEASE_GRACE_MS },
     )
+
+    if (replies.replyCount < nodes.length) {
+      const summary = `Lock ${JSON.stringify(name)} was force-released on only ${replies.replyCount} of ${nodes.length} servers`
+      warn?.(`${summary}, so its holder may not notice at once. No response from ${describeSilentNodes(nodes, replies)}`)
+    }
+    // Counts only holders that were removed on a majority.
+    return replies.received.sort((a, b) => b - a)[majority - 1] as number
   }
 
   /** A result is cached on a majority, so any majority has it. */

@@ -1,4 +1,4 @@
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { encodeClaimInfo } from '../../../../../src/locks/lock-info.js'
 import { getOwnerFilter } from '../../../../../src/locksmith/owner-holds.js'
 import { QuorumNode } from '../../../../../src/store/redis/quorum/quorum-node.js'
@@ -10,7 +10,7 @@ import { FakeClient } from '../../../../support/clients/fake-client.js'
 import { createRequest } from '../../../../support/store/claims.js'
 
 /** Returns a quorum of three servers. Each sends its list of replies, one for each request, and is silent after that. */
-function open(replies: Record<'a' | 'b' | 'c', object[]>) {
+function open(replies: Record<'a' | 'b' | 'c', unknown[]>) {
   const clock = new FakeClock()
   vi.spyOn(VoterAdmission.prototype, 'announceLease').mockReturnValue(undefined)
   vi.spyOn(QuorumNode.prototype, 'request').mockImplementation(function (this: QuorumNode) {
@@ -94,4 +94,60 @@ test('close() does not wait for the copy of a lock that was released', async () 
   void store.close().then(onClosed)
   await clock.advance(100)
   expect(onClosed).toHaveBeenCalled()
+})
+
+const OWNER_INFO = encodeClaimInfo({ label: undefined, host: 'host', pid: 1 }, undefined, { owner: 'run-1', ttlMs: 1_000, minReplicas: 0 })
+const HOLDER = { name: 'k', id: 's.1', fencingToken: 7, info: '', expiresInMs: 1_000 }
+const WAITER = { name: 'k', id: 's.2', info: OWNER_INFO, position: 1 }
+const CONTENDED = { held: [HOLDER], pending: [WAITER] }
+
+describe.each([
+  ['a query', {}],
+  ["the lookup of an owner's waiters", getOwnerFilter('run-1', false)],
+])('if one server hangs, %s', (_, filter) => {
+  test('returns what the others agree on', async () => {
+    const { clock, store } = open({ a: [CONTENDED], b: [CONTENDED], c: [] })
+    const onResult = vi.fn()
+    void store.query({ name: 'k', ...filter }).then(onResult)
+    await clock.advance(100)
+    expect(onResult).toHaveBeenCalledWith(CONTENDED)
+  })
+
+  test.each([
+    ['a holder', { held: [], pending: [WAITER] }],
+    ['a waiter', { held: [HOLDER], pending: [] }],
+    ["a waiter's info", { held: [HOLDER], pending: [{ ...WAITER, info: '' }] }],
+  ])('waits for it if the others disagree on %s', async (_, snapshot) => {
+    const { clock, store } = open({ a: [CONTENDED], b: [snapshot], c: [] })
+    const onResult = vi.fn()
+    void store.query({ name: 'k', ...filter }).then(onResult)
+    await clock.advance(4_000)
+    expect(onResult).not.toHaveBeenCalled()
+  })
+})
+
+test.each([
+  ['absent', [{ status: 'absent' }]],
+  ['released', []],
+])('if one server hangs, and the others reply absent and %s, a release has the results %j', async (status, expected) => {
+  const { clock, store } = open({ a: [{ status: 'absent' }], b: [{ status }], c: [] })
+  const results: unknown[] = []
+  void store.release('k', 's.1').then((reply) => results.push(reply))
+  await clock.advance(20)
+  expect(results).toEqual(expected)
+})
+
+test.each([
+  ['s.1', 1, 1, [1]],
+  ['s.1', 0, 0, [0]],
+  ['s.1', 1, 0, []],
+  [undefined, 1, 1, []],
+])('if one server hangs, a forced release of %s with the counts %i and %i has the results %j', async (id, a, b, expected) => {
+  const { clock, store } = open({ a: [a], b: [b], c: [] })
+  const results: number[] = []
+  const warn = vi.fn()
+  void store.forceRelease('k', id, warn).then((count) => results.push(count))
+  await clock.advance(1_000)
+  expect(results).toEqual(expected)
+  expect(warn.mock.calls).toEqual(expected.map(() => [expect.stringContaining('only 2 of 3 servers')]))
 })
