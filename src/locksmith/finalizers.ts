@@ -7,12 +7,12 @@ import { systemClock } from '../util/time/clock.js'
 
 /** Finalizer state. Must not reference the public locksmith, or that is never collected. */
 export interface FinalizerState {
-  /** Whether there are no pending claims, held locks or releases in flight. */
+  /** Whether there are no running operations, pending claims, held locks or releases in flight. */
   isIdle(): boolean
   close(): Promise<unknown>
 }
 
-/** A collected locksmith may still have claims and locks. It is polled at this interval, and closed once they are gone. */
+/** A collected locksmith may still have operations and locks. It is polled at this interval, and closed once they are gone. */
 const IDLE_POLL_MS = 5_000
 
 const locksmithRegistry = new FinalizationRegistry<FinalizerState>(closeWhenIdle)

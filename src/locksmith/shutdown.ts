@@ -4,8 +4,10 @@ import type { AcquireCoordinator } from '../acquire/acquire-coordinator.js'
 import { LockClosedError } from '../errors.js'
 import type { Lease } from '../lease/lease.js'
 import { getHandles } from '../lease/lease-handle.js'
+import type { RenewalWorkerClient } from '../lease/renewal-worker-client.js'
 import { type LockServices, releaseUnlessDetached } from '../locks/held-lock.js'
 import { waitAtMost } from '../util/async/timeout.js'
+import type { Lifecycle } from './lifecycle.js'
 import type { Subscription } from './subscription.js'
 
 /** How long running callbacks have to finish once their signals have aborted. */
@@ -14,22 +16,30 @@ const GRACE_PERIOD_MS = 2_000
 const RELEASE_TIMEOUT_MS = 1_200
 const DISCONNECT_TIMEOUT_MS = 200
 
-export async function shutDown(
-  drainMs: number,
-  services: LockServices,
-  coordinator: AcquireCoordinator,
-  subscription: Subscription,
-  requests: Iterable<Promise<unknown>>,
-) {
+/** The parts of a session that its shutdown ends. */
+interface SessionParts {
+  readonly lifecycle: Lifecycle
+  readonly services: LockServices
+  readonly coordinator: AcquireCoordinator
+  readonly subscription: Subscription
+  readonly worker: RenewalWorkerClient | undefined
+}
+
+export async function shutDown(drainMs: number, session: SessionParts, requests: Iterable<Promise<unknown>>): Promise<void> {
+  const { lifecycle, services, coordinator, subscription, worker } = session
   const { clock, leaseManager, releaser } = services
-  const isSection = ({ terms }: Lease) => terms.isSection === true
   const release = (leases: Lease[]) => {
     for (const lease of leases) if (!lease.isActive) releaseExpired(lease, services)
     return Promise.allSettled(leases.flatMap(getHandles).map((handle) => releaseUnlessDetached(handle, services, 'close')))
   }
+
+  lifecycle.isClosed = true
   // Must come first, or locks would be handed off to claims that are about to be rejected.
   const claimsCanceled = coordinator.close()
-  if (drainMs > 0) await leaseManager.waitUntilDrained(drainMs, (lease) => lease.belongsTo === 'process' || isSection(lease))
+  if (drainMs > 0) await drain(drainMs, session)
+  lifecycle.isDrained = true
+  worker?.endWait()
+
   const cause = new LockClosedError('The locksmith was closed')
   for (const handle of [...leaseManager.leases].flatMap(getHandles)) handle.requestStop('its locksmith is closing', cause)
   const handlesReleased = release([...leaseManager.leases].filter((lease) => !isSection(lease)))
@@ -46,6 +56,19 @@ export async function shutDown(
     await waitAtMost(waitMs, clock, allReleased)
   await waitAtMost(DISCONNECT_TIMEOUT_MS, clock, Promise.all([leaseManager.close(), subscription.close()]))
   services.silenceMonitor.close()
+}
+
+/** Waits until the calls that have their locks have released them. That includes the holders that have yet to start. */
+async function drain(drainMs: number, { lifecycle, services: { clock, leaseManager } }: SessionParts): Promise<void> {
+  const untilMs = clock.now() + drainMs
+  if (lifecycle.takeovers.size > 0) await waitAtMost(drainMs, clock, Promise.all(lifecycle.takeovers), 0)
+
+  const remainingMs = Math.ceil(untilMs - clock.now())
+  if (remainingMs > 0) await leaseManager.waitUntilDrained(remainingMs, (lease) => lease.belongsTo === 'process' || isSection(lease))
+}
+
+function isSection({ terms }: Lease): boolean {
+  return terms.isSection === true
 }
 
 /** A lease that has just expired has no handles left, but the store keeps it for the rest of its safety margin. */

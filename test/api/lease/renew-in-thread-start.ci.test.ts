@@ -41,6 +41,16 @@ describeEachStore(
       test('close() rejects delayed and new requests at once', async () => {
         expect(await run('close')).toEqual(['LOCK_CLOSED', 'LOCK_CLOSED', 'held'])
       })
+
+    if (store.redis)
+      test('close() lets delayed holders run during drainMs', async () => {
+        expect(await run('drain')).toEqual([5])
+      })
+
+    if (store.redis)
+      test('close() rejects the holders that are still delayed after drainMs', async () => {
+        expect(await run('shortDrain')).toEqual([0, 'LOCK_CLOSED'])
+      })
   },
   ['network'],
 )

@@ -75,9 +75,10 @@ describe('a lock with a short lease', () => {
     expect(store.take('release').args[1]).toBe(sharedGrantId())
   })
 
-  test('is not delivered after close()', async () => {
+  test('is not delivered after the drainMs of close()', async () => {
     const { entry, renewal } = await pushShortGrant()
-    const closing = lockManager.close(10_000)
+    const closing = lockManager.close(100)
+    await clock.advance(100)
     await renewal.reply(heldReply())
     await store.take('release').reply({ status: 'released' })
     await closing

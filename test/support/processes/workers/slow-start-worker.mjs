@@ -36,7 +36,35 @@ async function blockAndCount(name) {
   return (await locksmith.query({ name })).held.length
 }
 
+/** Calls `close()` when a call of each style has its lock. Resolves to the number of calls that ran, and to their distinct errors. */
+async function closeBeforeStart(drainMs) {
+  const prefix = `drain-${drainMs}:`
+  let runCount = 0
+  const run = ({ signal }) => {
+    signal.throwIfAborted()
+    runCount += 1
+  }
+  const calls = [
+    locksmith.using(`${prefix}using`, run),
+    locksmith.tryOnce(`${prefix}tryOnce`, run),
+    locksmith.lead(`${prefix}lead`, run),
+    locksmith.locks.request(`${prefix}request`, run),
+    locksmith.acquire(`${prefix}acquire`).then((lock) => {
+      run(lock)
+      return lock.release()
+    }),
+  ]
+  const settling = Promise.allSettled(calls)
+  while ((await locksmith.query({ prefix })).held.length + runCount < calls.length);
+  await locksmith.close({ drainMs })
+  const codes = (await settling).flatMap(({ reason }) => reason?.code ?? [])
+  return [runCount, ...new Set(codes)]
+}
+
 const SCENARIOS = {
+  drain: () => closeBeforeStart(60_000),
+  shortDrain: () => closeBeforeStart(1),
+
   /** The wait for the thread is longer than `waitMs`. */
   block: () =>
     locksmith.using('slow-start', { waitMs: TTL_MS }, (lock) => {

@@ -1,0 +1,40 @@
+/** What the calls of a locksmith and its shutdown know of each other. */
+
+export class Lifecycle {
+  /** `close()` was called, so requests are rejected. A call that already has its lock can still start. */
+  isClosed = false
+  /** `close()` no longer waits for holders, so no further one starts. */
+  isDrained = false
+  /**
+   * One promise for each running `restore()` and idempotent request. Such a call can have its lock in the store without a lease that
+   * `close()` would wait for. The promises never reject.
+   */
+  readonly takeovers = new Set<Promise<void>>()
+  private operationCount = 0
+
+  get hasOperations(): boolean {
+    return this.operationCount > 0
+  }
+
+  /** Keeps a garbage-collected locksmith open until {@link endOperation}. Wrapping a promise instead would change the order of callbacks. */
+  beginOperation(): void {
+    this.operationCount += 1
+  }
+
+  endOperation(): void {
+    this.operationCount -= 1
+  }
+
+  /** Adds an entry to {@link takeovers}. Returns the function that ends it. */
+  beginTakeover(): () => void {
+    let markEnded = () => {}
+    const ended = new Promise<void>((resolve) => {
+      markEnded = resolve
+    })
+    this.takeovers.add(ended)
+    return () => {
+      this.takeovers.delete(ended)
+      markEnded()
+    }
+  }
+}
