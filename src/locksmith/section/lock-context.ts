@@ -17,7 +17,7 @@ export interface HeldLockRef {
 
 /** One section, linked to the section that encloses it. */
 export interface LockContext {
-  locks: readonly HeldLock[]
+  readonly locks: readonly HeldLock[]
   /** Returns a lock's ID in the store, if the locksmith still holds it. Undefined if deadlock detection is off. */
   readonly getStoreId: ((lock: HeldLock) => string | undefined) | undefined
   /** Set if claims of the same `manager` may share the locks. Two locksmiths in one process still exclude each other. */
@@ -38,21 +38,25 @@ export function runWithHeldLocks<T>(
 }
 
 /**
- * Like {@link runWithHeldLocks}, but only until the claim settles. The listeners of its lock later run in the same context, and their
- * own claims must not count as enclosed by `locks`.
+ * Like {@link runWithHeldLocks}, but only until the caller appends the claim's lock to `locks`. The listeners of that lock later run in
+ * the same context, and their own claims must not count as enclosed by `locks`.
  */
 export function claimWithHeldLocks<T>(
   locks: readonly HeldLock[],
   getStoreId: LockContext['getStoreId'],
   claim: () => Promise<T>,
 ): Promise<T> {
-  const context: LockContext = { locks, getStoreId, reentrancy: undefined, outer: pruneFinished(storage.getStore()) }
-  const forgetLocks = (): void => {
-    context.locks = []
+  // A second handler on the claim's promise would remove the caller from the stack traces of its errors.
+  const countBeforeClaim = locks.length
+  const context: LockContext = {
+    get locks() {
+      return locks.length === countBeforeClaim ? locks : []
+    },
+    getStoreId,
+    reentrancy: undefined,
+    outer: pruneFinished(storage.getStore()),
   }
-  const claiming = storage.run(context, claim)
-  claiming.then(forgetLocks, forgetLocks)
-  return claiming
+  return storage.run(context, claim)
 }
 
 export function getLockContext(): LockContext | undefined {

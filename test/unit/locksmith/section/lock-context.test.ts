@@ -57,6 +57,7 @@ test('the earlier names of a list enclose a claim only until it settles', async 
   const earlier = [{ name: 'a', state: 'held' } as SingleHeldLock]
   const claim = async () => ({ enclosing: getEnclosingLocks(), context: captureContext() })
   const { enclosing, context } = await claimWithHeldLocks(earlier, () => 'id', claim)
+  earlier.push({ name: 'granted', state: 'held' } as SingleHeldLock)
   expect(enclosing).toEqual([{ name: 'a', id: 'id' }])
   expect(getEnclosingLocks(context)).toEqual([])
 })
