@@ -44,7 +44,7 @@ export interface LockListRow {
   readonly rateLimiter?: LimiterSummary | undefined
   /** Set if the lock orders the attempts of an owner to acquire another lock with `idempotent`. */
   readonly turn?: Turn | undefined
-  /** Set if requests wait although no holder blocks them, on a store that supports `guard()`. */
+  /** Set if requests wait although the lock has no holder, on a store that supports `guard()`. */
   readonly mayBeGuarded?: boolean
 }
 

@@ -9,7 +9,7 @@ const MIN_BLOCKED_MS = 1_000
 const MIN_STALLED_MS = 10_000
 const STORES_WITH_GUARD = ['PostgreSQL', 'MySQL', 'MongoDB']
 
-export type WaitReason = 'transaction' | 'readers' | 'order' | 'holder' | 'slots'
+type WaitReason = 'transaction' | 'readers' | 'order' | 'holder' | 'slots'
 
 /** Each line fits a terminal of 80 columns. */
 export const WAIT_HINTS: Readonly<Record<WaitReason, readonly string[]>> = {
@@ -44,15 +44,15 @@ export function getWaitReason(group: LockGroup, canGuard: boolean): WaitReason |
   const [first] = pending
   if (first === undefined || getLimiterName(group) !== undefined) return undefined
 
-  const hasRoomFor = createRoomCheck(held)
-  if (hasRoomFor(first)) {
+  if (held.length === 0) {
     // guard() rejects a semaphore with several permits.
     const mayBeGuarded = canGuard && (first.limit ?? 1) === 1
     const hasWaited = (first.waitingMs ?? 0) >= MIN_BLOCKED_MS
     return mayBeGuarded && hasWaited ? 'transaction' : undefined
   }
 
-  if (!held.every(isOld)) return undefined
+  const hasRoomFor = createRoomCheck(held)
+  if (hasRoomFor(first) || !held.every(isOld)) return undefined
   if (held.every(isReader)) return 'readers'
   if (pending.some(hasRoomFor)) return 'order'
   return held.some(({ owner }) => owner === undefined) ? 'holder' : undefined
@@ -82,7 +82,6 @@ export function isOutOfSlots(group: LockGroup): boolean {
 function createRoomCheck(held: readonly LockInfo[]): (request: LockInfo) => boolean {
   const usedPermits = held.reduce((sum, { permits }) => sum + permits, 0)
   return ({ mode, permits, limit }) => {
-    if (held.length === 0) return true
     if (mode === 'exclusive' || held[0]?.mode === 'exclusive') return false
     return limit === null || usedPermits + permits <= limit
   }

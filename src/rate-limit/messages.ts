@@ -36,6 +36,9 @@ export function createTimeoutError(name: string, limits: RateLimiterOptions, tim
 
 const lacksSlot = ({ key = '', hasQuota }: Timeout): boolean => hasQuota && parseLimiterLockName(key)?.kind === 'concurrency'
 
+const lacksTurn = ({ key = '', hasQuota, summary }: Timeout): boolean =>
+  hasQuota && summary !== undefined && parseLimiterLockName(key)?.kind === 'queue'
+
 /** Whether another call has acquired the busy lock during the wait. */
 const hasMoved = ({ holders, waitMs = 0 }: Timeout): boolean => holders.some(({ heldMs = 0 }) => heldMs + CONCURRENT_GRANT_MS < waitMs)
 
@@ -44,6 +47,7 @@ function describeLimit({ windowMs, maxCalls, maxWeight, concurrency }: RateLimit
   if (summary?.pausedMs) return 'it is paused'
   if (lacksSlot(timeout))
     return `its concurrency is ${concurrency}, and ${hasMoved(timeout) ? 'other calls were ahead' : 'no call has ended in time'}`
+  if (lacksTurn(timeout)) return 'it has quota, but other calls were ahead'
   const describeUse = (used: number | undefined, limit: number) => (used === undefined ? `up to ${limit}` : `${used} of ${limit}`)
   const used = [
     maxCalls !== undefined && `${describeUse(summary?.calls, maxCalls)} calls`,

@@ -125,6 +125,13 @@ describe('release', () => {
   })
 })
 
+test('the prompt of release names the holder in a terminal that reports no size', async () => {
+  await hold('x')
+  const screen = openTerminal(200, 24)
+  screen.type('stty cols 0; halocksmith release x', 'Enter')
+  expect(await screen.shows(/\[y\/N\]/)).toContain(`${hostname()}:${process.pid}`)
+})
+
 test.each([
   ['reset llm', /Reset this rate limiter\? This frees its used quota/],
   ['release llm:calls', /This resets the used quota of rate limiter "llm"/],

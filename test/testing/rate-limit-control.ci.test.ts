@@ -448,6 +448,19 @@ describe('messages', () => {
     expect(await getMessage(using({ weight: 1, waitMs: 500 }, now))).toContain('a weight of 8 of 10')
   })
 
+  test('a timeout does not blame calls that keep ending', async () => {
+    const { using } = create({ maxCalls: 50, concurrency: 1 })
+    for (let i = 0; i < 9; i++) void using(() => new Promise<void>((resolve) => clock.after(400, resolve)))
+    const { message } = await advanceWith(5_000, getRejection(using({ waitMs: 3_000 }, now)))
+    expect(message).toMatch(/its concurrency is 1, and other calls were ahead\. Retry later, or increase waitMs$/)
+  })
+
+  test('a timeout for a turn does not blame free quota', async () => {
+    await using _turns = await open().acquire('api:queue')
+    const { using } = create({ maxCalls: 5, maxWeight: 10 })
+    expect(await getMessage(using({ waitMs: 500 }, now))).toContain('it has quota, but other calls were ahead')
+  })
+
   test('a timeout for a slot has that of the lock as its cause', async () => {
     const { using } = create({ maxCalls: 5, concurrency: 1 })
     const error = await advanceWith(1_000, getRejection(using(() => using({ waitMs: 500 }, now))))

@@ -111,7 +111,7 @@ export async function shareEnclosingLock(name: string, claim: NestedClaim, waitM
 async function waitForCommit(lock: SingleHeldLock, hold: NestedHold, claim: NestedClaim, shouldWait: () => boolean): Promise<boolean> {
   const { name } = lock
   const { signal, manager } = claim
-  const warningTimer = manager.clock.after(SLOW_WAIT_MS, () => warnSlowWait(lock))
+  const warningTimer = manager.clock.after(SLOW_WAIT_MS, () => warnSlowWait(lock, 'a transaction that called guard() is still open'))
   try {
     const hasEnded = await lock.waitUntilUnguarded(() => !signal?.aborted && shouldWait())
     if (signal?.aborted) throw getAbortReason(signal)
@@ -142,8 +142,9 @@ function warnIfTermsIgnored({ terms, warnings }: SingleHeldLock, { ttlMs = 0, ma
     warnings.warnOnce('NO_EFFECT', `The maxHoldMs option ${effect}`)
 }
 
-function warnSlowWait({ name, warnings }: SingleHeldLock): void {
-  const reason = 'a concurrent reentrant call inside the same callback is using it. If one awaits the other, they deadlock'
+const SIBLING_REASON = 'a concurrent reentrant call inside the same callback is using it. If one awaits the other, they deadlock'
+
+function warnSlowWait({ name, warnings }: SingleHeldLock, reason = SIBLING_REASON): void {
   warnings.warnOnce('NESTED', `Still waiting for lock ${JSON.stringify(name)} after ${SLOW_WAIT_MS / 1_000} s: ${reason}`, 'NESTED', name)
 }
 

@@ -1207,6 +1207,15 @@ export const FAULTS = {
       foundBy: { file: 'test/cli/list-and-release.ci.test.ts', title: 'releases one of several holders' },
     },
   ],
+  'Timeouts and `show` point to the reason for a wait, and its remedy works': [
+    {
+      name: 'a timeout takes a lock that a transaction blocks for a slow store',
+      file: 'src/locksmith/diagnostics/holder-lookup.ts',
+      code: 'this.store.guardRow !== undefined',
+      replacement: 'this.store.guardRow === undefined',
+      foundBy: { file: 'test/cli/wait-reasons.ci.test.ts', title: 'An open transaction' },
+    },
+  ],
   'A lock file has one holder': [
     {
       name: 'a lock file trusts the process ID of another container with the same host name',
