@@ -16,6 +16,14 @@ export function getStoreLabel(locksmith: object): string {
   return [location, database && `database ${database}`, prefix && `prefix ${JSON.stringify(prefix)}`].filter(Boolean).join(', ')
 }
 
+const STORES_WITH_GUARD = ['PostgreSQL', 'MySQL', 'MongoDB']
+
+/** Returns false if the object, such as a wrapper of a locksmith, does not describe its store. */
+export function supportsGuard(locksmith: object): boolean {
+  const { store = '' } = (locksmith as { toJSON?(): StoreFields }).toJSON?.() ?? {}
+  return STORES_WITH_GUARD.includes(store)
+}
+
 /**
  * Returns how much of a semaphore is in use, such as `5 of 5 permits`, or `read lock`, or undefined for a mutex. While holders use
  * different limits, the largest one applies.

@@ -2,9 +2,8 @@
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isLockError, type Locksmith } from '../api.js'
-import { getStoreLabel } from '../labels.js'
+import { getStoreLabel, supportsGuard } from '../labels.js'
 import { queryLimiter, resetLimiter } from '../locks/limiter-summary.js'
-import { supportsGuard } from '../locks/wait-reason.js'
 import { setImmediate } from '../util/time/native-timers.js'
 import { hasToken, passesCsrfCheck, TOKEN_HEADER } from './auth.js'
 import { getHostRejection } from './host-names.js'

@@ -7,7 +7,6 @@ import type { LockInfo } from './lock-info.js'
 const MIN_BLOCKED_MS = 1_000
 /** Local handoffs add up to five seconds to a holder's age, so a shorter time would not show that the queue has stopped. */
 const MIN_STALLED_MS = 10_000
-const STORES_WITH_GUARD = ['PostgreSQL', 'MySQL', 'MongoDB']
 
 type WaitReason = 'transaction' | 'readers' | 'order' | 'holder' | 'slots'
 
@@ -26,16 +25,10 @@ export const WAIT_HINTS: Readonly<Record<WaitReason, readonly string[]>> = {
   slots: ['All slots are taken by calls that are slow, hang or have crashed.', 'A reset does not free them.'],
 }
 
-/** Returns false if the object, such as a wrapper of a locksmith, does not describe its store. */
-export function supportsGuard(locksmith: object): boolean {
-  const { store = '' } = (locksmith as { toJSON?(): { store?: string } }).toJSON?.() ?? {}
-  return STORES_WITH_GUARD.includes(store)
-}
-
 /**
  * Returns undefined if the queue is moving, or if the entries already show the reason: an owner, used quota or a pause.
  *
- * @param canGuard see {@link supportsGuard}
+ * @param canGuard whether the store supports `guard()`
  */
 export function getWaitReason(group: LockGroup, canGuard: boolean): WaitReason | undefined {
   if (isLimiter(group)) return isOutOfSlots(group) && getSlots(group).every(isOld) ? 'slots' : undefined

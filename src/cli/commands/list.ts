@@ -1,6 +1,6 @@
 /** `halocksmith ls` and `halocksmith show`: list the holders and waiters of locks, and the state of rate limiters. */
 
-import { formatCount, getLimiterUsageLabel, getStoreLabel, getTurn, getUsageLabel, isTurnName } from '../../labels.js'
+import { formatCount, getLimiterUsageLabel, getStoreLabel, getTurn, getUsageLabel, isTurnName, supportsGuard } from '../../labels.js'
 import { OTHER_PROCESSES } from '../../limiter-contract.js'
 import {
   countRequests,
@@ -13,7 +13,7 @@ import {
   summarizeProcesses,
 } from '../../locks/limiter-summary.js'
 import type { LockInfo } from '../../locks/lock-info.js'
-import { getWaitHint, getWaitReason, supportsGuard, toSlotsName, WAIT_HINTS } from '../../locks/wait-reason.js'
+import { getWaitHint, getWaitReason, toSlotsName, WAIT_HINTS } from '../../locks/wait-reason.js'
 import { getResultTtlMs, type Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { escapeControls } from '../../util/quote.js'

@@ -1,11 +1,12 @@
 /** `halocksmith release` force-releases a lock from all its holders, or from one of them. `halocksmith reset` frees a rate limiter's quota. */
 
 import { createInterface } from 'node:readline'
+import { supportsGuard } from '../../labels.js'
 import { PAUSE_OWNER } from '../../limiter-contract.js'
 import { isQuota, type LockGroup, queryLimiter, resetLimiter } from '../../locks/limiter-summary.js'
 import type { LockInfo } from '../../locks/lock-info.js'
 import { withWaitingRuns } from '../../locks/run-summary.js'
-import { countRunningCalls, getWaitReason, isOutOfSlots, supportsGuard, WAIT_HINTS } from '../../locks/wait-reason.js'
+import { countRunningCalls, getWaitReason, isOutOfSlots, WAIT_HINTS } from '../../locks/wait-reason.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { escapeControls } from '../../util/quote.js'

@@ -1,9 +1,10 @@
 /** `halocksmith top`: a live, interactive view of holders and waiters. */
 
 import { emitKeypressEvents } from 'node:readline'
+import { supportsGuard } from '../../labels.js'
 import { countRequests, isLimiter, type LockGroup } from '../../locks/limiter-summary.js'
 import type { QueryResult } from '../../locks/lock-info.js'
-import { getWaitHint, supportsGuard } from '../../locks/wait-reason.js'
+import { getWaitHint } from '../../locks/wait-reason.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { escapeControls } from '../../util/quote.js'

@@ -2,8 +2,9 @@
 
 import { hostname } from 'node:os'
 import { onLockEvent } from '../../events.js'
+import { supportsGuard } from '../../labels.js'
 import type { LockInfo } from '../../locks/lock-info.js'
-import { supportsGuard, WAIT_HINTS } from '../../locks/wait-reason.js'
+import { WAIT_HINTS } from '../../locks/wait-reason.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import { formatDuration, formatPastTime } from '../args/duration.js'
 import type { LockArgs } from '../args/run-args.js'
