@@ -25,6 +25,7 @@ import {
   type StoreFilter,
   type StoreSnapshot,
 } from '../store.js'
+import type { RoutingClient } from './clients/builtin/cluster.js'
 import type { NodeCommand, RedisClient } from './clients/client.js'
 import { ScriptPipeline } from './pipeline/script-pipeline.js'
 import { TransferLimiter } from './pipeline/transfer-limiter.js'
@@ -67,12 +68,13 @@ export class RedisStore implements LockStore {
   readonly verifyEveryMs: number
   readonly hasPools = true
   private readonly waiterLifeMs: number
-  private readonly client: RedisClient
+  private readonly client: RoutingClient
   private readonly keys: Keyspace
   /** Whether a library adds its key prefix to the keys of a script depends on its version. None adds it to the pattern of SCAN. */
   private readonly scannedKeyspaces: readonly Keyspace[]
   private readonly pipeline: ScriptPipeline
-  private readonly transfers = new TransferLimiter((key, operation) => this.submit(key, operation))
+  /** By node address, so that a Cluster node that hangs does not delay the others. */
+  private readonly limiters = new Map<string, TransferLimiter>()
   private readonly subscriber: Subscriber
   private readonly voter: RedisStoreOptions['voter']
   private readonly warnings = new Map<string, string>()
@@ -103,7 +105,7 @@ export class RedisStore implements LockStore {
     this.client.pinDatabase?.(script.source)
     this.voter = options.voter
     const explainConflict = (key: string, failure: StoreFailure) => this.explainConflict(key, failure)
-    this.pipeline = new ScriptPipeline(this.client, this.clock, script, options.batchLimit, explainConflict, () => this.transfers.unsent)
+    this.pipeline = new ScriptPipeline(this.client, this.clock, script, options.batchLimit, explainConflict)
     const warn = (code: string, message: string) => this.warn(code, message)
     this.subscriber = new Subscriber(this.client, this.clock, this.keys, this.pipeline, hasNotifications, warn)
     this.unwatch = this.client.watch({
@@ -245,7 +247,21 @@ export class RedisStore implements LockStore {
   }
 
   private send<T>(name: string, operation: operations.Operation<T>): Promise<T> {
-    return this.transfers.send(this.keys.stateKey(name), operation)
+    const key = this.keys.stateKey(name)
+    const canHaveLargeReply = operation.kind === 'acquireOrResult' || operation.kind === 'inspect'
+    const limiter = canHaveLargeReply ? this.getLimiter(key) : undefined
+    return limiter === undefined ? this.submit(key, operation) : limiter.read(key, operation)
+  }
+
+  private getLimiter(stateKey: string): TransferLimiter | undefined {
+    const isSharded = this.client.isCluster === true || this.client.isShardingProxy === true
+    const address = isSharded ? this.client.getNodeAddress?.(stateKey) : ''
+    // A proxy or an application's Cluster client needs no limit: its connections are not subscribed, and each call reads only one lock.
+    if (address === undefined) return undefined
+
+    const limiter = this.limiters.get(address) ?? new TransferLimiter(this.clock, (key, operation) => this.submit(key, operation))
+    this.limiters.set(address, limiter)
+    return limiter
   }
 
   private submit<T>(key: string, operation: operations.Operation<T>): Promise<T> {

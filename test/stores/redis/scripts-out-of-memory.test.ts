@@ -89,6 +89,7 @@ const CASES: Record<string, [before: string[], then: string[], replies: RegExp[]
     [/^1$/, /^6,done$/],
   ],
   'a query for the expiry of a result': [[...held, 'D 60000 9 h.1 0 0 0done'], ['E'], [/^[1-9]\d+$/]],
+  'fetching a withheld result': [[...held, 'D 60000 9 h.1 0 0 0done'], ['V'], [/^6,done$/]],
   'forgetting a result': [[...held, 'D 60000 9 h.1 0 0 0done'], ['G'], [/^1$/]],
   'forgetting a specific result': [
     [...held, 'D 60000 9 h.1 0 0 0done'],

@@ -5,7 +5,7 @@
 --           these two keys are also declared, after the state keys of all operations, so that during a slot migration a call either finds
 --           all keys of a lock or is rejected
 -- ARGV[i]   operation i: a one-letter opcode and its fields, separated by spaces (see ops/). On a quorum node it is prefixed with the
---           proposed time in us, from which tokens and tickets are derived. A reply limit may precede the opcode
+--           proposed time in us, from which tokens and tickets are derived. A reply budget may precede all of this
 -- Returns   the server time in us, followed by the reply of each operation: a newline-separated string, or an array if any reply is an
 --           array. Each reply starts with a status code, documented in the file of its operation. An array that starts with -1 is a failure
 --           and contains the server's error message
@@ -20,7 +20,8 @@
 -- or an earlier one also uses the lock. If the clock was set back to before the last token, every grant counts as the first.
 local PERIOD_US = 10000000
 local period_start = now_us - now_us % PERIOD_US
-local replies, operations, has_array, max_reply_bytes
+local replies, operations, has_array
+local reply_budget = math.huge
 -- The indexes of the replies that only a primary may give, because they can mean that a grant or a cached result is gone.
 local misses
 -- The parsed fields of the previous claim. Claims in one batch often differ only in their id, and parsing costs as much as a command.
@@ -29,11 +30,11 @@ local cached_claim, mode, permits, limit, ttl, claim_ticket, info, holder_record
 local cached_token, token_number, cached_ends, ends, cached_span, span
 for i = 1, #ARGV do
   local key, operation = KEYS[i], ARGV[i]
+--- @include "includes/reply-limit"
   if VOTER then
     now_us_text, operation = string.match(operation, '^(%d+) (.*)$')
-    now_us = tonumber(now_us_text)
+    now_us, opcode = tonumber(now_us_text), string.sub(operation, 1, 1)
   end
---- @include "includes/reply-limit"
   local ok, reply = true, nil
   -- Fast paths for the most common cases. They never raise an error. They are inlined because creating a closure costs as much as a
   -- command.
@@ -59,6 +60,7 @@ for i = 1, #ARGV do
 --- @include "ops/pool"
 --- @include "ops/force-release"
 --- @include "ops/inspect"
+--- @include "ops/read-result"
 --- @include "ops/acquire-or-result"
 --- @include "ops/release-with-result"
 --- @include "ops/forget"
@@ -68,7 +70,7 @@ for i = 1, #ARGV do
 --- @include "ops/replace"
       operations = {
         A = acquire, R = renew, L = release, F = force_release, Q = inspect, O = acquire_or_result, D = release_with_result, G = forget,
-        W = downgrade, S = steal, E = result_ttl, P = replace, M = pool,
+        W = downgrade, S = steal, E = result_ttl, P = replace, M = pool, V = read_result,
       }
     end
     ok, reply = pcall(operations[opcode], key, string.sub(operation, 3))

@@ -8,7 +8,7 @@
 --- @include "includes/settings"
 
 local replies = { server_us_text }
-local max_reply_bytes
+local reply_budget = math.huge
 --- @include "includes/state"
 --- @include "includes/queue"
 --- @include "ops/acquire"

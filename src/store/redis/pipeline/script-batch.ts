@@ -11,13 +11,12 @@ import type { ReplicaAck } from './replica-ack-queue.js'
 /** A call with more data would block the server for long, and on a slow network, its connection would appear to be dead. */
 const MAX_CALL_BYTES = 2 ** 19
 
-/** An operation, and the state key of its lock. */
-export interface KeyedOperation extends Operation<unknown> {
-  readonly key: string
-}
+const RESULT_KINDS = new Set<ScriptOperation['kind']>(['acquireOrResult', 'releaseWithResult', 'forget', 'resultTtl', 'readResult'])
 
 /** A submitted operation, and the promise that waits for its reply. */
-export interface ScriptOperation extends KeyedOperation {
+export interface ScriptOperation extends Operation<unknown> {
+  /** The state key of its lock. */
+  readonly key: string
   /** When its timeout starts. */
   startedAtMs: number
   /** Whether it was already sent on a connection that was lost, so that the server may receive it twice. */
@@ -54,7 +53,7 @@ export function findBatchEnd(operations: readonly ScriptOperation[], from: numbe
 }
 
 export function buildScriptCommand(
-  operations: readonly KeyedOperation[],
+  operations: readonly ScriptOperation[],
   script: LuaScript,
   { declareAllKeys, sendFullScript }: ServerQuirks,
 ): string[] {
@@ -64,17 +63,26 @@ export function buildScriptCommand(
   args[1] = sendFullScript ? script.source : script.sha1
   args[2] = String(count)
   for (let i = 0; i < count; i++) {
-    const { key, text, getText } = operations[i] as KeyedOperation
+    const { key, text, getText } = operations[i] as ScriptOperation
     args[3 + i] = key
     args[3 + count + i] = getText?.() ?? text
   }
+  const budgetBytes = getReplyBudgetBytes(operations)
+  if (budgetBytes > 0) args[3 + count] = `<${budgetBytes} ${args[3 + count]}`
   if (declareAllKeys) declareKeys(args, operations, script)
   return args
 }
 
+/** Adds up the limits of a call's reads, so that a large reply can use what small ones leave. */
+function getReplyBudgetBytes(operations: readonly ScriptOperation[]): number {
+  let totalBytes = 0
+  for (const { getReplyLimitBytes } of operations) totalBytes += getReplyLimitBytes?.() ?? 0
+  return totalBytes
+}
+
 /** Groups operations by lock, preserving their order. A call to a Cluster must not contain the keys of two locks. */
-export function groupByKey<T extends KeyedOperation>(operations: readonly T[]): Iterable<T[]> {
-  const groups = new Map<string, T[]>()
+export function groupByKey(operations: readonly ScriptOperation[]): Iterable<ScriptOperation[]> {
+  const groups = new Map<string, ScriptOperation[]>()
   for (const operation of operations) {
     const group = groups.get(operation.key)
     if (group === undefined) groups.set(operation.key, [operation])
@@ -87,12 +95,11 @@ export function groupByKey<T extends KeyedOperation>(operations: readonly T[]): 
  * Declares the keys that the script derives from the state keys. During a slot migration, a Cluster then rejects a call whose keys are not
  * all on one node, instead of running it on some of them.
  */
-function declareKeys(args: string[], operations: readonly KeyedOperation[], script: LuaScript): void {
+function declareKeys(args: string[], operations: readonly ScriptOperation[], script: LuaScript): void {
   const stateKeys = new Set(operations.map(({ key }) => key))
   const derivedKeys = [...stateKeys].flatMap((state) => getKeyTypes(state).slice(1)).map(([key]) => key)
   for (const { key, kind } of operations) {
-    if (kind === 'acquireOrResult' || kind === 'releaseWithResult' || kind === 'forget' || kind === 'resultTtl')
-      derivedKeys.push(resultKey(key))
+    if (RESULT_KINDS.has(kind)) derivedKeys.push(resultKey(key))
   }
   if (script.voterKey !== undefined) derivedKeys.push(script.voterKey)
   args[2] = String(operations.length + derivedKeys.length)
@@ -106,7 +113,7 @@ const ALL_QUIRKS = { oneNamePerCall: true, declareAllKeys: true, sendFullScript:
  * At process exit, sends the releases and cancellations among `operations`, even those already sent, so that their locks are free before
  * the leases expire. Other operations are dropped: a lock granted now would have no holder.
  */
-export function flushReleasesOnExit(client: RedisClient, script: LuaScript, operations: readonly KeyedOperation[]): void {
+export function flushReleasesOnExit(client: RedisClient, script: LuaScript, operations: readonly ScriptOperation[]): void {
   const releases = operations.filter(({ kind }) => kind === 'release' || kind === 'releaseWithResult')
   for (const group of groupByKey(releases)) {
     const args = buildScriptCommand(group, script, ALL_QUIRKS)

@@ -37,7 +37,6 @@ import {
   findBatchEnd,
   flushReleasesOnExit,
   groupByKey,
-  type KeyedOperation,
   type ScriptBatch,
   type ScriptOperation,
   shouldRetry,
@@ -97,7 +96,7 @@ export class ScriptPipeline {
   private readonly unwatch: () => void
   private readonly onExit = (): void => {
     const sent = [...this.inFlight].flatMap(({ operations }) => operations)
-    flushReleasesOnExit(this.client, this.script, [...sent, ...this.backlog, ...this.pending, ...this.getUnsubmitted()])
+    flushReleasesOnExit(this.client, this.script, [...sent, ...this.backlog, ...this.pending])
   }
 
   constructor(
@@ -107,8 +106,6 @@ export class ScriptPipeline {
     private readonly batchLimit = DEFAULT_BATCH_LIMIT,
     /** Adds details that the server's error lacks to a conflict. */
     private readonly explainConflict: (key: string, conflict: StoreFailure) => Promise<StoreFailure> = async (_, conflict) => conflict,
-    /** Returns the operations that the caller is holding back, so that their releases are also sent at process exit. */
-    private readonly getUnsubmitted: () => readonly KeyedOperation[] = () => [],
   ) {
     this.keepAlive = new KeepAlive(clock, (active) => {
       client.keepProcessAlive(active)
@@ -141,12 +138,25 @@ export class ScriptPipeline {
    * Sends an operation in one batch with the others of this tick, and resolves to its parsed reply. Operations that replicas must
    * acknowledge are sent in a separate call, so that they do not delay the others.
    */
-  submit<T>(key: string, { kind, retryable, text, getText, replicaAck, sizeBytes, parse }: Operation<T>): Promise<T> {
+  submit<T>(key: string, { kind, retryable, text, getText, replicaAck, sizeBytes, getReplyLimitBytes, parse }: Operation<T>): Promise<T> {
     if (this.closed) return Promise.reject(closedFailure())
     return new Promise((resolve, reject) => {
       if (!this.isFlushScheduled) this.tickStartMs = this.clock.now()
       const startedAtMs = this.tickStartMs
-      const operation: ScriptOperation = { key, kind, retryable, text, getText, replicaAck, sizeBytes, parse, startedAtMs, resolve, reject }
+      const operation: ScriptOperation = {
+        key,
+        kind,
+        retryable,
+        text,
+        getText,
+        replicaAck,
+        sizeBytes,
+        getReplyLimitBytes,
+        parse,
+        startedAtMs,
+        resolve,
+        reject,
+      }
       if (this.ackQueue.accepts(operation)) this.ackQueue.add(operation)
       else this.pending.push(operation)
       this.loneCount = this.isFlushScheduled || this.inFlight.first !== undefined ? 0 : this.loneCount + 1

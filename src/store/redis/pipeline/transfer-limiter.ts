@@ -1,29 +1,39 @@
 /**
- * Limits the bytes that cached results and listings have in flight. Redis closes a subscribed connection with 32 MB of unread replies, and
- * on any connection, a renewal waits for all data ahead of it.
+ * Limits the unread replies of one connection. Redis closes a subscribed connection that has 32 MiB of them, or 8 MiB for a minute.
  *
- * Large transfers take turns here, and other operations pass them. The size of a reply is not known in advance, so a read states how much
- * it accepts. If its reply is larger, the script returns only the size, and the read is repeated in its turn.
+ * The size of a cached result or a listing is not known in advance, so each read reserves a share of a budget. If the replies of a script
+ * call exceed the shares of its reads, the script returns only the size of those that do not fit. Only these are delayed: they are fetched
+ * a few at a time.
  */
 
-import { LinkedList, type ListNode } from '../../../util/collections/linked-list.js'
+import type { Clock } from '../../../util/time/clock.js'
 import { StoreFailure } from '../../store.js'
-import { addReplyLimit, type Operation } from '../protocol/operations.js'
+import { type Operation, READ_RESULT } from '../protocol/operations.js'
 import { type OperationReply, parseWithheldBytes } from '../protocol/replies.js'
-import type { KeyedOperation } from './script-batch.js'
 
-/** The limit for all large transfers together. Reads of unknown size share the same amount. */
-const WINDOW_BYTES = 4 * 2 ** 20
-/** Up to this size, nothing waits for its turn. It fits a lock with the largest metadata, and `Backlog` admits at most 20 MB of these. */
-const SMALL_BYTES = 5_000
-/** Up to this many concurrent reads state no limit, so that the script's default applies. */
-const FEW_READS = 4
-/** A reply of this size may exceed the default output buffer limit for subscribers by itself. */
+/** With the allowances of the 4,096 operations that `Backlog` admits, this adds up to 32.6 MB. The hard limit is 33.5 MB. */
+const BUDGET_BYTES = 26_000_000
+/** A read may go unanswered because its call was too large for the network. Its repetition would too, so the shares shrink for a while. */
+const REDUCED_BUDGET_BYTES = 500_000
+const REDUCED_BUDGET_MS = 30_000
+/** What a read may return in addition to its share, so that small replies pass when the budget is reserved. It fits the largest metadata. */
+const ALLOWANCE_BYTES = 5_000
+/** With this many reads in flight, further ones get the reduced allowance. */
+const MAX_FULL_ALLOWANCES = 1_000
+const REDUCED_ALLOWANCE_BYTES = 500
+/** It fits the largest JSON of a result. Only a lot of type information makes a result larger. */
+const MAX_RESULT_SHARE_BYTES = 1_100_000
+/** The reads of one tick leave this many shares for those of later ticks. */
+const SPARE_SHARES = 2
+/** The part of the budget for withheld replies. Fetching them can take minutes, so it is below the soft limit. */
+const FETCH_WINDOW_BYTES = 8_000_000
+/** A listing may grow by this factor before it is fetched, without being withheld again. */
+const GROWTH_FACTOR = 1.1
+/** A reply of this size may exceed the hard limit by itself. */
 const OVERSIZED_BYTES = 30_000_000
 
-interface Transfer extends ListNode<Transfer> {
-  readonly key: string
-  readonly operation: Operation<unknown>
+interface WaitingFetch {
+  readonly limitBytes: number
   start(): void
   reject(failure: unknown): void
 }
@@ -35,115 +45,111 @@ class Withheld {
 
 export class TransferLimiter {
   /** Oldest first. */
-  private readonly waiting = new LinkedList<Transfer>()
-  /** For each lock, the last waiting transfer that keeps the order. */
-  private readonly lastByKey = new Map<string, Transfer>()
-  private inFlightBytes = 0
-  /** The number of unanswered reads of unknown size. */
+  private readonly waiting = new Set<WaitingFetch>()
+  /** The number of reads that await their first reply, and how many of them have been sent. */
   private readCount = 0
+  private sentCount = 0
+  /** What first requests and fetches have reserved of the budget. */
+  private sharedBytes = 0
+  private fetchingBytes = 0
+  private reducedUntilMs = Number.NEGATIVE_INFINITY
 
-  constructor(private readonly submit: <T>(key: string, operation: Operation<T>) => Promise<T>) {}
+  constructor(
+    private readonly clock: Pick<Clock, 'now'>,
+    private readonly submit: <T>(key: string, operation: Operation<T>) => Promise<T>,
+  ) {}
 
-  /** The operations that wait for their turn. */
-  get unsent(): KeyedOperation[] {
-    return Array.from(this.waiting, ({ key, operation }) => ({ ...operation, key }))
-  }
-
-  send<T>(key: string, operation: Operation<T>): Promise<T> {
-    const { kind } = operation
-    if (kind === 'acquireOrResult' || kind === 'inspect') return this.read(key, operation)
-
-    const carriesResult = kind === 'releaseWithResult' || kind === 'forget'
-    const sizeBytes = carriesResult ? Buffer.byteLength(operation.text) : 0
-    if (sizeBytes > SMALL_BYTES) return this.enqueue(key, { ...operation, sizeBytes }, true)
-    return this.submitInOrder(key, operation)
-  }
-
-  private submitInOrder<T>(key: string, operation: Operation<T>): Promise<T> {
-    const wouldOvertake = this.lastByKey.size > 0 && this.lastByKey.has(key)
-    return wouldOvertake ? this.enqueue(key, operation, true) : this.submit(key, operation)
-  }
-
-  private async read<T>(key: string, operation: Operation<T>): Promise<T> {
+  /** Sends a `once` claim or a request for a listing. */
+  async read<T>(key: string, operation: Operation<T>): Promise<T> {
     const parse = (rawReply: OperationReply): T | Withheld => {
       const sizeBytes = parseWithheldBytes(rawReply)
       return sizeBytes === undefined ? operation.parse(rawReply) : new Withheld(sizeBytes)
     }
 
-    let reply: T | Withheld
-    this.readCount += 1
-    try {
-      reply = await this.submitInOrder(key, { ...operation, parse, getText: () => this.limitToShare(operation.text) })
-    } finally {
-      this.readCount -= 1
-    }
-
-    // This repeats only as long as the data doubles between two reads.
-    while (reply instanceof Withheld) reply = await this.readAgain(key, { ...operation, parse }, reply.sizeBytes)
+    let reply = await this.submitWithShare(key, { ...operation, parse })
+    // A claim has been decided by now. If it were repeated, it could take the lock after a later `forget` or its own cancellation.
+    const request = operation.kind === 'inspect' ? operation : READ_RESULT
+    // This repeats only as long as the data keeps growing.
+    while (reply instanceof Withheld) reply = await this.fetch(key, { ...request, parse }, reply.sizeBytes)
     return reply
   }
 
-  /** Called when a read is sent, so that all reads of its tick have been counted. */
-  private limitToShare(text: string): string {
-    if (this.readCount <= FEW_READS) return text
-    return addReplyLimit(text, Math.max(SMALL_BYTES, Math.floor(WINDOW_BYTES / this.readCount)))
+  private get freeBytes(): number {
+    return Math.max(0, BUDGET_BYTES - this.sharedBytes - this.fetchingBytes)
   }
 
-  private readAgain<T>(key: string, operation: Operation<T>, sizeBytes: number): Promise<T> {
-    const sized: Operation<T> = { ...operation, text: addReplyLimit(operation.text, 2 * sizeBytes), sizeBytes }
-    if (sizeBytes < OVERSIZED_BYTES) return this.enqueue(key, sized, false)
+  private async submitWithShare<T>(key: string, operation: Operation<T>): Promise<T> {
+    let shareBytes = 0
+    let limitBytes: number | undefined
+    // Called when the read is sent, so that all reads of its tick have been counted. A resent read keeps its share.
+    const getReplyLimitBytes = (): number => {
+      if (limitBytes !== undefined) return limitBytes
+      shareBytes = this.getShareBytes(operation)
+      limitBytes = shareBytes + (this.sentCount < MAX_FULL_ALLOWANCES ? ALLOWANCE_BYTES : REDUCED_ALLOWANCE_BYTES)
+      this.sharedBytes += shareBytes
+      this.sentCount += 1
+      return limitBytes
+    }
 
-    // Whether such a reply arrives depends on the client and the server's settings. If it ends one connection, it would end the next too.
-    return this.enqueue(key, { ...sized, retryable: false }, false).catch((error: unknown) => {
-      throw isUnanswered(error) ? oversizedFailure(key, sizeBytes, error) : error
-    })
+    this.readCount += 1
+    try {
+      return await this.submit(key, { ...operation, getReplyLimitBytes })
+    } catch (error) {
+      const wasSent = limitBytes !== undefined
+      if (wasSent && isUnanswered(error)) this.reducedUntilMs = this.clock.now() + REDUCED_BUDGET_MS
+      throw error
+    } finally {
+      this.readCount -= 1
+      if (limitBytes !== undefined) this.sentCount -= 1
+      this.sharedBytes -= shareBytes
+      this.startWaiting()
+    }
   }
 
-  /** @param keepsOrder whether later operations on the lock must wait until this one has been submitted */
-  private enqueue<T>(key: string, operation: Operation<T>, keepsOrder: boolean): Promise<T> {
-    return new Promise((resolve, reject) => {
-      const start = (): void => void this.transfer(key, operation).then(resolve, reject)
-      const transfer: Transfer = { key, operation, start, reject, prev: undefined, next: undefined }
-      this.waiting.add(transfer)
-      if (keepsOrder) this.lastByKey.set(key, transfer)
+  private getShareBytes({ kind }: Operation<unknown>): number {
+    // A steady stream of new reads would otherwise starve the fetches.
+    if (this.waiting.size > 0) return 0
+
+    const isReduced = this.clock.now() < this.reducedUntilMs
+    const availableBytes = isReduced ? Math.max(0, REDUCED_BUDGET_BYTES - this.sharedBytes) : this.freeBytes
+    const unsentCount = this.readCount - this.sentCount
+    const shareBytes = Math.floor(availableBytes / (unsentCount + SPARE_SHARES))
+    return kind === 'inspect' ? shareBytes : Math.min(shareBytes, MAX_RESULT_SHARE_BYTES)
+  }
+
+  private async fetch<T>(key: string, operation: Operation<T>, sizeBytes: number): Promise<T> {
+    const limitBytes = Math.ceil(sizeBytes * GROWTH_FACTOR)
+    await new Promise<void>((start, reject) => {
+      this.waiting.add({ limitBytes, start, reject })
       this.startWaiting()
     })
+
+    // Whether such a reply arrives depends on the client and the server's settings. If it ends one connection, it would end the next too.
+    const isOversized = sizeBytes >= OVERSIZED_BYTES
+    try {
+      return await this.submit(key, { ...operation, sizeBytes, retryable: !isOversized, getReplyLimitBytes: () => limitBytes })
+    } catch (error) {
+      if (!isUnanswered(error)) throw error
+      // In an outage, the waiting fetches would otherwise time out a few at a time, and the last ones only after minutes.
+      for (const { reject } of this.waiting) reject(error)
+      this.waiting.clear()
+      throw isOversized ? oversizedFailure(key, sizeBytes, error) : error
+    } finally {
+      this.fetchingBytes -= limitBytes
+      this.startWaiting()
+    }
   }
 
   private startWaiting(): void {
-    for (let next = this.waiting.first; next !== undefined; next = this.waiting.first) {
-      const fits = this.inFlightBytes === 0 || this.inFlightBytes + (next.operation.sizeBytes ?? 0) <= WINDOW_BYTES
-      if (!fits) return
-      this.remove(next)
+    for (const next of this.waiting) {
+      const fitsWindow = this.fetchingBytes === 0 || this.fetchingBytes + next.limitBytes <= FETCH_WINDOW_BYTES
+      const fitsBudget = Math.min(next.limitBytes, BUDGET_BYTES) <= this.freeBytes
+      if (!fitsWindow || !fitsBudget) return
+
+      this.waiting.delete(next)
+      this.fetchingBytes += next.limitBytes
       next.start()
     }
-  }
-
-  private async transfer<T>(key: string, operation: Operation<T>): Promise<T> {
-    const { sizeBytes = 0 } = operation
-    this.inFlightBytes += sizeBytes
-    try {
-      return await this.submit(key, operation)
-    } catch (error) {
-      // In an outage, the waiting transfers would otherwise time out a few at a time, and the last ones only after minutes.
-      if (isUnanswered(error)) this.failWaiting(error)
-      throw error
-    } finally {
-      this.inFlightBytes -= sizeBytes
-      this.startWaiting()
-    }
-  }
-
-  private failWaiting(failure: StoreFailure): void {
-    for (const transfer of [...this.waiting]) {
-      this.remove(transfer)
-      transfer.reject(failure)
-    }
-  }
-
-  private remove(transfer: Transfer): void {
-    this.waiting.remove(transfer)
-    if (this.lastByKey.get(transfer.key) === transfer) this.lastByKey.delete(transfer.key)
   }
 }
 

@@ -19,10 +19,11 @@ import * as replies from './replies.js'
 
 const CLAIM_OPCODES = { acquire: 'A', acquireOrResult: 'O', steal: 'S' } as const
 
+type ResultOperationKind = 'forget' | 'resultTtl' | 'readResult'
 type HolderOperationKind = 'renew' | 'replace' | 'pool' | 'downgrade' | 'release' | 'releaseWithResult'
 
 export interface Operation<T> {
-  readonly kind: keyof typeof CLAIM_OPCODES | HolderOperationKind | 'forceRelease' | 'forget' | 'resultTtl' | 'inspect' | 'heartbeat'
+  readonly kind: keyof typeof CLAIM_OPCODES | HolderOperationKind | ResultOperationKind | 'forceRelease' | 'inspect' | 'heartbeat'
   /** Whether it may be resent after a lost connection. A queuing claim polls anyway, and a second release would find nothing. */
   readonly retryable: boolean
   /** The script's argument: the opcode and its fields. */
@@ -31,8 +32,10 @@ export interface Operation<T> {
   readonly getText?: (() => string) | undefined
   /** Set if replicas must acknowledge the operation. */
   readonly replicaAck?: ReplicaAck | undefined
-  /** The size of the request or of its expected reply, if that is large. */
+  /** The size of the request or of its expected reply, if that can be large. */
   readonly sizeBytes?: number | undefined
+  /** Returns what a read adds to the reply budget of its script call. Called when the operation is sent. */
+  readonly getReplyLimitBytes?: (() => number) | undefined
   /** Converts the reply to the result. @throws StoreFailure if the reply is malformed, or too few replicas acknowledged the write */
   parse(reply: replies.OperationReply): T
 }
@@ -40,11 +43,6 @@ export interface Operation<T> {
 /** Whether a second execution could remove a holder or a result that is newer than the first execution. */
 export function mustNotRepeat({ kind, retryable }: Operation<unknown>): boolean {
   return !retryable && (kind === 'forceRelease' || kind === 'forget' || kind === 'steal')
-}
-
-/** Makes the script withhold a cached result or a listing of more than `maxBytes`. */
-export function addReplyLimit(text: string, maxBytes: number): string {
-  return `<${maxBytes} ${text}`
 }
 
 /** `0`: do not queue; `1`: queue; `2:…`: yield a grant, then queue; `3:…`: only yield it. See `lua/ops/acquire.lua`. */
@@ -83,8 +81,11 @@ export function encodeRenew(id: string, ttlMs: number, holder?: HolderUpdate, mi
 export function encodeRelease(id: string, options?: ReleaseOptions): Operation<ReleaseReply> {
   const fields = `${id} ${options?.keepMs ?? 0} ${options?.withdraw === true ? 1 : 0} ${options?.fencingToken ?? 0}`
   const result = options?.outcome
-  const text = result === undefined ? `L ${fields}` : `D ${result.keepMs} ${fields.length} ${fields}${result.text}`
-  return { kind: result === undefined ? 'release' : 'releaseWithResult', retryable: false, text, parse: replies.parseReleaseReply }
+  const parse = replies.parseReleaseReply
+  if (result === undefined) return { kind: 'release', retryable: false, text: `L ${fields}`, parse }
+
+  const text = `D ${result.keepMs} ${fields.length} ${fields}${result.text}`
+  return { kind: 'releaseWithResult', retryable: false, text, sizeBytes: Buffer.byteLength(result.text), parse }
 }
 
 export function encodeForceRelease(id?: string): Operation<number> {
@@ -118,6 +119,7 @@ export function encodeForget(expected?: string): Operation<number> {
     kind: 'forget',
     retryable: expected !== undefined,
     text: expected === undefined ? 'G' : `G =${expected}`,
+    sizeBytes: Buffer.byteLength(expected ?? ''),
     parse: replies.parseCountReply,
   }
 }
@@ -131,5 +133,8 @@ export function encodeInspect(name: string, holdersOnly: boolean, isForOwner = f
 export function encodeHeartbeat(channel: string): Operation<boolean> {
   return { kind: 'heartbeat', retryable: false, text: `H ${channel}`, parse: ({ fields }) => fields[0] !== '0' }
 }
+
+/** Fetches the result that was withheld from a claim. The claim's parser reads the reply. */
+export const READ_RESULT: Omit<Operation<unknown>, 'parse'> = { kind: 'readResult', retryable: true, text: 'V' }
 
 export const RESULT_TTL: Operation<number> = { kind: 'resultTtl', retryable: true, text: 'E', parse: replies.parseCountReply }

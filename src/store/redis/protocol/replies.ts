@@ -134,7 +134,7 @@ export function getReplyFailure(reply: RawReply, key: string): StoreFailure | un
   return classifyServerError(/^-?([A-Z]+)\b/.exec(text)?.[1] ?? 'ERR', text, key)
 }
 
-/** Returns the size of a cached result or a listing that exceeded the operation's reply limit, or undefined for any other reply. */
+/** Returns the size of a cached result or a listing that exceeded the reply budget, or undefined for any other reply. */
 export function parseWithheldBytes({ fields }: OperationReply): number | undefined {
   return replyToString(fields[0]) === '7' ? parseNatural(fields[1]) : undefined
 }
@@ -171,6 +171,9 @@ function parseClaimDecision(reply: OperationReply): ClaimDecision {
       throw v2KeyFailure(replyToString(second), third)
     case 6:
       return { status: 'known', outcome: replyToString(second) }
+    case 8:
+      // As after a lost reply, the caller decides whether to repeat the claim.
+      throw new StoreFailure('unreachable', 'the cached result was removed before it could be transferred')
     default:
       throw unexpectedReplyFailure(reply.fields)
   }

@@ -145,7 +145,7 @@ describe('a query', () => {
     expect(next.args[1]).toBe('17')
     await next.reply(['0', ['p:{ab}', 'p:inbox:x']])
     const call = client.take('EVALSHA')
-    expect(call.args.slice(2, 7)).toEqual(['2', 'p:{ab}', 'p:{a}', 'Q', 'Q'])
+    expect(call.args.slice(2, 7)).toEqual(['2', 'p:{ab}', 'p:{a}', expect.stringMatching(/^<\d+ Q$/), 'Q'])
     await call.reply(['5000000', EMPTY_INSPECT_REPLY, EMPTY_INSPECT_REPLY])
     await expect(querying).resolves.toEqual({ held: [], pending: [] })
   })
@@ -172,7 +172,7 @@ describe('a query', () => {
 
   test('of one name inspects only that name', async () => {
     const querying = store.query({ name: 'k' })
-    expect(await replyWith(EMPTY_INSPECT_REPLY)).toEqual(['p:{k}', 'Q'])
+    expect(await replyWith(EMPTY_INSPECT_REPLY)).toEqual(['p:{k}', expect.stringMatching(/^<\d+ Q$/)])
     await querying
     expect(client.pending).toEqual([])
   })

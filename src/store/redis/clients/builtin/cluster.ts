@@ -24,6 +24,12 @@ export interface BuiltinClusterOptions {
   readonly clock?: Clock
 }
 
+/** What this client offers the store in addition to the public interface. */
+export interface RoutingClient extends RedisClient {
+  /** Returns the address of the node that serves a key, or an empty string while that is unknown. */
+  getNodeAddress?(key: string): string
+}
+
 /** The minimum interval between reloads of the slot map. */
 const MIN_REFRESH_INTERVAL_MS = 50
 /** How long to wait for the initial connections to all primaries. Shorter than the timeout of the first request. */
@@ -39,7 +45,7 @@ export function createBuiltinClusterClient(options: BuiltinClusterOptions): Redi
   return new BuiltinClusterClient(options)
 }
 
-class BuiltinClusterClient implements RedisClient, SubscriptionNodes {
+class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
   readonly library = 'own connections to a Cluster'
   readonly wake = 'spublish'
   readonly isCluster = true
@@ -101,6 +107,10 @@ class BuiltinClusterClient implements RedisClient, SubscriptionNodes {
 
   sendOnExit(args: readonly string[], key = ''): void {
     this.getPrimary(slotOf(key))?.client.sendOnExit(args)
+  }
+
+  getNodeAddress(key: string): string {
+    return this.owners[slotOf(key)] ?? ''
   }
 
   primaries(): readonly NodeCommand[] {

@@ -1,6 +1,6 @@
 -- Defines acquire_or_result, for `once` claims. Fields: same as acquire
 -- Reply: same as acquire | { 6, text } the cached result of the last callback. The id then neither holds the lock nor waits
---        | 7 bytes: like 6, but the result exceeds the reply limit. The client repeats the claim, as it does after a lost reply
+--        | 7 bytes: like 6, but the result exceeds the reply budget. The client fetches it with read_result
 --   The cached result is a hash at <key>:outcome:
 --     text    the serialized result
 --     until   when new claims stop receiving the result
@@ -34,10 +34,7 @@ local function acquire_or_result(key, fields)
     if record then dequeue({ queue = key .. ':queue', waiters = key .. ':waiters' }, id, queue_member(ticket, id)) end
     -- The claim may have been granted the lock in the meantime. Release it for the next waiter.
     if ticket > 0 then release(key, id .. ' 0 0 0') end
-    -- A waiter that does not know its ticket could not show in a second request that it has waited for this result.
-    local can_repeat = claim.ticket == ticket
-    if can_repeat and #cached[1] > max_reply_bytes then return '7 ' .. #cached[1] end
-    return { 6, cached[1] }
+    return reply_with_result(result_key, cached[1])
   end
   -- The new ticket must exceed the result's ticket even if the clock was set back, or the claim would appear to have waited for it.
   return acquire(key, fields, tonumber(cached[3]))

@@ -1,7 +1,7 @@
 -- Defines inspect, which is read-only. Fields: none | h: holders only | o: like h, for the lookup of an owner, which a replica rejects
 -- Reply: { 0, number of state strings, field, value, ..., number of members, member, ... in grant order, id, waiter, ... }, flat because
 --        old clients lose more deeply nested arrays | 0 the lock has no holders or waiters (from fast-path/inspect)
---        | 7 bytes: the listing exceeds the reply limit
+--        | 7 bytes: the listing exceeds the reply budget
 
 local MAX_LISTED_WAITERS = 10000
 -- What the protocol adds to each string of a reply, approximately.
@@ -27,6 +27,7 @@ local function inspect(key, fields)
   reply[#reply + 1] = #members
   bytes = bytes + append(reply, members)
   if fields == '' then bytes = bytes + append(reply, redis.call('HGETALL', key .. ':waiters')) end
-  if bytes > max_reply_bytes then return '7 ' .. format_int(bytes) end
+  if bytes > reply_budget then return '7 ' .. format_int(bytes) end
+  reply_budget = reply_budget - bytes
   return reply
 end

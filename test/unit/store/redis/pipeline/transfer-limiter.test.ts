@@ -1,12 +1,6 @@
 import { expect, test } from 'vitest'
 import { TransferLimiter } from '../../../../../src/store/redis/pipeline/transfer-limiter.js'
-import {
-  encodeForget,
-  encodeInspect,
-  encodeRelease,
-  encodeRenew,
-  type Operation,
-} from '../../../../../src/store/redis/protocol/operations.js'
+import { encodeInspect, type Operation } from '../../../../../src/store/redis/protocol/operations.js'
 import { StoreFailure } from '../../../../../src/store/store.js'
 import { flushPromises } from '../../../../support/store/fake-store.js'
 
@@ -17,11 +11,10 @@ interface Submitted {
   reject(failure: StoreFailure): void
 }
 
-const LARGE_RELEASE = encodeRelease('id', { outcome: { text: 'x'.repeat(1_000_000), keepMs: 1 } })
-
-function setUp() {
+function setUp(now = () => 0) {
   const submitted: Submitted[] = []
   const limiter = new TransferLimiter(
+    { now },
     (key, operation) =>
       new Promise((resolve, reject) => {
         const reply = (...fields: string[]) => resolve(operation.parse({ fields, sentAtMs: 0, receivedAtMs: 0, serverNowMs: 0 }))
@@ -29,39 +22,59 @@ function setUp() {
       }),
   )
   const getKeys = (): string => submitted.map(({ key }) => key).join('')
-  const storeResults = (keys: string) => [...keys].map((key) => limiter.send(key, LARGE_RELEASE).catch((error: unknown) => error))
-  return { limiter, submitted, getKeys, storeResults }
+  const read = (keys: string) => [...keys].map((key) => limiter.read(key, encodeInspect(key, false)).catch((error: unknown) => error))
+  /** Reserves the limits of the submitted reads, as the pipeline does when it sends them, and returns their sum. */
+  const flush = (): number => submitted.reduce((sum, { operation }) => sum + (operation.getReplyLimitBytes?.() ?? Number.NaN), 0)
+  const withholdAll = async (sizeBytes: number): Promise<void> => {
+    flush()
+    for (const { reply } of submitted.splice(0)) reply('7', String(sizeBytes))
+    await flushPromises()
+  }
+  return { submitted, getKeys, read, flush, withholdAll }
 }
 
-test('an operation passes the waiting results of other locks, but not that of its own', async () => {
-  const { limiter, submitted, getKeys, storeResults } = setUp()
-  void storeResults('abcde')
-  void limiter.send('e', encodeForget())
-  void limiter.send('r', encodeRenew('id', 1_000))
-  expect(getKeys()).toBe('abcdr')
-  expect(limiter.unsent.map(({ kind }) => kind)).toEqual(['releaseWithResult', 'forget'])
-
-  submitted[0]?.reply('1')
-  await flushPromises()
-  expect(submitted.slice(5).map(({ operation }) => operation.kind)).toEqual(['releaseWithResult', 'forget'])
+test.each([8, 128, 4_096])('unanswered reads stay below the hard limit if %i start in each tick', (count) => {
+  const { submitted, read, flush } = setUp()
+  while (submitted.length < 4_096) {
+    void read('k'.repeat(count))
+    expect(flush()).toBeLessThan(32 * 2 ** 20)
+  }
 })
 
-test('withheld listings take turns, and delay no renewal of their lock', async () => {
-  const { limiter, submitted, getKeys } = setUp()
-  for (const key of 'ab') void limiter.send(key, encodeInspect(key, false))
-  for (const { reply } of submitted.splice(0)) reply('7', '5000000')
-  await flushPromises()
-  void limiter.send('b', encodeRenew('id', 1_000))
-  expect(submitted.map(({ operation }) => operation.text)).toEqual(['<10000000 Q', 'R id 1000'])
+test('withheld replies are fetched within the soft limit, and then free the budget', async () => {
+  const { submitted, getKeys, read, flush, withholdAll } = setUp()
+  void read('ab')
+  const initialBytes = flush()
+  await withholdAll(5_000_000)
+  for (const key of 'ab') {
+    expect(getKeys()).toBe(key)
+    submitted.pop()?.reply('0')
+    await flushPromises()
+  }
 
-  submitted[0]?.reply('0')
-  await flushPromises()
-  expect(getKeys()).toBe('abb')
+  void read('ab')
+  expect(flush()).toBe(initialBytes)
 })
 
-test('an outage fails the waiting transfers, and an error reply only its own', async () => {
-  const { submitted, getKeys, storeResults } = setUp()
-  const results = storeResults('abcdefg')
+test('after a read went unanswered, replies are kept small for a while', async () => {
+  let nowMs = 0
+  const { submitted, read, flush } = setUp(() => nowMs)
+  const results = read('a')
+  flush()
+  submitted.pop()?.reject(new StoreFailure('unreachable', 'no response'))
+  await Promise.all(results)
+
+  void read('abcdefgh')
+  expect(flush()).toBeLessThan(500_000)
+  nowMs = 30_000
+  void read('abcdefgh')
+  expect(flush()).toBeGreaterThan(20_000_000)
+})
+
+test('an outage fails the waiting fetches, and an error reply only its own', async () => {
+  const { submitted, getKeys, read, withholdAll } = setUp()
+  const results = read('abcdefg')
+  await withholdAll(1_700_000)
   submitted[0]?.reject(new StoreFailure('unreachable', 'OOM', undefined, 'OOM'))
   await flushPromises()
   expect(getKeys()).toBe('abcde')
