@@ -69,11 +69,14 @@ export class AcquireCoordinator {
       if (this.closed) return reject(errors.createClosedError(claim.name))
       const { signal, waitMs } = waitOptions
       if (signal?.aborted) return reject(getAbortReason(signal))
+
       const pending = new PendingClaim(this.nextId(), claim, waitOptions, this.context.clock, resolve, reject)
-      if (signal !== undefined)
+      if (signal !== undefined) {
         pending.removeAbortListener = addAbortListener(signal, () => this.abort(pending, () => pending.abort(getAbortReason(signal))))
+      }
       if (waitMs > 0 && waitMs < Number.POSITIVE_INFINITY) this.timeouts.arm(pending, waitMs)
       if (waitMs === 0) return this.tryAcquire(pending)
+
       if (!this.context.store.hasAnswered) this.outageReporter.watch()
       const queue = this.queues.add(pending)
       if (queue === undefined) return this.assignSlot(pending, true)
@@ -88,13 +91,17 @@ export class AcquireCoordinator {
     const nextWaiter = queue?.waiters.first
     // Cancel the parked slot before the release, which would otherwise grant the lock to that slot.
     if (queue?.parkedSlot !== undefined) this.abandonParkedSlot(queue, queue.parkedSlot)
+
     if (queue === undefined || nextWaiter === undefined || !isHandoffCompatible(sharedGrant.request, nextWaiter.claim)) return false
     if (this.maybeRevoked.get(sharedGrant.id)) return false
     if (sharedGrant.isTooOldForHandoff(nowMs)) queue.recordReturnedGrant()
     const fencingToken = sharedGrant.handOff(nowMs, nextWaiter.priority, queue.contention, this.options.handoffLimits)
     if (fencingToken === undefined) return false
+
     nextWaiter.reportWaiting()
+    // A listener of that report may have aborted the claim.
     if (nextWaiter.settled) return false
+
     this.settle(nextWaiter, () => this.throttle.runOrDefer(nowMs, () => nextWaiter.grant(sharedGrant, fencingToken, nowMs)))
     if (nextWaiter.slot !== undefined) this.vacate(nextWaiter.slot, queue, true)
     this.advance(queue)
@@ -153,8 +160,9 @@ export class AcquireCoordinator {
     const slot = this.slotsById.get(id)
     if (slot === undefined) return
     slot.isContended = true
-    // A request in flight may have competed with the others all along.
-    this.queues.getForClaim(slot.pending)?.setContended(true, slot.isIdle ? undefined : slot.sentAtMs)
+    // If a request is outstanding, the other processes may have been waiting ever since it was sent. Otherwise count from now.
+    const sinceMs = slot.isIdle ? undefined : slot.sentAtMs
+    this.queues.getForClaim(slot.pending)?.setContended(true, sinceMs)
   }
 
   onLeaseEnd(id: string, atMs: number): void {
@@ -186,8 +194,11 @@ export class AcquireCoordinator {
       // Start with the last claim, so that none takes over a slot.
       for (const pending of [...waiters].reverse()) this.abort(pending, () => pending.reject(errors.createClosedError(pending.claim.name)))
     }
-    for (const { pending } of this.slotsById.values())
+    // The remaining slots belong to try-acquires, which are in no queue.
+    for (const { pending } of this.slotsById.values()) {
       this.abort(pending, () => pending.reject(errors.createClosedError(pending.claim.name)))
+    }
+
     this.outageReporter.close()
     this.queues.close()
     await this.canceller.drain()
@@ -232,9 +243,11 @@ export class AcquireCoordinator {
       this.options.waitObserver?.unwatch(queue)
       return this.queues.remove(queue.name)
     }
+
     this.admitInContext(first, queue)
     if (nextWaiter?.settled === false) this.admitInContext(nextWaiter, queue)
     if (!hasCapacity) return
+
     queue.isFull = false
     for (const pending of queue.waiters) {
       this.admitInContext(pending, queue)
@@ -250,8 +263,11 @@ export class AcquireCoordinator {
       this.transferSlot(parkedSlot, pending)
       return pending.reportWaiting()
     }
-    // Looked up by name, because this also applies to a try-acquire, which has no queue of its own.
+
+    // A claim with strict order must not overtake requests that await their retry. The queue is looked up by name, because a try-acquire
+    // has none of its own.
     if (pending.claim.strictOrder && !pending.isSoleWaiter) this.queues.get(pending.claim.name)?.retryFailed()
+
     const slot = new QueueSlot(pending, shouldEnqueue, queue?.estimateTicket(pending))
     pending.slot = slot
     this.slotsById.set(slot.id, slot)
@@ -311,7 +327,7 @@ export class AcquireCoordinator {
     const { pending } = slot
     this.closeSlot(slot)
     pending.slot = undefined
-    // The id was canceled if the request may still reach the store, or a slow server of a quorum.
+    // If the request may still reach the store, or a slow server of a quorum, its id has been canceled. The next slot needs another one.
     pending.replacementId = String(this.nextId())
     queue.isFull = true
     pending.reportWaiting()
@@ -335,21 +351,24 @@ export class AcquireCoordinator {
    * alternate, the previous holder is about to acquire again
    */
   private vacate(slot: QueueSlot, queue: WaitQueue | undefined, wasHandoff = false, next = queue?.waiters.first): void {
-    if (slot.request.queue && queue !== undefined) {
-      if (next !== undefined && next.slot === undefined && slot.isCompatibleWith(next)) return this.transferSlot(slot, next)
-      if (next === undefined && wasHandoff) {
-        queue.parkedSlot = slot
-        setImmediate(() => this.abandonParkedSlot(queue, slot))
-        return
-      }
+    const hasQueuePosition = slot.request.queue && queue !== undefined
+    if (!hasQueuePosition) return this.abandonSlot(slot)
+
+    const canTakeOver = next !== undefined && next.slot === undefined && slot.isCompatibleWith(next)
+    if (canTakeOver) {
+      this.transferSlot(slot, next)
+    } else if (next === undefined && wasHandoff) {
+      queue.parkedSlot = slot
+      setImmediate(() => this.abandonParkedSlot(queue, slot))
+    } else {
+      this.abandonSlot(slot)
     }
-    this.abandonSlot(slot)
   }
 
   private transferSlot(slot: QueueSlot, next: PendingClaim): void {
     const { currentInfo, claim } = slot.pending
     slot.transferTo(next)
-    // The store's claim info describes the previous claim.
+    // The store still has the info of the previous claim. If that of the next one differs, a request replaces it.
     if (currentInfo !== claim.info) this.requester.resend(slot)
   }
 

@@ -28,7 +28,9 @@ export class ClaimCanceller {
 
   onReply(slot: QueueSlot, status: ClaimReply['status']): void {
     const isUnwantedGrant = this.abandoned.delete(slot) && status === 'granted'
-    if (isUnwantedGrant || (slot.inDoubt && status === 'busy')) this.cancel(slot)
+    // A `busy` reply ends the slot, but an earlier request that got no reply can still arrive and take the lock.
+    const mayBeGrantedLate = slot.inDoubt && status === 'busy'
+    if (isUnwantedGrant || mayBeGrantedLate) this.cancel(slot)
   }
 
   /** Removes the slot's queue entry or grant from the store. */

@@ -29,9 +29,12 @@ export class HandoffThrottle {
     }
     this.stepCount += 1
     const staysInTick = keepInTick(this.clock)
-    if (this.stepCount <= MAX_STEPS_PER_TICK && nowMs - this.startedAtMs < MAX_TICK_MS) return step()
+    const isWithinBudget = this.stepCount <= MAX_STEPS_PER_TICK && nowMs - this.startedAtMs < MAX_TICK_MS
+    if (isWithinBudget) return step()
+
     this.deferred.push(step)
-    // Fake time would advance during the many ticks of a long queue. Waiting for all microtasks instead keeps the order of callbacks.
+    // Under a test's fake timers, time would advance during the many ticks of a long queue. The deferred steps then run in this tick, but
+    // after all microtasks, which keeps the order of callbacks.
     if (staysInTick && this.stepCount === MAX_STEPS_PER_TICK + 1) void Promise.resolve().then(() => nextTick(this.onNextTick))
   }
 

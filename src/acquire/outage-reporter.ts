@@ -54,8 +54,10 @@ export class OutageReporter {
       this.outageMs = 0
       return this.reportedCauses.clear()
     }
+
     // A store that has yet to serve its first request may just be busy.
-    if (!isSilent || !isResponding(this.store, this.clock.now())) this.outageMs += stepMs
+    const isMerelyBusy = isSilent && isResponding(this.store, this.clock.now())
+    if (!isMerelyBusy) this.outageMs += stepMs
     if (this.outageMs >= WARN_AFTER_MS) this.report(blockedQueues)
     this.watch()
   }
@@ -66,11 +68,13 @@ export class OutageReporter {
     const error = this.store.lastError ?? queue.lastError
     // A store that is recovering has no error, which is not a new cause.
     if (error === undefined && this.reportedCauses.size > 0) return
+
     const cause = error?.message ?? 'no response'
     // Durations, ports and pids vary while the cause stays the same.
     const key = cause.replaceAll(/\d[\d.]*/g, '')
     const isThrottled = this.reportedCauses.size >= MAX_PROMPT_CAUSES && this.clock.now() - this.reportedAtMs < LATER_CAUSE_INTERVAL_MS
     if (this.reportedCauses.has(key) || isThrottled) return
+
     this.reportedCauses.add(key)
     this.reportedAtMs = this.clock.now()
     const otherCount = queues.reduce((count, { waiters }) => count + waiters.size, -1)

@@ -93,7 +93,9 @@ export class PollTimer implements HeapEntry {
     const regularMs = nameCount > MANY_NAMES ? 2 * intervalMs : intervalMs
     // The next holder may crash. Its lease may be as short as this claim's, and the expiry must be noticed in time.
     const delayMs = Math.min(regularMs, Math.max(MIN_POLL_INTERVAL_MS, leaseMs / 2))
-    if (this.groupSelector === undefined || nameCount < MIN_GROUPED_NAMES || delayMs < MIN_ALIGNED_DELAY_MS) return this.pollWithin(delayMs)
+    const isTooSmallToGroup = nameCount < MIN_GROUPED_NAMES || delayMs < MIN_ALIGNED_DELAY_MS
+    if (this.groupSelector === undefined || isTooSmallToGroup) return this.pollWithin(delayMs)
+
     // Each group has a fixed offset in the interval. With a power of two, few names change groups when their number changes.
     const groupCount = 2 ** Math.ceil(Math.log2(Math.ceil(nameCount / MAX_GROUP_SIZE)))
     const offsetMs = Math.floor(roundDown(this.groupSelector, 1 / groupCount) * delayMs)
