@@ -38,7 +38,8 @@ export function publishUngranted(subject: Subject, wait: Wait, clock: Pick<Clock
 export function publishGranted(subject: Subject, wait: Wait, clock: Pick<Clock, 'now'>, fencingToken: number): void {
   const { name, role, owner } = subject
   if (hasSubscribers('halocksmith:granted') && role?.events !== 'none') {
-    const fields = { ...identify(subject, wait), ...(owner !== undefined && role?.events === undefined && { owner }) }
+    const showsOwner = owner !== undefined && role?.events === undefined
+    const fields = { ...identify(subject, wait), ...(showsOwner && { owner }) }
     publish('halocksmith:granted', { ...fields, fencingToken, waitedMs: clock.now() - wait.startedAtMs })
   }
   if (role?.events === 'wait') publish('halocksmith:released', { name, id: String(wait.claimId), fencingToken, released: true })

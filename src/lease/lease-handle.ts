@@ -1,4 +1,4 @@
-/** One caller's share of a lease: its signal, token and terms, and how its hold has ended. Each `restore()` of a lock adds a handle. */
+/** One caller's view of a lease: its signal, token and terms, and how its hold has ended. Each `restore()` of a lock adds a handle. */
 
 import { LockLostError } from '../errors.js'
 import { type AsyncContext, captureContext, runInContext, tieContextTo } from '../util/async/context.js'

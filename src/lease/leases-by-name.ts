@@ -29,9 +29,12 @@ export class LeasesByName {
   getConflicting(lease: Lease): Lease[] | undefined {
     const entry = this.entries.get(lease.terms.name)
     if (entry === undefined || !('leases' in entry)) return undefined
+
     const [oldest] = entry.leases
     const { mode, limit } = lease.sharedGrant.request
-    const isConflict = mode === 'exclusive' || oldest?.sharedGrant.request.mode === 'exclusive' || (limit > 0 && entry.permits > limit)
+    const hasExclusive = mode === 'exclusive' || oldest?.sharedGrant.request.mode === 'exclusive'
+    const exceedsLimit = limit > 0 && entry.permits > limit
+    const isConflict = hasExclusive || exceedsLimit
     return isConflict ? [...entry.leases].filter((other) => other !== lease) : undefined
   }
 }

@@ -48,6 +48,7 @@ export class Releaser {
     const options = buildReleaseOptions(sharedGrant, keepMs, outcome)
     const getOptions = options && startCountdown(options, clock)
     const endMs = lease.belongsTo === 'process' ? lease.deadlineMs : Number.POSITIVE_INFINITY
+
     let timer: Timer | undefined
     const releasing = new Promise<ReleaseRetryResult>((resolve, reject) => {
       const untilMs = nowMs + RELEASE_TIMEOUT_MS
@@ -59,8 +60,11 @@ export class Releaser {
         timer?.cancel()
         this.warnIfNotCached(name, result)
         this.releases.delete(handle)
+
+        // If the store has not replied, the caller stops waiting, and the release is repeated in the background until the lease ends.
         if (status === 'unanswered') void this.send(name, id, getLatestExpiryMs(lease, nowMs), getOptions?.())
         else this.lastReplyAtMs = clock.now()
+
         // If the lock is absent although its lease is certainly still valid, an earlier attempt released it and the reply was lost.
         const wasReleased = status === 'absent' && isInDoubt && clock.now() + missedMs(clock, sharedGrant.validFromMs) < lease.deadlineMs
         return handle.finishRelease(wasReleased ? 'released' : status)
@@ -74,6 +78,7 @@ export class Releaser {
         throw toUnavailableError(error, 'release', name, '. The lock will expire with its lease')
       },
     )
+
     this.releases.set(handle, releasing)
     this.finishGrant(lease, lease.deadlineMs, options)
     return releasing
@@ -132,7 +137,8 @@ function getLatestExpiryMs(lease: Lease, releasedAtMs: number): number {
   const { deadlineMs, terms, sharedGrant } = lease
   // If another process can restore the lock, a late release could take it away from that process.
   const isPrivate = lease.belongsTo === 'process' && terms.owner === undefined && !sharedGrant.isRestored && !lease.isPassedOn
-  return isPrivate && (lease.willRenew || lease.needsConfirmation) ? Math.max(deadlineMs, releasedAtMs + terms.ttlMs) : deadlineMs
+  const mayHaveBeenRenewed = lease.willRenew || lease.needsConfirmation
+  return isPrivate && mayHaveBeenRenewed ? Math.max(deadlineMs, releasedAtMs + terms.ttlMs) : deadlineMs
 }
 
 /** Returns undefined if no option applies, which saves an allocation for most releases. */

@@ -27,17 +27,23 @@ export function getFirstDueMs(lease: Lease, clock: Clock): number {
 export function getNextDueMs(lease: Lease, clock: Clock): number {
   if (lease.mayHaveExpired) return clock.now() + RECHECK_MS
   if (lease.needsConfirmation) return getFirstDueMs(lease, clock)
+
   const { deadlineMs, grantedAtMs } = lease
   if (lease.belongsTo === 'owner') {
+    // Each check is due halfway to the deadline, but not before the period of the last checks.
     const halfMs = (deadlineMs - clock.now()) / 2
     return halfMs < LAST_CHECKS_UNTIL_MS / 2 ? deadlineMs : deadlineMs - Math.min(halfMs, LAST_CHECKS_FROM_MS)
   }
+
   const { ttlMs, maxHoldMs } = lease.terms
   const dueMs = renewalDueMs(deadlineMs, ttlMs)
-  // `maxHoldMs` truncates the last renewal. Another one would be due immediately and gain almost nothing.
+  if (!lease.willRenew) return deadlineMs
+
+  // Once `maxHoldMs` has truncated a renewal, the next one may be due immediately and gain almost nothing. So one that is already due
+  // must gain more.
   const gainMs = grantedAtMs + maxHoldMs - deadlineMs
-  const extendable = lease.willRenew && gainMs > (dueMs > clock.now() ? MIN_GAIN_MS : ttlMs / 3)
-  return extendable ? dueMs : deadlineMs
+  const minGainMs = dueMs > clock.now() ? MIN_GAIN_MS : ttlMs / 3
+  return gainMs > minGainMs ? dueMs : deadlineMs
 }
 
 /** Returns when to repeat a failed renewal. An owner's lock is polled anyway, so its delays double, up to an eighth of the remaining time. */
@@ -49,5 +55,6 @@ export function getRetryDueMs(lease: Lease, nowMs: number): number {
 
 /** Only regular renewals are sent early. Retries and confirmations keep their delays. */
 export function canRenewEarly(lease: Lease, nowMs: number): boolean {
-  return lease.dueMs <= nowMs + lease.terms.ttlMs / 30 && lease.state === 'held' && !lease.needsConfirmation && lease.belongsTo !== 'owner'
+  const isDueSoon = lease.dueMs <= nowMs + lease.terms.ttlMs / 30
+  return isDueSoon && lease.state === 'held' && !lease.needsConfirmation && lease.belongsTo !== 'owner'
 }

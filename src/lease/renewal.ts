@@ -38,12 +38,14 @@ export async function sendRenewal<T>(
   apply: (reply: CheckedReply) => T,
 ): Promise<T> {
   const { id, terms } = target
-  // From now on any reply can have this token, even if this request fails.
+  // The request stores the holder's token, possibly even if it fails. A later reply with that token must not count as `replaced`.
   if (holder !== undefined) target.sharedGrant.raiseToken(holder.fencingToken)
   const bindings = binding !== undefined && store.detectsProcessExit === true ? [binding] : []
   const reply = await store.renew(terms.name, id, ttlMs, holder, minReplicas, ...bindings)
-  if (target.belongsTo === 'owner' && hasUnknownToken(target, reply) && (await isRaisedByOwner(terms.name, id)))
-    target.sharedGrant.raiseToken(getToken(reply))
+
+  // An unknown token usually means another grant. But an owner also raises the token when it acquires the lock with further names.
+  const mayBeRaisedByOwner = target.belongsTo === 'owner' && hasUnknownToken(target, reply)
+  if (mayBeRaisedByOwner && (await isRaisedByOwner(terms.name, id))) target.sharedGrant.raiseToken(getToken(reply))
   return apply(checkRenewal(target, reply))
 }
 

@@ -88,9 +88,11 @@ export class SharedGrant {
     this.priority = request.priority
     this.firstToken = grant.fencingToken
     this.lastToken = grant.fencingToken
+
     // Never trust a longer lease than was requested, whatever the store replies.
     const { ttlMs, keepForMs = 0 } = request
-    this.leaseMs = Math.max(ttlMs, grant.validUntilMs - receivedAtMs > ttlMs ? keepForMs : 0)
+    const exceedsTtl = grant.validUntilMs - receivedAtMs > ttlMs
+    this.leaseMs = Math.max(ttlMs, exceedsTtl ? keepForMs : 0)
     this.setValid(Math.min(grant.validUntilMs, receivedAtMs + this.leaseMs), this.leaseMs)
   }
 
@@ -122,11 +124,14 @@ export class SharedGrant {
    * @param missedMs returns how much time the clock may have missed since a given time. An older lease may merely appear longer
    */
   confirm(validUntilMs: number, leaseMs: number, missedMs: (sinceMs: number) => number = () => 0): void {
-    this.isUnconfirmed &&= leaseMs <= VERIFY_TTL_MS
+    const isVerification = leaseMs <= VERIFY_TTL_MS
+    if (!isVerification) this.isUnconfirmed = false
     // A 1 ms renewal proves that the lease exists, but not how long it lasts.
-    if (leaseMs <= VERIFY_TTL_MS && validUntilMs < this.validUntilMs) return
-    const isLonger = validUntilMs - missedMs(validUntilMs - leaseMs) > this.validUntilMs - missedMs(this.validFromMs)
-    if (isLonger) this.setValid(validUntilMs, leaseMs)
+    if (isVerification && validUntilMs < this.validUntilMs) return
+
+    const renewedEndMs = validUntilMs - missedMs(validUntilMs - leaseMs)
+    const currentEndMs = this.validUntilMs - missedMs(this.validFromMs)
+    if (renewedEndMs > currentEndMs) this.setValid(validUntilMs, leaseMs)
   }
 
   /** Takes over the token and the mode from another record of the same grant, which `restore()` has made. */
@@ -174,7 +179,9 @@ export class SharedGrant {
     // `extend` may have made the lease longer than the next holder requested. After a crash, other processes would have to wait it out.
     if (this.validUntilMs - nowMs > this.leaseMs) return undefined
     if (this.mustYieldToRemoteWaiters(nowMs, priority, contention, limits)) return undefined
-    const token = this.request.mode === 'counted' || this.spareTokensOnly ? this.takeReservedToken() : this.nextExclusiveToken(nowMs)
+
+    const usesSpareTokens = this.request.mode === 'counted' || this.spareTokensOnly
+    const token = usesSpareTokens ? this.takeReservedToken() : this.nextExclusiveToken(nowMs)
     if (token === undefined) return undefined
     this.lastToken = token
     this.priority = priority
@@ -187,11 +194,15 @@ export class SharedGrant {
       this.handoffCount = 0
       return false
     }
+
     // If unknown, assume contention. Claims with very short waits never get that information, and would keep the lock local forever.
-    const sinceMs = contention !== 'unknown' ? contention : this.wasUncontended ? nowMs : this.receivedAtMs
+    const assumedSinceMs = this.wasUncontended ? nowMs : this.receivedAtMs
+    const sinceMs = contention === 'unknown' ? assumedSinceMs : contention
     this.contendedSinceMs = Math.min(this.contendedSinceMs, Math.max(sinceMs, this.receivedAtMs))
-    if (priority < this.priority || this.handoffCount >= limits.maxCount || nowMs - this.contendedSinceMs >= limits.maxDurationMs)
-      return true
+
+    const hasReachedLimit = this.handoffCount >= limits.maxCount || nowMs - this.contendedSinceMs >= limits.maxDurationMs
+    if (priority < this.priority || hasReachedLimit) return true
+
     this.handoffCount += 1
     return false
   }
@@ -199,14 +210,17 @@ export class SharedGrant {
   /** The store may have lost this grant, so its tokens must stay below those of any later grant. See {@link Grant.allowsHandoff}. */
   private nextExclusiveToken(nowMs: number): number | undefined {
     const token = this.lastToken + 1
-    return token - this.firstToken <= Math.min(HANDOFF_TOKENS, (nowMs - this.receivedAtMs) * TOKENS_PER_MS) ? token : undefined
+    const maxIncrease = Math.min(HANDOFF_TOKENS, (nowMs - this.receivedAtMs) * TOKENS_PER_MS)
+    return token - this.firstToken <= maxIncrease ? token : undefined
   }
 
   private takeReservedToken(): number | undefined {
     this.tokenRange ??= new TokenRange(this.firstToken)
     const token = this.tokenRange.take()
     if (token === undefined || token <= this.lastToken) return undefined
-    this.isTokenUnconfirmed = this.lastToken < this.tokenRange.last - SPARE_TOKENS
+
+    const newestGrantToken = this.tokenRange.last - SPARE_TOKENS
+    this.isTokenUnconfirmed = this.lastToken < newestGrantToken
     return token
   }
 }

@@ -59,8 +59,9 @@ export class SilenceMonitor {
       // After a blocked event loop, the request may be unsent, or its reply unread.
       const graceMs = lateMs > STALL_THRESHOLD_MS ? Math.min(lateMs, SILENCE_MS / 2) : 0
       const dueMs = Math.max(nowMs + graceMs, (this.store.lastReplyAtMs ?? 0) + watch.silenceMs)
-      if (dueMs > nowMs) this.timer.set(watch, dueMs)
-      else {
+      if (dueMs > nowMs) {
+        this.timer.set(watch, dueMs)
+      } else {
         watch.cancel()
         watch.onSilence(this.store.lastError)
       }

@@ -24,15 +24,19 @@ export async function renewBeforeStart(handle: LeaseHandle, extraMs: number, { l
     if (lease.hasSeveralHandles && handle.canStart) return true
   }
   if (!leaseManager.isTrackingHandle(handle)) return false
+
   const { ttlMs } = handle.terms
   // If nothing relies on the lease yet, its deadline may pass. The reply shows whether the store has kept the lock.
   if (!lease.hasSeveralHandles) leaseManager.unschedule(lease)
   lease.grantedAtMs = clock.now() + extraMs
   await leaseManager.renew(lease, ttlMs + extraMs)
   if (handle.state !== 'held') return false
+
   lease.sharedGrant.isTokenUnconfirmed = false
   lease.grantedAtMs = clock.now()
-  if (extraMs > 0 && handle.isActive && !lease.hasSeveralHandles) lease.sharedGrant.capValidity(lease.grantedAtMs + ttlMs, ttlMs)
+  // The extra time was meant for the reply, so the holder gets only `ttlMs`. Other handles may already rely on the longer lease.
+  const shouldDropExtraTime = extraMs > 0 && handle.isActive && !lease.hasSeveralHandles
+  if (shouldDropExtraTime) lease.sharedGrant.capValidity(lease.grantedAtMs + ttlMs, ttlMs)
   leaseManager.schedule(lease)
   return true
 }
@@ -44,6 +48,7 @@ export async function renewBeforeStart(handle: LeaseHandle, extraMs: number, { l
 export function renewUntilStart(handle: LeaseHandle, context: StartContext): (() => Promise<unknown>) | undefined {
   const { autoExtend, maxHoldMs, ttlMs } = handle.terms
   if (autoExtend && maxHoldMs === Number.POSITIVE_INFINITY) return undefined
+
   const { leaseManager, clock } = context
   const { lease } = handle
   let isStopped = false
@@ -55,9 +60,13 @@ export function renewUntilStart(handle: LeaseHandle, context: StartContext): (()
     timer = clock.after(delayMs, () => (renewing = renewBeforeStart(handle, 0, context).then(schedule)))
   }
   schedule()
+
   return () => {
     isStopped = true
     timer?.cancel()
-    return renewing.then(() => clock.now() - lease.grantedAtMs > safetyMarginMs(ttlMs) && renewBeforeStart(handle, 0, context))
+    return renewing.then(() => {
+      const needsRenewal = clock.now() - lease.grantedAtMs > safetyMarginMs(ttlMs)
+      return needsRenewal && renewBeforeStart(handle, 0, context)
+    })
   }
 }
