@@ -42,6 +42,7 @@ export function parseCommandLine(args: readonly string[], specs: OptionSpecs): P
   )
   // Not strict, because the errors below are more helpful than those of `parseArgs`.
   const { tokens } = parseArgs({ args: [...ownArgs], options, strict: false, tokens: true })
+
   const values: Record<string, string | boolean | undefined> = {}
   const positionals: string[] = []
   for (const token of tokens) {
@@ -52,10 +53,15 @@ export function parseCommandLine(args: readonly string[], specs: OptionSpecs): P
       positionals.push(token.value)
     }
     if (token.kind !== 'option') continue
-    const name = /^--.$/.test(token.rawName) ? undefined : names.get(token.name)
+
+    const isLetterWithTwoDashes = /^--.$/.test(token.rawName)
+    const name = isLetterWithTwoDashes ? undefined : names.get(token.name)
     if (name === undefined) throw createUnknownOptionError(token.rawName, specs)
+
     const { type, valueName } = specs[name] as OptionSpec
-    const isMissing = !token.value || (!token.inlineValue && token.value.startsWith('--'))
+    // In `--url --yes`, `parseArgs` takes the second option for the value of the first.
+    const isNextOption = !token.inlineValue && token.value?.startsWith('--')
+    const isMissing = !token.value || isNextOption
     if (type === 'string' && isMissing) throw new UsageError(`${token.rawName} requires a value: ${valueName}`)
     if (type === 'boolean' && token.value !== undefined) throw new UsageError(`${token.rawName} does not take a value`)
     values[name] = token.value ?? true

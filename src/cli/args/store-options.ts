@@ -53,7 +53,10 @@ function getOptionSource(option: string, { values }: ParsedArgs): string | undef
   if (option === 'node') return values.nodes === undefined ? '--sentinels' : '--nodes'
   if (option === 'prefix') return '--prefix'
   if (option !== 'url') return undefined
-  return values.url === undefined ? (process.env.HALOCKSMITH_URL || !process.env.REDIS_URL ? 'HALOCKSMITH_URL' : 'REDIS_URL') : '--url'
+  if (values.url !== undefined) return '--url'
+
+  const usesRedisUrl = !process.env.HALOCKSMITH_URL && Boolean(process.env.REDIS_URL)
+  return usesRedisUrl ? 'REDIS_URL' : 'HALOCKSMITH_URL'
 }
 
 function readOptions({ values }: ParsedArgs): LocksmithOptions {

@@ -82,6 +82,12 @@ function getAccessToken(host: string): string | undefined {
 
 /** Returns the URL to open. The token is in the fragment, which the page can read but browsers never send. */
 function formatUrl(host: string, port: number, token: string | undefined): string {
-  const name = host === '0.0.0.0' || host === '::' ? hostname() : isIPv6(host) ? `[${host}]` : host
+  const name = toUrlHost(host)
   return `http://${name}:${port}/${token === undefined ? '' : `#${new URLSearchParams({ token })}`}`
+}
+
+function toUrlHost(host: string): string {
+  const listensOnAllInterfaces = host === '0.0.0.0' || host === '::'
+  if (listensOnAllInterfaces) return hostname()
+  return isIPv6(host) ? `[${host}]` : host
 }

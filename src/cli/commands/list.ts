@@ -121,7 +121,7 @@ export async function showCommand(
   const groups = [...(await getLockWithRuns(locksmith, snapshot)), ...(limiter === undefined ? [] : [limiter])]
   const canGuard = supportsGuard(locksmith)
   const sections = groups.map((group) => [...formatDetails(group, getTerminalInfo()), ...getWaitHint(group, canGuard)].join('\n'))
-  // The cached result of a turn records its last attempt, and skips no job.
+  // The cached result of an idempotent turn records its last attempt, and skips no job.
   const isSkipped = skippedForMs > 0 && !isTurnName(name)
   const location = isSkipped ? '' : ` in ${formatStore(locksmith)}`
   const lines = [sections.join('\n\n') || `${escapeControls(name)} has no holders or waiters${location}`]
@@ -212,7 +212,7 @@ function formatEntry(info: LockInfo): string[] {
 const getOwnerWidth = (entries: readonly LockInfo[]): number =>
   entries.reduce((widest, { owner }) => (owner === undefined ? widest : Math.max(widest, getDisplayWidth(formatOwner(owner)) + 2)), 0)
 
-/** Explains a turn, whose name is only a hash. Returns no lines for any other lock. */
+/** Explains an idempotent turn, whose name is only a hash. Returns no lines for any other lock. */
 function describeTurn(info: LockInfo | undefined, { columns = Number.POSITIVE_INFINITY }: TerminalInfo): string[] {
   const turn = getTurn(info)
   if (turn === undefined) return []

@@ -16,7 +16,7 @@ export async function listGroups(snapshot: QueryResult, prefix?: string): Promis
   return groups.sort((a, b) => Number(a.name > b.name) - Number(a.name < b.name))
 }
 
-/** Like {@link listGroups}, with the waiting runs of each lock. Turns are listed only if the prefix asks for them. */
+/** Like {@link listGroups}, with the waiting runs of each lock. Idempotent turns are listed only if the prefix asks for them. */
 export async function listWithRuns(locksmith: Locksmith, snapshot: QueryResult, prefix = ''): Promise<LockGroup[]> {
   const groups = (await listGroups(snapshot, prefix)).filter((group) => prefix.startsWith(TURN_PREFIX) || !isTurn(group))
   return addWaitingRuns(groups, TURN_PREFIX.startsWith(prefix) ? snapshot.held : await queryTurns(locksmith, snapshot))

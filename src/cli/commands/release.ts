@@ -55,15 +55,20 @@ export async function releaseCommand(
   const name = positionals[0] as string
   const selector = values.holder as string | undefined
   const query = async (): Promise<LockGroup> => ({ name, ...(await queryOrReport(locksmith, options, { name })) })
-  for (let snapshot = await query(); ; ) {
+
+  let snapshot = await query()
+  for (;;) {
     if (snapshot.held.length === 0) return { code: EXIT.success, output: await describeFreeLock(locksmith, name, options) }
-    const selected =
-      selector === undefined ? snapshot : { ...snapshot, held: snapshot.held.filter((holder) => getSelectors(holder).includes(selector)) }
+
+    const selected = selectHolders(snapshot, selector)
     const { held } = selected
-    if (selector !== undefined && held.length !== 1)
+    if (selector !== undefined && held.length !== 1) {
       return { code: EXIT.busy, message: formatSelectorError(locksmith, selected, selector, options) }
-    if (held.every(isQuota))
-      return releaseQuota(locksmith, selected, selector === undefined ? undefined : held[0], values.yes === true, options)
+    }
+
+    const selectedHolder = selector === undefined ? undefined : held[0]
+    if (held.every(isQuota)) return releaseQuota(locksmith, selected, selectedHolder, values.yes === true, options)
+
     if (!values.yes) {
       if (!(await confirm(selected, getReleaseQuestion(selected)))) return { code: EXIT.busy, message: 'nothing was released' }
       // The confirmation applies to the holders that were shown. If they have changed, prompt again.
@@ -73,10 +78,17 @@ export async function releaseCommand(
         continue
       }
     }
-    const count = await locksmith.forceRelease(name, selector === undefined ? undefined : held[0])
+
+    const count = await locksmith.forceRelease(name, selectedHolder)
     const lines = [`released ${escapeControls(name)}${describeReleased(held, count)}`, ...(await describeRemainingBlock(locksmith, name))]
     return { code: EXIT.success, output: lines.join('\n') }
   }
+}
+
+/** Keeps the holders that match `--holder`, or all of them without that option. */
+function selectHolders(lock: LockGroup, selector: string | undefined): LockGroup {
+  if (selector === undefined) return lock
+  return { ...lock, held: lock.held.filter((holder) => getSelectors(holder).includes(selector)) }
 }
 
 /** A forced release does not end the holder's guarded transaction. Returns no lines if nothing points to one. */
@@ -113,7 +125,7 @@ async function describeFreeLock(locksmith: Locksmith, name: string, options: Loc
   return lines.join('\n')
 }
 
-/** Returns the end of a message about freed quota, which starts no call while all slots are taken. */
+/** Returns the end of a message about freed quota, which starts no call while all concurrency slots are taken. */
 function describeTakenSlots(limiter: LockGroup | undefined, options: LocksmithOptions): string {
   if (limiter === undefined || !isOutOfSlots(limiter)) return ''
   return `\nAll slots are still taken. ${adviseFreeingSlots(limiter.name, options)}`

@@ -202,16 +202,20 @@ class TopScreen {
     const counts = formatTotals(this.groups) + filterNote
     // The counts take precedence over a long path or list of servers.
     const title = `${truncate(`halocksmith  ${this.storeLabel}`, Math.max(1, width - getDisplayWidth(counts) - 2))}  ${counts}`
-    const footer = this.isTyping
-      ? truncate(`/${this.search}_`, width)
-      : this.errorMessage === ''
-        ? style('dim', truncate(this.opened === undefined ? '↑↓ select  ⏎ details  / search  q quit' : 'esc back  q quit', width))
-        : style('red', truncate(escapeControls(this.errorMessage), width))
+    const footer = this.renderFooter(width, style)
     const body = this.renderBody(width, height - 3)
     const blank = Array<string>(Math.max(0, height - 3 - body.length)).fill('')
     // Overwrite the previous frame. Clearing the screen first would flicker.
     const lines = [style('bold', truncate(title, width)), '', ...body, ...blank, footer].slice(-height)
     process.stdout.write(`\u001b[H${lines.map((line) => `${line}\u001b[K`).join('\r\n')}\u001b[J`)
+  }
+
+  private renderFooter(width: number, style: ReturnType<typeof createStyler>): string {
+    if (this.isTyping) return truncate(`/${this.search}_`, width)
+    if (this.errorMessage !== '') return style('red', truncate(escapeControls(this.errorMessage), width))
+
+    const keyHelp = this.opened === undefined ? '↑↓ select  ⏎ details  / search  q quit' : 'esc back  q quit'
+    return style('dim', truncate(keyHelp, width))
   }
 
   private renderBody(columns: number, maxRows: number): string[] {

@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs'
 import { getTurn, TURN_PREFIX } from '../../labels.js'
+import type { LockInfo } from '../../locks/lock-info.js'
 import { createLocksmith } from '../../locksmith/locksmith.js'
 import { ALL_STORES } from '../../store/all-stores.js'
 import { setTimeout } from '../../util/time/native-timers.js'
@@ -35,8 +36,12 @@ export async function completeNames({ positionals: [shell] }: ParsedArgs, getSpe
     const [breaks = '', text = ''] = fields
     const line = shell === 'bash' ? parseBashLine(text, breaks) : { words: fields }
     const names = line === undefined ? [] : await findNames(line.words, getSpecs)
-    if (line !== undefined && 'quote' in line) for (const name of names) print(toBashCompletion(name, line))
-    else print(names.map((name) => `${name}\0`).join(''), '')
+    const isBashLine = line !== undefined && 'quote' in line
+    if (isBashLine) {
+      for (const name of names) print(toBashCompletion(name, line))
+    } else {
+      print(names.map((name) => `${name}\0`).join(''), '')
+    }
   } catch {
     // An incomplete command line can be invalid in any way. Offer no completions, and print no error.
   }
@@ -48,23 +53,21 @@ async function findNames([, command = '', ...words]: readonly string[], getSpecs
   const prefix = words.pop() ?? ''
   const specs = getSpecs(command)
   if (specs === undefined || COMMANDS_WITHOUT_NAME.includes(command)) return []
+
   const parsed = parseCommandLine(words, specs)
-  // Either the name has already been typed, or the URL will come from stdin and is not known yet.
-  if (parsed.positionals.length + (parsed.rest ?? []).length > 0 || parsed.values.url === '-') return []
+  const isNameTyped = parsed.positionals.length + (parsed.rest ?? []).length > 0
+  // With `--url -`, the command will read the URL from stdin, so the store is not known yet.
+  if (isNameTyped || parsed.values.url === '-') return []
+
   const options = getStoreOptions(parsed)
-  // A query would create the store.
+  // If the store does not exist yet, a query would create it, which pressing Tab must not do.
   if (describeMissingStore(options) !== undefined) return []
+
   const locksmith = createLocksmith(ALL_STORES, options)
   try {
     const timeout = new Promise<undefined>((resolve) => void setTimeout(() => resolve(undefined), QUERY_TIMEOUT_MS).unref())
     const snapshot = await Promise.race([locksmith.query(prefix === '' ? {} : { prefix }), timeout])
-    const names = new Set<string>()
-    for (const info of [...(snapshot?.held ?? []), ...(snapshot?.pending ?? [])]) {
-      if (getTurn(info) !== undefined && !prefix.startsWith(TURN_PREFIX)) continue
-      const { name, rateLimiter } = info
-      if (command !== 'reset') names.add(name)
-      if (COMMANDS_WITH_LIMITER_NAME.includes(command) && rateLimiter?.startsWith(prefix)) names.add(rateLimiter)
-    }
+    const names = collectNames([...(snapshot?.held ?? []), ...(snapshot?.pending ?? [])], command, prefix)
     // A name that looks like an option is valid only after `--`.
     return [...names]
       .filter((name) => parsed.rest !== undefined || !name.startsWith('-'))
@@ -73,4 +76,21 @@ async function findNames([, command = '', ...words]: readonly string[], getSpecs
   } finally {
     await locksmith.close()
   }
+}
+
+/** Returns the names of the locks and rate limiters that `command` accepts. */
+function collectNames(entries: readonly LockInfo[], command: string, prefix: string): Set<string> {
+  const acceptsLock = command !== 'reset'
+  const acceptsLimiter = COMMANDS_WITH_LIMITER_NAME.includes(command)
+
+  const names = new Set<string>()
+  for (const info of entries) {
+    // Idempotent turns are internal, so they are offered only once the user has typed their prefix.
+    if (getTurn(info) !== undefined && !prefix.startsWith(TURN_PREFIX)) continue
+
+    const { name, rateLimiter } = info
+    if (acceptsLock) names.add(name)
+    if (acceptsLimiter && rateLimiter?.startsWith(prefix)) names.add(rateLimiter)
+  }
+  return names
 }

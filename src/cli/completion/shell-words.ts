@@ -12,31 +12,57 @@ export interface BashLine {
   readonly keptLength: number
 }
 
+/** The word that is being parsed. */
+interface WordState extends Omit<BashLine, 'words'> {
+  /** Undefined between words. A pair of quotes makes an empty word. */
+  readonly word: string | undefined
+  /** False if the word contains an expansion. */
+  readonly isLiteral: boolean
+}
+
+const BETWEEN_WORDS: WordState = { word: undefined, quote: '', keptLength: 0, isLiteral: true }
+
 /** Returns undefined if the last word contains an expansion, such as a variable. @param breaks the value of `COMP_WORDBREAKS` */
 export function parseBashLine(text: string, breaks: string): BashLine | undefined {
   const words: string[] = []
-  const initial = { word: undefined as string | undefined, quote: '' as BashLine['quote'], keptLength: 0, isLiteral: true }
-  let state = initial
-  const append = (characters: string) => {
-    state = { ...state, word: (state.word ?? '') + characters }
-  }
+  let state = BETWEEN_WORDS
   for (let i = 0; i < text.length; i++) {
     const character = text[i] as string
-    const { word, quote } = state
-    if (quote === '' && /\s/.test(character)) {
-      if (word !== undefined) words.push(word)
-      state = initial
-    } else if (character === quote) state = { ...state, quote: '' }
-    else if (quote === '' && (character === '"' || character === "'")) state = { ...state, word: word ?? '', quote: character }
-    else if (character === '\\' && quote !== "'") append(text[++i] ?? '')
-    else {
-      append(character)
-      if (quote === '' && breaks.includes(character)) state = { ...state, keptLength: state.word?.length ?? 0 }
-      if (quote !== "'" && /[$`]/.test(character)) state = { ...state, isLiteral: false }
+    const endsWord = state.quote === '' && /\s/.test(character)
+    const escapesNext = character === '\\' && state.quote !== "'"
+    if (endsWord) {
+      if (state.word !== undefined) words.push(state.word)
+      state = BETWEEN_WORDS
+    } else if (escapesNext) {
+      const escaped = text[++i] ?? ''
+      state = { ...state, word: (state.word ?? '') + escaped }
+    } else {
+      state = readCharacter(state, character, breaks)
     }
   }
+
   const { word = '', quote, keptLength, isLiteral } = state
-  return isLiteral ? { words: [...words, word], quote, keptLength: quote === '' ? keptLength : 0 } : undefined
+  if (!isLiteral) return undefined
+  return { words: [...words, word], quote, keptLength: quote === '' ? keptLength : 0 }
+}
+
+/** Returns the state after an unescaped character of a word. */
+function readCharacter(state: WordState, character: string, breaks: string): WordState {
+  const { word = '', quote } = state
+  const closesQuote = character === quote
+  if (closesQuote) return { ...state, quote: '' }
+
+  const opensQuote = quote === '' && (character === '"' || character === "'")
+  if (opensQuote) return { ...state, word, quote: character }
+
+  const isWordBreak = quote === '' && breaks.includes(character)
+  const startsExpansion = quote !== "'" && /[$`]/.test(character)
+  return {
+    word: word + character,
+    quote,
+    keptLength: isWordBreak ? word.length + 1 : state.keptLength,
+    isLiteral: state.isLiteral && !startsExpansion,
+  }
 }
 
 /** Returns the string that bash must insert to complete `name`. */

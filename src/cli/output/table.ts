@@ -31,9 +31,13 @@ export function createStyler(stream: { isTTY?: boolean }): (style: TextStyle, te
 /** Returns the width of a string in terminal columns. East Asian characters and emoji take two. */
 export function getDisplayWidth(text: string): number {
   let width = 0
-  for (const character of text) width += /\p{M}|\u200d|\ufe0f/u.test(character) ? 0 : WIDE_CHARACTERS.test(character) ? 2 : 1
+  for (const character of text) {
+    if (ZERO_WIDTH_CHARACTERS.test(character)) continue
+    width += WIDE_CHARACTERS.test(character) ? 2 : 1
+  }
   return width
 }
+const ZERO_WIDTH_CHARACTERS = /\p{M}|\u200d|\ufe0f/u
 const WIDE_CHARACTERS =
   /[\u1100-\u115f\u2e80-\ua4cf\uac00-\ud7a3\uf900-\ufaff\ufe30-\ufe6f\uff00-\uff60\uffe0-\uffe6]|\p{Extended_Pictographic}/u
 

@@ -90,7 +90,7 @@ function findExitedHolders(snapshot: QueryResult, options: LocksmithOptions): Fi
     snapshot.held
       // A lock with an owner is meant to outlive its process. That includes a rate limiter's used quota and its pause.
       .filter(({ owner }) => owner === undefined)
-      // The turn of a killed attempt expires within seconds, and delays only that owner's next attempt.
+      // The idempotent turn of a killed attempt expires within seconds, and delays only that owner's next attempt.
       .filter((holder) => getTurn(holder) === undefined)
       // A lock without an expiry is a SQLite lock that is bound to a running process.
       .filter((holder) => holder.expiresInMs !== Number.POSITIVE_INFINITY && isAbandoned(holder))

@@ -106,7 +106,7 @@ function connect({ options, label }: RedisTarget): SeedNode {
 
 const closeAll = (nodes: readonly SeedNode[]): Promise<unknown> => Promise.all(nodes.map(({ client }) => client.close()))
 
-/** Connects to all Cluster nodes that serve slots, and their replicas. Uses a command that locks need too, since others may be denied. */
+/** Connects to all nodes that serve hash slots, and their replicas. Uses a command that locks need too, since others may be denied. */
 async function connectToClusterNodes({ client, label }: SeedNode, target: RedisTarget): Promise<SeedNode[]> {
   const ranges = (await client.command(['CLUSTER', 'SLOTS'])) as [
     from: number,
