@@ -32,7 +32,7 @@ export interface Summaries {
   readonly locks: readonly LockSummary[]
   /** Each rate limiter replaces its locks. */
   readonly grouped: readonly LockSummary[]
-  /** Like `grouped`, and the waiting runs of each lock replace their turns. */
+  /** Like `grouped`, and the waiting runs of each lock replace their idempotent turns. */
   readonly runs: readonly LockSummary[]
 }
 

@@ -78,9 +78,17 @@ function showState() {
   const needsLogin = !byId('login').hidden
   byId('state').hidden = needsLogin
   byId('freeze').hidden = needsLogin
+  const { text, className } = describeState()
+  setText(byId('state'), text)
+  byId('state').className = className
+}
+
+function describeState() {
+  if (isFrozen) return { text: 'frozen', className: 'state' }
+
   const isStale = !byId('error').hidden
-  setText(byId('state'), isFrozen ? 'frozen' : isStale ? 'disconnected' : 'live')
-  byId('state').className = isFrozen ? 'state' : isStale ? 'state stale' : 'state live'
+  if (isStale) return { text: 'disconnected', className: 'state stale' }
+  return { text: 'live', className: 'state live' }
 }
 
 /** Routes by the URL fragment, which holds the name of the lock to show, or the access token of a shared link. */

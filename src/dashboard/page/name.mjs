@@ -21,19 +21,26 @@ export function showDetails({ name, holders, usage, waiting, held, pending, allo
   setText(byId('name'), sanitize(name) || '(empty name)')
   byId('wait-hint').hidden = hint === undefined
   setText(byId('wait-hint'), sanitize(hint ?? ''))
+
   byId('limiter').hidden = rateLimiter === undefined
   if (rateLimiter !== undefined) showLimiter(rateLimiter)
-  byId('lock').hidden = rateLimiter !== undefined && holders + waiting === 0
+  const isOnlyLimiter = rateLimiter !== undefined && holders + waiting === 0
+  byId('lock').hidden = isOnlyLimiter
   byId('same-name').hidden = rateLimiter === undefined
+
   byId('part-of').hidden = partOf === undefined
   updateChildren(byId('parent'), partOf === undefined ? [] : [createLink(partOf)])
+
   byId('turn').hidden = turn === undefined
   setText(byId('turn-owner'), sanitize(turn?.owner ?? ''))
   updateChildren(byId('turn-lock'), turn === undefined ? [] : [createLink(turn.lock)])
-  byId('reset').hidden = !allowRelease || (rateLimiter === undefined && !isQuota)
+
+  const hasQuota = rateLimiter !== undefined || isQuota
+  byId('reset').hidden = !allowRelease || !hasQuota
   const canRelease = allowRelease && !isQuota
   byId('release').hidden = !canRelease || holders === 0
   setText(byId('release'), holders > 1 ? `Force release all ${holders.toLocaleString('en')}` : 'Force release')
+
   const inUse = usage === undefined ? '' : `, ${usage} in use`
   const listed = held.length < holders ? ` (the oldest ${held.length} are shown)` : ''
   setText(byId('holders'), holders === 0 ? 'No holders' : pluralize(holders, 'holder', 'holders') + inUse + listed)
