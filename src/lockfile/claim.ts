@@ -1,5 +1,6 @@
 /**
- * The file `<file>.lock.owner/._<id>.claim`, which excludes our own processes and describes the holder. `model/lockfile.pml` checks the steps.
+ * The claim file, `<file>.lock.owner/._<id>.claim`, which excludes our own processes and describes the holder.
+ * `model/lockfile.pml` checks the steps.
  *
  * A claim appears together with its directory, through a rename, which fails while another claim is there. An ID is never reused, and
  * `rmdir` removes only an empty directory. So a slow process that removes a dead claim cannot harm its successor. A recursive removal could.
@@ -45,32 +46,50 @@ export class Claim {
     return this.#dir + sep + this.#name
   }
 
-  /** Returns the holder, or null if the claim was published or cannot be. Call it only once: others may have condemned the ID since. */
+  /**
+   * Returns the holder, or null if the claim was published or cannot be: see {@link isPublished}. An unknown holder is `{}`.
+   *
+   * Call it only once. Another process may have found this ID abandoned since, and would remove a second claim that has it.
+   */
   *tryPublish(metadata: unknown): Steps<Holder | null> {
-    // A claim beside the lock directory of proper-lockfile would name this process as the holder.
+    // A holder that uses proper-lockfile has a lock directory but no claim. A claim beside that directory would name this process as
+    // the holder, so the first inspection is skipped only if both are missing.
     const seemsFree = (yield* isMissing(this.#ownerDir)) && (yield* isMissing(this.#directory.path))
     for (let round = 1; round <= MAX_ROUNDS; round++) {
+      const isLastRound = round === MAX_ROUNDS
       const { holder, entries, move } = round === 1 && seemsFree ? {} : yield* retryOnce(() => inspect(this.#directory))
       if (holder) return holder
+
       try {
         if (entries && !(yield* this.#removeAbandoned(entries, move))) break
         if (!this.#dir) yield* this.#writeDraft(metadata)
       } catch (error) {
-        // The dead holder's lock directory has the same owner as its claim, so waiting until it is stale would not help.
-        if (round === MAX_ROUNDS && move && hasCode(error, 'EPERM')) throw createPermissionError(this.#directory.path)
+        // The holder is dead, but this user may not remove its claim. Its lock directory belongs to the same user as the claim, so
+        // waiting until that is stale would not help.
+        if (isLastRound && move && hasCode(error, 'EPERM')) throw createPermissionError(this.#directory.path)
         yield* this.withdraw()
         continue
       }
+
       const error = yield* this.#renameDraft(this.#ownerDir)
       this.isPublished = !error
       if (this.isPublished) return null
-      // A clean-up has removed the draft, or something else has the name.
-      if (hasCode(error, 'ENOENT', 'ENOTDIR', 'ENAMETOOLONG')) yield* this.withdraw()
-      // If another name is accepted, the errors came from other claims. Their codes do not tell.
-      else if (round === MAX_ROUNDS && (yield* this.#renameDraft(`${this.#dir}-2`)) === undefined) return {}
-      // On Windows, a virus scanner may have the draft open, and a deleted claim remains until its last reader has closed it.
-      else if (round > 1 && hasCode(error, 'EPERM', 'EBUSY', 'EACCES')) yield Math.random() * 4 * round
+
+      if (hasCode(error, 'ENOENT', 'ENOTDIR', 'ENAMETOOLONG')) {
+        // A clean-up has removed the draft, or something else has the name. The next round writes a new draft.
+        yield* this.withdraw()
+      } else if (isLastRound && (yield* this.#renameDraft(`${this.#dir}-2`)) === undefined) {
+        // The error codes do not tell whether other claims were in the way, or renaming never works here. A rename to an unused name
+        // has just succeeded, so it was other claims.
+        return {}
+      } else if (round > 1 && hasCode(error, 'EPERM', 'EBUSY', 'EACCES')) {
+        // On Windows, a virus scanner may have the draft open, and a deleted claim remains until its last reader has closed it.
+        // Yielding a number sleeps for that many milliseconds.
+        yield Math.random() * 4 * round
+      }
     }
+
+    // No claim can be published here, so the caller relies on the lock directory alone.
     yield* this.withdraw()
     return null
   }

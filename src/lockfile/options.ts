@@ -39,6 +39,7 @@ export function resolveOptions(file: unknown, input: LockOptions | undefined, is
   // `files.map(lock)` passes an index.
   const options = (typeof input !== 'number' && input) || {}
   ensure(typeof options === 'object', 'options', 'an object')
+
   // proper-lockfile treats `realpath: undefined` as false, and both libraries must find the same lock.
   const { realpath, lockfilePath, fs, stale, update, retries, waitMs, onCompromised, signal, metadata } = { realpath: true, ...options }
   // `fs.realpath()` also accepts a URL or a Buffer, and rejects other objects.
@@ -47,7 +48,8 @@ export function resolveOptions(file: unknown, input: LockOptions | undefined, is
   ensure(!fs || typeof fs === 'object', 'fs', 'an object like node:fs')
   ensure(!onCompromised || typeof onCompromised === 'function', 'onCompromised', 'a function')
   ensure(!signal || typeof signal.addEventListener === 'function', 'signal', 'an AbortSignal')
-  // JSON has no Infinity.
+
+  // `stale` may be Infinity. The claim file stores it as JSON, which needs a finite number.
   const staleMs = Math.min(Math.max(toNumber('stale', (stale ?? 10_000) || 0), MIN_STALE_MS), Number.MAX_SAFE_INTEGER)
   return {
     realpath: Boolean(realpath),
