@@ -2,7 +2,7 @@
  * Presents the entries of `query()` as the runs of workflows, for the command line and the dashboard.
  *
  * The requests of one locksmith share an entry in a lock's queue, which names only the first owner. The other idempotent requests are
- * known from their turns.
+ * known from their idempotent turns.
  */
 
 import { getTurn } from '../labels.js'

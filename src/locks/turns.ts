@@ -1,4 +1,4 @@
-/** A turn is the mutex that orders the attempts of one owner to acquire a lock with `idempotent`. */
+/** An idempotent turn is the mutex that orders the attempts of one owner to acquire a lock with `idempotent`. */
 
 import { createHash } from 'node:crypto'
 

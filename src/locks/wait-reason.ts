@@ -59,13 +59,13 @@ export function getWaitHint(group: LockGroup, canGuard: boolean): readonly strin
 
 export const toSlotsName = (limiterName: string): string => `${limiterName}:concurrency`
 
-/** Counts a limiter's slots, without those of the calls that wait for quota. */
+/** Counts a limiter's concurrency slots, without those of the calls that wait for quota. */
 export function countRunningCalls(group: LockGroup): number {
   const waitingForQuota = group.pending.filter(({ name }) => name !== toSlotsName(group.name))
   return Math.max(0, getSlots(group).length - countRequests(waitingForQuota))
 }
 
-/** Whether running calls have all slots of a limiter, so that more quota would start no call. */
+/** Whether running calls have all concurrency slots of a limiter, so that more quota would start no call. */
 export function isOutOfSlots(group: LockGroup): boolean {
   const concurrency = group.limiter?.concurrency
   return concurrency !== undefined && countRunningCalls(group) >= concurrency
