@@ -20,12 +20,12 @@ export class HoldTracker {
       this.onHold(slot)
     },
   }
-  /** The slots whose calls still wait for quota, by claim id. */
+  /** The concurrency slots whose calls still wait for quota, by claim id. */
   private readonly idleSlots = new Map<string, Grant>()
 
   constructor(private readonly onHold: (grant: Grant) => void) {}
 
-  /** Forgets a slot that has ended before its call started. Returns false for any other grant. */
+  /** Forgets a concurrency slot that has ended before its call started. Returns false for any other grant. */
   discardIdleSlot(id: string): boolean {
     return this.idleSlots.delete(id)
   }
