@@ -35,13 +35,21 @@ export function toPathLockName(path: unknown, platform: Platform = process.platf
 }
 
 function checkPath(path: unknown, isWindows: boolean): string {
-  // `import.meta.url` and `import.meta.resolve()` give a URL as a string.
-  const url = isUrl(path) ? path.href : typeof path === 'string' && /^file:\//i.test(path) ? path : undefined
+  const url = getUrlText(path)
   const text = url === undefined ? path : parseUrl(url, isWindows)
   if (typeof text !== 'string') throw new LockOptionError('path', path, 'must be a string or a file: URL')
   if (text === '') throw new LockOptionError('path', text, "must not be empty. For the working directory, use '.'")
   if (text.includes('\0')) throw new LockOptionError('path', text, 'must not contain a null byte')
   return text
+}
+
+/** Returns undefined if the path is not given as a URL. */
+function getUrlText(path: unknown): string | undefined {
+  if (isUrl(path)) return path.href
+
+  // `import.meta.url` and `import.meta.resolve()` give a URL as a string.
+  const isFileUrl = typeof path === 'string' && /^file:\//i.test(path)
+  return isFileUrl ? path : undefined
 }
 
 function parseUrl(url: string, isWindows: boolean): string {
