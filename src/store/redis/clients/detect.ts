@@ -68,6 +68,7 @@ function detectValue(client: unknown): ClientDetection {
 function detectLibrary(value: object): ClientDetection | undefined {
   const client = value as Record<string, unknown>
   const hasMethods = (...names: string[]): boolean => names.every((name) => typeof client[name] === 'function')
+
   // The order matters: newer libraries have most of the older ones' methods.
   if (hasMethods('command', 'keepProcessAlive')) return { createAdapter: (adapter: RedisClient) => adapter }
   if (hasMethods('then')) return { reason: 'is a promise: await it, and pass the client' }
@@ -75,30 +76,42 @@ function detectLibrary(value: object): ClientDetection | undefined {
   if (hasMethods('evalsha', 'autoPipeline')) {
     return { reason: "is Upstash's HTTP client, but locks require a TCP connection: pass the database's rediss:// URL as url" }
   }
+
   if (hasMethods('customCommand')) {
     if (!hasMethods('invokeScriptWithRoute')) return { createAdapter: (glide: GlideClient) => new (glideClient().GlideAdapter)(glide) }
     return { createAdapter: (glide: GlideClient) => new (glideCluster().GlideClusterAdapter)(glide) }
   }
+
   if (hasMethods('callBuffer', 'defineCommand')) {
     if (client.isCluster !== true) return { createAdapter: (ioredis: IoredisClient) => new (ioredisClient().IoredisAdapter)(ioredis) }
     return { createAdapter: (cluster: IoredisCluster) => new (ioredisCluster().IoredisClusterAdapter)(cluster) }
   }
+
   if (hasMethods('execute') && 'totalClients' in client) {
     return { reason: `is a node-redis pool, which does not support Pub/Sub: pass ${REDIS_CLIENTS}` }
   }
-  if (hasMethods('sendCommand') && ('isOpen' in client || hasMethods('sSubscribe'))) {
-    if (hasMethods('getSentinelNode'))
-      return { createAdapter: (sentinel: NodeRedisSentinel) => new (nodeRedisSentinel().NodeRedisSentinelAdapter)(sentinel) }
-    if (hasMethods('getSlotRandomNode'))
-      return { createAdapter: (cluster: NodeRedisCluster) => new (nodeRedisCluster().NodeRedisClusterAdapter)(cluster) }
-    return { createAdapter: (nodeRedis: NodeRedisClient) => new (nodeRedisClient().NodeRedisAdapter)(nodeRedis) }
-  }
-  if (hasMethods('send_command') || 'haredis_version' in client)
+  const isNodeRedis = hasMethods('sendCommand') && ('isOpen' in client || hasMethods('sSubscribe'))
+  if (isNodeRedis) return detectNodeRedisKind(hasMethods)
+
+  if (hasMethods('send_command') || 'haredis_version' in client) {
     return { createAdapter: (legacy: LegacyClient) => new (legacyClient().LegacyAdapter)(legacy) }
-  if (hasMethods('sendCommand', 'multi'))
+  }
+
+  if (hasMethods('sendCommand', 'multi')) {
     return { reason: "is a node-redis client's legacy() view: pass the client that legacy() was called on" }
+  }
   if (hasMethods('send', 'duplicate') && 'connected' in client) {
     return { reason: `is Bun's RedisClient, which does not resubscribe after a reconnect: pass ${REDIS_CLIENTS}` }
   }
   return hasMethods('createClient') ? { reason: `is a module: pass ${REDIS_CLIENTS}` } : undefined
+}
+
+function detectNodeRedisKind(hasMethods: (...names: string[]) => boolean): ClientDetection {
+  if (hasMethods('getSentinelNode')) {
+    return { createAdapter: (sentinel: NodeRedisSentinel) => new (nodeRedisSentinel().NodeRedisSentinelAdapter)(sentinel) }
+  }
+  if (hasMethods('getSlotRandomNode')) {
+    return { createAdapter: (cluster: NodeRedisCluster) => new (nodeRedisCluster().NodeRedisClusterAdapter)(cluster) }
+  }
+  return { createAdapter: (nodeRedis: NodeRedisClient) => new (nodeRedisClient().NodeRedisAdapter)(nodeRedis) }
 }

@@ -52,11 +52,16 @@ export function encodeClaim(request: ClaimRequest, queue: QueueMode, wake: strin
   const { id, permits, limit, ttlMs, priority, ticket } = request
   const info = request.acceptCachedResult === true ? addOnceMarker(request.info) : request.info
   const mode = request.mode === 'exclusive' ? 'x' : 'c'
-  const kind = request.steal === true ? 'steal' : request.acceptCachedResult === true ? 'acquireOrResult' : 'acquire'
+  const kind = getClaimKind(request)
   const text = `${CLAIM_OPCODES[kind]} ${id} ${mode} ${permits} ${limit} ${ttlMs} ${priority} ${ticket} ${queue} ${wake} ${info}`
   const replicaAck = getReplicaAck(request.minReplicas, ttlMs)
   const parse = replicaAck === undefined ? replies.parseClaimReply : createAckedClaimParser(replicaAck)
   return { kind, retryable: queue === '0' && kind !== 'steal', text, parse, replicaAck }
+}
+
+function getClaimKind(request: ClaimRequest): keyof typeof CLAIM_OPCODES {
+  if (request.steal === true) return 'steal'
+  return request.acceptCachedResult === true ? 'acquireOrResult' : 'acquire'
 }
 
 function createAckedClaimParser(replicaAck: ReplicaAck): Operation<ClaimReply>['parse'] {

@@ -3,7 +3,7 @@
 import { identifyShare, POOL_PREFIX, parseShares } from '../../pools.js'
 import type { HolderRecord } from '../../store.js'
 
-/** Replaces each pool with its shares. @param slots the field of that name */
+/** Replaces each pool with its shares. @param slots the field of the state hash that lists the pool slots */
 export function listShares(held: HolderRecord[], slots: string | undefined): HolderRecord[] {
   if (slots === undefined) return held
   const infos = new Map(slots.split('\n').map((line) => [line.charAt(0), line.slice(line.indexOf(' ') + 1)]))

@@ -247,32 +247,61 @@ export function parseInspectReply(name: string, reply: OperationReply, waiterLif
   if (reply.fields.length === 1 && parseInteger(reply.fields[0]) === 0) return EMPTY_SNAPSHOT
   const nowMs = reply.serverNowMs
   const { state, members, waiters } = splitInspectReply(reply.fields)
+  const held = listHolders(name, state, nowMs)
+  const pending = listWaiters(name, members, waiters, nowMs, waiterLifeMs)
+  return { held: listShares(held, state.get('slots')), pending }
+}
+
+function listHolders(name: string, state: ReadonlyMap<string, string>, nowMs: number): HolderRecord[] {
   const storedLimit = parseDigits(state.get('limit') ?? '0')
   const limit = isNatural(storedLimit) ? storedLimit : 0
+
   const held: HolderRecord[] = []
   for (const [id, record] of state) {
+    // The hash also has the lock's own fields, such as `limit`. Only IDs contain a dot.
     if (!id.includes('.')) continue
     const holder = parseHolder(record, state)
     if (holder === undefined) continue
+
     const { mode, permits, expires, lease, token, info } = holder
     // As in the scripts: even if the server's clock was set back, a lease expires at most its duration from now.
     const expiresInMs = Math.min(expires - nowMs, lease)
     // A token is the time of its grant in µs, unless the server's clock was set back.
-    if (expiresInMs > 0)
+    if (expiresInMs > 0) {
       held.push({ ...toClaimRecord(name, id, mode, permits, limit, nowMs - token / 1000, info), fencingToken: token, expiresInMs })
+    }
   }
+  return held
+}
+
+/**
+ * @param members the entries of the queue, in order. Each ends with a waiter's ID
+ * @param waiters the waiter records (`lua/includes/records.lua`), by ID
+ */
+function listWaiters(
+  name: string,
+  members: readonly string[],
+  waiters: ReadonlyMap<string, string>,
+  nowMs: number,
+  waiterLifeMs: number,
+): WaiterRecord[] {
   const pending: WaiterRecord[] = []
   for (const member of members) {
     const id = member.slice(member.indexOf(' ') + 1)
+    // mode permits limit ttl priority ticket seen since wake info
     const match = /^([xc]) (\d+) (\d+) \d+ (-?\d+) \d+ (\d+) (\d+) \S+ (.*)$/s.exec(waiters.get(id) ?? '')
     if (match === null) continue
+
     const [, mode, , , , , , info = ''] = match
     const [permits, waiterLimit, priority, seenMs, sinceMs] = match.slice(2, 7).map(parseDigits) as [number, number, number, number, number]
-    if (![permits, waiterLimit, Math.abs(priority), sinceMs].every(isNatural) || nowMs - seenMs > waiterLifeMs) continue
+    const isValid = [permits, waiterLimit, Math.abs(priority), sinceMs].every(isNatural)
+    const hasStoppedPolling = nowMs - seenMs > waiterLifeMs
+    if (!isValid || hasStoppedPolling) continue
+
     const claim = toClaimRecord(name, id, mode as string, permits, waiterLimit, nowMs - sinceMs, info)
     pending.push({ ...claim, priority, position: pending.length + 1 })
   }
-  return { held: listShares(held, state.get('slots')), pending }
+  return pending
 }
 
 /** Parses a holder record (`lua/includes/records.lua`). Returns undefined for a tombstone or a foreign entry. */

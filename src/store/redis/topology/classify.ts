@@ -34,38 +34,57 @@ export function isUnknownTopology(topology: Topology | UnknownTopology): topolog
 export function classifyTopology(nodes: readonly ProbeResult[], minReplies = majoritySize(nodes.length)): Topology | UnknownTopology {
   const responding = nodes.flatMap(({ label, reply }) => (reply instanceof ClientError ? [] : [{ label, info: reply }]))
   if (responding.length < minReplies) return tooFewReplies(nodes, minReplies)
-  const contradiction = (reason: string): UnknownTopology => ({
-    kind: 'contradiction',
-    reason: `${reason}: ${nodes.map(formatProbeResult).join('; ')}`,
-  })
-  for (const [kind, description] of [
-    ['sentinel', 'sentinels'],
-    ['cluster', 'Cluster nodes'],
-  ] as const) {
-    const matching = responding.filter(({ info }) => info.kind === kind)
-    if (matching.length === 0) continue
-    if (matching.length < responding.length) return contradiction(`must not mix ${description} with other servers`)
-    if (kind === 'cluster') return { kind }
-    return { kind: 'sentinels', monitoredPrimaries: [...new Set(matching.flatMap(({ info }) => info.monitoredPrimaries))] }
+
+  const isSentinel = ({ info }: RespondingNode) => info.kind === 'sentinel'
+  if (responding.some(isSentinel)) {
+    if (!responding.every(isSentinel)) return toContradiction(nodes, 'must not mix sentinels with other servers')
+    return { kind: 'sentinels', monitoredPrimaries: [...new Set(responding.flatMap(({ info }) => info.monitoredPrimaries))] }
   }
+
+  const isClusterNode = ({ info }: RespondingNode) => info.kind === 'cluster'
+  if (responding.some(isClusterNode)) {
+    if (!responding.every(isClusterNode)) return toContradiction(nodes, 'must not mix Cluster nodes with other servers')
+    return { kind: 'cluster' }
+  }
+
+  return classifyByReplication(nodes, responding, minReplies)
+}
+
+/** @param responding the nodes that have replied, each of which is a primary or a replica */
+function classifyByReplication(
+  nodes: readonly ProbeResult[],
+  responding: readonly RespondingNode[],
+  minReplies: number,
+): Topology | UnknownTopology {
+  const contradiction = (reason: string) => toContradiction(nodes, reason)
   const groups = groupByReplication(responding)
   const main = groups.reduce((largest, group) => (group.length > largest.length ? group : largest))
   const isReplicaSet = ({ length }: readonly RespondingNode[]) => length > 1
+
   if (!responding.some(isReplica)) {
     if (!groups.some(isReplicaSet)) return { kind: nodes.length === 1 ? 'single' : 'quorum' }
     // Some nodes share a replication history, so one may become a replica of another again. A quorum would then lose votes.
     if (groups.length > 1) return contradiction('must list independent servers, but some of these are former replicas of the others')
   }
   if (nodes.length === 1) return contradiction('points to a replica without its primary')
-  if (groups.filter((group) => group.some(isReplica)).some((group) => group !== main && group.some(isLinked))) {
+
+  const hasSecondReplicaSet = groups.some((group) => group !== main && group.some(isLinked))
+  if (hasSecondReplicaSet) {
     return contradiction('must list one primary and its replicas, but these replicate from different primaries')
   }
+
+  // Nodes outside the largest group are tolerated as its former members, but only if that group has enough replies by itself.
   const mixed = contradiction('must list either independent servers, or one primary and its replicas')
   if (groups.length > 1 && main.length < minReplies) return mixed
+
   const hasPrimary = responding.some(({ info }) => info.kind === 'primary')
   const labels = new Set(nodes.map(({ label }) => label))
+  const haveAllReplied = responding.length === nodes.length
+  // If all nodes are replicas, the list is wrong when each one reaches its primary or follows a listed node. A replica that cannot reach
+  // an unlisted primary proves nothing, because that primary may have failed.
   const isPrimaryUnlisted = responding.every((node) => isLinked(node) || labels.has(node.info.primaryAddress ?? ''))
-  if (!hasPrimary && responding.length === nodes.length && isPrimaryUnlisted) return contradiction('lists replicas without their primary')
+  if (!hasPrimary && haveAllReplied && isPrimaryUnlisted) return contradiction('lists replicas without their primary')
+
   return { kind: 'replicas', unrelatedPrimaries: groups.length === 1 ? undefined : mixed.reason }
 }
 
@@ -114,6 +133,10 @@ const isLinked = ({ info }: RespondingNode): boolean => info.kind === 'replica' 
 
 function sharesData(primary: NodeInfo | undefined, replica: NodeInfo): boolean {
   return primary?.kind === 'primary' && replica.linkUp && primary.replicationIds[0] === replica.replicationIds[0]
+}
+
+function toContradiction(nodes: readonly ProbeResult[], reason: string): UnknownTopology {
+  return { kind: 'contradiction', reason: `${reason}: ${nodes.map(formatProbeResult).join('; ')}` }
 }
 
 function tooFewReplies(nodes: readonly ProbeResult[], minReplies: number): UnknownTopology {

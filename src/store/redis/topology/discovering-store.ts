@@ -259,18 +259,22 @@ export class DiscoveringStore implements LockStore {
       if (topology.kind === 'contradiction') this.rejectNodes(topology.reason)
       throw new StoreFailure(topology.kind, topology.reason)
     }
+
     if (promoteAfterMs !== undefined && topology.kind !== 'replicas') {
       throw new OptionFailure('failover', 'promote', `requires a primary and its replicas, not ${TOPOLOGY_DESCRIPTIONS[topology.kind]}`)
     }
+
     if (topology.kind !== 'sentinels') {
       if (option === 'sentinels') this.rejectNodes('must list sentinels, but these servers are not sentinels')
       if (sentinelName === undefined) return topology
       throw new OptionFailure('sentinelName', sentinelName, 'has no effect: the nodes are not sentinels')
     }
+
     const { monitoredPrimaries } = topology
     const hint = `the sentinels monitor ${monitoredPrimaries.join(', ') || 'none'}`
-    if (sentinelName === undefined && monitoredPrimaries.length !== 1)
+    if (sentinelName === undefined && monitoredPrimaries.length !== 1) {
       throw new OptionFailure('sentinelName', sentinelName, `is required: ${hint}`)
+    }
     if (sentinelName !== undefined && !monitoredPrimaries.includes(sentinelName)) {
       throw new OptionFailure('sentinelName', sentinelName, `must be the name of a monitored primary: ${hint}`)
     }

@@ -74,9 +74,14 @@ export function parseInfo(text: string): NodeInfo {
   const isReplica = field('role') === 'slave'
   const host = field('master_host') ?? ''
   const isCluster = mode === 'cluster' || field('cluster_enabled') === '1'
-  const role = isReplica ? 'replica' : 'primary'
+
+  let kind: NodeInfo['kind'] = 'primary'
+  if (mode === 'sentinel') kind = 'sentinel'
+  else if (isCluster) kind = 'cluster'
+  else if (isReplica) kind = 'replica'
+
   return {
-    kind: mode === 'sentinel' ? 'sentinel' : isCluster ? 'cluster' : role,
+    kind,
     // An id of all zeros means none.
     replicationIds: [field('master_replid'), field('master_replid2')].filter((id): id is string => id !== undefined && /[^0]/.test(id)),
     primaryAddress: isReplica ? `${host.includes(':') ? `[${host}]` : host}:${field('master_port')}` : undefined,

@@ -90,7 +90,7 @@ export class RespTransport implements BuiltinTransport {
   }
 
   /**
-   * If the channel's slot migrates at this moment, the server ends the subscription itself, with a push message identical to the
+   * If the channel's hash slot migrates at this moment, the server ends the subscription itself, with a push message identical to the
    * confirmation, and then rejects this request. That error would be matched with the next request, and all later replies would be off by
    * one. A trailing HELLO, which always gets a reply, therefore marks the end of this request.
    */
@@ -110,19 +110,9 @@ export class RespTransport implements BuiltinTransport {
   }
 
   /** Sends the credentials and connection settings. All commands except CLIENT SETINFO must succeed. */
-  private sendHandshake({ username, password }: Credentials): Promise<unknown>[] {
-    const { name, database, readonly, clientInfoTag, disableClientInfo } = this.options
-    const commands: (readonly unknown[])[] = []
-    if (this.protocol === 3) {
-      const auth = password ? ['AUTH', username || 'default', password] : []
-      commands.push(['HELLO', '3', ...auth, ...(name ? ['SETNAME', name] : [])])
-    } else {
-      // Redis before version 6 has no usernames.
-      if (username || password) commands.push(['AUTH', ...(username ? [username] : []), password ?? ''])
-      if (name) commands.push(['CLIENT', 'SETNAME', name])
-    }
-    if (database) commands.push(['SELECT', `${database}`])
-    if (readonly) commands.push(['READONLY'])
+  private sendHandshake(credentials: Credentials): Promise<unknown>[] {
+    const { clientInfoTag, disableClientInfo } = this.options
+    const commands = this.getSetupCommands(credentials)
     const libraryInfo = [
       ['LIB-NAME', clientInfoTag ? `${LIBRARY.name}(${clientInfoTag})` : LIBRARY.name],
       ['LIB-VER', LIBRARY.version],
@@ -131,6 +121,25 @@ export class RespTransport implements BuiltinTransport {
       ...commands.map((command) => this.send(command as string[])),
       ...(disableClientInfo ? [] : libraryInfo).map((attribute) => this.send(['CLIENT', 'SETINFO', ...attribute]).catch(() => {})),
     ]
+  }
+
+  private getSetupCommands({ username, password }: Credentials): (readonly unknown[])[] {
+    const { name, database, readonly } = this.options
+    const commands: (readonly unknown[])[] = []
+    if (this.protocol === 3) {
+      const auth = password ? ['AUTH', username || 'default', password] : []
+      const setName = name ? ['SETNAME', name] : []
+      commands.push(['HELLO', '3', ...auth, ...setName])
+    } else {
+      // Redis before version 6 has no usernames.
+      const user = username ? [username] : []
+      if (username || password) commands.push(['AUTH', ...user, password ?? ''])
+      if (name) commands.push(['CLIENT', 'SETNAME', name])
+    }
+
+    if (database) commands.push(['SELECT', `${database}`])
+    if (readonly) commands.push(['READONLY'])
+    return commands
   }
 
   private async reauthenticate({ username, password = '' }: Credentials): Promise<void> {

@@ -70,7 +70,13 @@ export class GlideAdapter extends ExternalClient {
     // subscribe only when a client is created.
     const canSubscribe =
       typeof external.constructor.createClient === 'function' && external.config !== undefined && typeof external.subscribe === 'function'
-    this.wake = canSubscribe ? (external.invokeScriptWithRoute ? 'spublish' : 'publish') : 'none'
+    if (canSubscribe) {
+      const isCluster = Boolean(external.invokeScriptWithRoute)
+      this.wake = isCluster ? 'spublish' : 'publish'
+    } else {
+      this.wake = 'none'
+    }
+
     this.subscriber = new GlideSubscriber(external, clock)
     this.database = new PinnedDatabase({
       send: (args) => this.send(args, COMMAND_OPTIONS, this.rethrow),

@@ -147,17 +147,22 @@ function parseQueryParameters(query: string, reject: RejectAddress): ServerSetti
   const seen = new Set<string>()
   return query.split('&').flatMap((parameter) => {
     if (parameter === '') return []
+
     const equals = parameter.indexOf('=')
     const name = parameter.slice(0, equals === -1 ? undefined : equals).toLowerCase()
     const parse = Object.hasOwn(PARAMETERS, name) ? PARAMETERS[name] : undefined
     // Never print what may be part of a password: anything after the password, whose & may be unescaped, or a word without a value.
     const isSafeToPrint = equals !== -1 && !seen.has('password') && /^[a-z][a-z_.-]{0,30}$/.test(name)
     if (parse === undefined) reject(`has an unknown parameter${isSafeToPrint ? ` "${name}"` : ''}. Valid parameters: ${KNOWN_PARAMETERS}`)
+
     const settings = parse(percentDecode(parameter.slice(equals + 1), reject))
     if (settings === undefined) reject(`has an invalid value for the parameter ${name}`)
-    // Only a user name or password can hide another parameter, because the other values are validated.
+
+    // After a wrong separator, the next parameter becomes part of this value. That goes unnoticed only in a user name or password,
+    // because the other values were validated above.
     const mistake = findWrongSeparator(`?${parameter}`, false)
     if (mistake !== undefined) reject(mistake)
+
     seen.add(name)
     return [settings]
   })
