@@ -24,8 +24,8 @@ export function openSharedDatabase<Database>(dir: string, kind: DirectoryKind, o
   for (let attempt = 1; ; attempt++) {
     checkAccess(dir)
     const hasOtherUsers = isWritableByOthers(dir)
-    const suffixes = !hasOtherUsers ? [''] : kind === 'shared' ? ['', '-mutex', '-journal'] : ['', '-mutex', '-wal', '-shm']
-    for (const suffix of suffixes) createFile(dir, DATABASE_FILE + suffix)
+    for (const suffix of getSuffixesToCreate(kind, hasOtherUsers)) createFile(dir, DATABASE_FILE + suffix)
+
     try {
       const database = open()
       if (hasOtherUsers) shareFiles(dir)
@@ -34,6 +34,12 @@ export function openSharedDatabase<Database>(dir: string, kind: DirectoryKind, o
       if (!isAccessError(error) || attempt === MAX_ATTEMPTS) throw error
     }
   }
+}
+
+/** If other users share the directory, the mutex and journal files are created in advance too, with permissions that admit them. */
+function getSuffixesToCreate(kind: DirectoryKind, hasOtherUsers: boolean): readonly string[] {
+  if (!hasOtherUsers) return ['']
+  return kind === 'shared' ? ['', '-mutex', '-journal'] : ['', '-mutex', '-wal', '-shm']
 }
 
 function checkAccess(dir: string): void {

@@ -88,7 +88,7 @@ export class DatabaseGuard {
     this.mutex?.unlock()
   }
 
-  /** Closes a connection, and the guard. Only the last process in the directory lets SQLite delete the WAL. */
+  /** Closes a connection, and the database guard. Only the last process in the directory lets SQLite delete the WAL. */
   close(db: SqliteConnection | undefined, hasEntered = false): void {
     let reader: SqliteDatabase | undefined
     let isExclusive = hasEntered

@@ -16,7 +16,7 @@ import { BUSY } from './lock-database.js'
 const BATCH_MS = 3
 /** How long work waits for a locked database in which nothing is committed. Transactions are short, so the lock's owner has stalled. */
 const STALL_TIMEOUT_MS = 2_000
-/** How long work waits for its turn while other processes commit. */
+/** How long work waits for the database while other processes commit. */
 const OVERLOAD_TIMEOUT_MS = 10_000
 /** After a stall of this length, {@link TransactionQueue.lastError} reports why work is blocked. */
 const REPORT_AFTER_MS = 200

@@ -26,7 +26,7 @@ export function getCreateRemedy(dir: string, user: User): string {
 
 /** For an ancestor that the user cannot search, so that it is unknown whether the directory exists. */
 export function getSearchRemedy(ancestor: string, stats: Stats, dir: string, user: User): string {
-  const who = stats.uid === user.uid ? 'u' : user.groups.includes(stats.gid) ? 'g' : 'o'
+  const who = getPermissionClass(stats, user)
   const create = `{ test -d ${quoteShellWord(dir)} || ${getInstallCommand(dir, user)}; }`
   return formatRemedy([`chmod ${who}+x ${quoteShellWord(ancestor)}`, create])
 }
@@ -43,6 +43,12 @@ export function getGrantRemedy(dir: string, stats: Stats, user: User, isWritable
 export function getStickyRemedy(dir: string, stats: Stats, user: User): string {
   if (!isDedicated(dir)) return formatSubdirectoryRemedy(dir, `-o ${stats.uid} -g ${stats.gid} -m 2${(stats.mode & 0o777).toString(8)}`)
   return formatRemedy([`chmod -t ${quoteShellWord(dir)}`, getFindCommand(dir, true, chooseGrant(dir, stats, user, true)[1])])
+}
+
+/** Returns the letter of `chmod` for the permissions that apply to the user. */
+function getPermissionClass({ uid, gid }: Stats, user: User): 'u' | 'g' | 'o' {
+  if (uid === user.uid) return 'u'
+  return user.groups.includes(gid) ? 'g' : 'o'
 }
 
 function chooseGrant(dir: string, { uid, gid, mode }: Stats, user: User, isWritable: boolean): Grant {

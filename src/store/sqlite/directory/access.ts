@@ -68,15 +68,18 @@ function checkDirectory(dir: string, user: User): AccessProblem | undefined {
 function checkFiles(dir: string, names: readonly string[], user: User): AccessProblem | undefined {
   const { path: existing, stats: dirStats } = findExistingPath(dir)
   if (existing !== dir || !dirStats.isDirectory()) return undefined
+
   for (const name of names) {
     const path = join(dir, name)
     const stats = lstatSync(path, { throwIfNoEntry: false })
     if (stats === undefined) continue
+
     const isDatabaseFile = DATABASE_FILES.includes(name)
     // SQLite would follow a symbolic link, which another user could point at any file.
     if (isDatabaseFile && !stats.isFile()) return { what: `${path} is not a regular file`, remedy: 'Remove it, or use another directory' }
-    // A process that cannot access an external socket has it moved into the directory.
+    // Any other link points to a socket outside the directory. A process that cannot access that socket has it moved into the directory.
     if (stats.isSymbolicLink()) continue
+
     if (isDatabaseFile && isProtected(stats, dirStats, user)) {
       const what = `${path} belongs to user ${stats.uid}, and fs.protected_regular denies other users access to it in a sticky directory`
       return { what, remedy: getStickyRemedy(dir, dirStats, user) }
