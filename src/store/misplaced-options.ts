@@ -50,12 +50,17 @@ export function relocateMisplacedOptions(options: Options, names: OptionNames, d
       // A client in the client option is validated when its adapter is created.
       return classify(item, option === names.client ? () => undefined : detectClient)
     }
-    // `map()` alone would visit every index of a sparse array.
-    const kind = (isList ? Object.values(value) : [value]).map(classifyItem).find(Boolean)
+
+    // An array may be sparse and very long. `Object.values()` skips its holes, whereas `map()` would visit every index.
+    const items = isList ? Object.values(value) : [value]
+    const kind = items.map(classifyItem).find(Boolean)
     if (kind === undefined) continue
     if (typeof kind === 'object') throw new LockOptionError(option, value, kind.reason)
+
     const correctOption = kind === 'client' ? names.client : kind
     if (correctOption === option) continue
+
+    // The value is misplaced. It is moved only if it is a single one, in the only option that selects a store.
     if (isList && value.length > 1) {
       throw new LockOptionError(option, value, `must contain only addresses, but contains a ${kind}: pass a single one as ${correctOption}`)
     }
@@ -64,6 +69,7 @@ export function relocateMisplacedOptions(options: Options, names: OptionNames, d
     if (conflicting !== undefined) {
       throw new LockOptionError(option, value, `is a ${kind} and cannot be combined with ${conflicting}: use only one of them`)
     }
+
     return { ...copyInheritedOptions(options, names.known), [option]: undefined, [correctOption]: isList ? value[0] : value }
   }
   return options
