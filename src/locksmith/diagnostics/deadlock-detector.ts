@@ -54,8 +54,10 @@ export class DeadlockDetector {
     for (const wait of waits) {
       const { slot, queue } = wait.pending
       // Publishing takes a queue slot, which is then polled. In a long local queue, the search decides which claims need one.
-      if (slot !== undefined || (queue !== undefined && queue.slots.size < SAMPLE_SIZE)) this.publish(wait)
+      const hasFewQueueSlots = queue !== undefined && queue.slots.size < SAMPLE_SIZE
+      if (slot !== undefined || hasFewQueueSlots) this.publish(wait)
     }
+
     const nested = waits.filter(({ enclosing }) => enclosing.length > 0)
     if (nested.length === 0 || this.isSearching) return
     this.isSearching = true
@@ -109,8 +111,14 @@ export class DeadlockDetector {
     for (const wait of waits) {
       const { pending, enclosing } = wait
       if (pending.settled) continue
-      if (pending.slot !== undefined) this.handleResult(pending, graph.findCycle(pending.slot.id), startMs)
-      else if (enclosing.some(({ name }) => locks.get(name)?.waiters.length)) this.publish(wait)
+
+      if (pending.slot !== undefined) {
+        this.handleResult(pending, graph.findCycle(pending.slot.id), startMs)
+      } else {
+        // The claim has no queue slot, so the graph lacks it. It can be in a cycle only if others wait for its enclosing locks.
+        const mayBlockOthers = enclosing.some(({ name }) => locks.get(name)?.waiters.length)
+        if (mayBlockOthers) this.publish(wait)
+      }
     }
   }
 
@@ -118,15 +126,27 @@ export class DeadlockDetector {
   private handleResult(pending: PendingClaim, cycle: DeadlockCycle | undefined, startMs: number): void {
     const { claim } = pending
     const state = this.getState(pending)
+
+    // A claim with a timeout ends by itself, so it is never the victim. Its timeout error describes the cycle.
     if (pending.waitOptions.waitMs < Number.POSITIVE_INFINITY) {
-      if (cycle === undefined) this.timeoutReasons.delete(claim)
-      else this.timeoutReasons.set(claim, `: ${this.describeCycle(cycle)}`)
-    } else if (cycle?.signature !== state.cycleSignature) {
+      if (cycle === undefined) {
+        this.timeoutReasons.delete(claim)
+      } else {
+        this.timeoutReasons.set(claim, `: ${this.describeCycle(cycle)}`)
+      }
+      return
+    }
+
+    const hasCycleChanged = cycle?.signature !== state.cycleSignature
+    if (hasCycleChanged) {
       state.cycleSignature = cycle?.signature
       state.firstSeenAtMs = this.clock.now()
-    } else if (cycle !== undefined && startMs - state.firstSeenAtMs >= CONFIRM_MS + NEXT_VICTIM_DELAY_MS * cycle.newerWaiters) {
-      this.getCoordinator().rejectClaim(pending, this.createError(claim.name, cycle))
+      return
     }
+    if (cycle === undefined) return
+
+    const rejectAfterMs = CONFIRM_MS + NEXT_VICTIM_DELAY_MS * cycle.newerWaiters
+    if (startMs - state.firstSeenAtMs >= rejectAfterMs) this.getCoordinator().rejectClaim(pending, this.createError(claim.name, cycle))
   }
 
   private createError(name: string, cycle: DeadlockCycle): LockDeadlockError {

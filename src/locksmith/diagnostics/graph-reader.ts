@@ -27,7 +27,9 @@ export class GraphReader {
     const linkedNames = new Set<string>()
     const seen = new Set<string>()
     for (let names = heldNames; names.length > 0; ) {
-      const unseen = names.filter((name) => seen.size < seen.add(name).size)
+      const unseen = [...new Set(names)].filter((name) => !seen.has(name))
+      for (const name of unseen) seen.add(name)
+
       const step = await Promise.all(
         this.select(unseen, awaitedNames).map(async (name) => {
           const lock = toLockNode(await this.query(name))
@@ -48,6 +50,7 @@ export class GraphReader {
     const isLinked = (name: string) => this.linkedNames.has(name) || awaitedNames.has(name)
     const others = names.filter((name) => !isLinked(name))
     const sampleCount = Math.ceil(others.length / SAMPLE_SIZE)
-    return [...names.filter(isLinked), ...others.filter((_, i) => i % sampleCount === this.searchCount % sampleCount)]
+    const sample = others.filter((_, i) => i % sampleCount === this.searchCount % sampleCount)
+    return [...names.filter(isLinked), ...sample]
   }
 }

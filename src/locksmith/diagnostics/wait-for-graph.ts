@@ -69,7 +69,11 @@ export class WaitForGraph {
     }
     this.stuckById = new Map(stuck.map((claim) => [claim.record.id, claim]))
     for (const claim of stuck) {
-      for (const { id } of claim.wait.heldLocks) (this.stuckByHolder.get(id) ?? this.stuckByHolder.set(id, []).get(id))?.push(claim)
+      for (const { id } of claim.wait.heldLocks) {
+        const nestedClaims = this.stuckByHolder.get(id) ?? []
+        nestedClaims.push(claim)
+        this.stuckByHolder.set(id, nestedClaims)
+      }
     }
   }
 
@@ -117,7 +121,11 @@ export class WaitForGraph {
     const members = new Set(inCycle)
     // The loop also visits the claims that it adds.
     for (const claim of members) {
-      for (const holder of claim.isJoint ? claim.holders : claim.holders.slice(0, inCycle.has(claim) ? 0 : 1)) {
+      // Holders that exhaust a semaphore together are all followed. Otherwise one holder is enough to explain why the claim is stuck,
+      // and for a claim in the cycle, that holder is already known.
+      const missingHolderCount = inCycle.has(claim) ? 0 : 1
+      const holders = claim.isJoint ? claim.holders : claim.holders.slice(0, missingHolderCount)
+      for (const holder of holders) {
         const nested = this.getNestedClaims(holder)
         if (!nested.some((other) => members.has(other))) members.add(nested[0] as StuckClaim)
       }
