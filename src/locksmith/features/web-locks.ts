@@ -149,7 +149,7 @@ function readRequest(args: readonly unknown[], warnings: Warnings): Request {
       `locks.request() requires a name and a callback, but received ${args.length} argument${args.length === 1 ? '' : 's'}`,
     )
   }
-  // String() would accept symbols.
+  // Web IDL rejects a symbol as a string. So does a template, whereas String() would accept it.
   const name = `${args[0]}`
   const options = readOptions(args.length === 2 ? undefined : args[1], warnings)
   const callback = args.length === 2 ? args[1] : args[2]
@@ -163,8 +163,9 @@ function readOptions(value: unknown, warnings: Warnings): Omit<Request, 'name' |
   }
   const options = (value ?? {}) as WebLockOptions
   for (const name of IGNORED_OPTIONS) {
-    if (name in options)
+    if (name in options) {
       warnings.warnOnce('NO_EFFECT', `The ${name} option has no effect in locks.request(). Call using(), which has this option`)
+    }
   }
   return {
     ifAvailable: Boolean(options.ifAvailable),
@@ -192,14 +193,18 @@ function readSignal(value: unknown): AbortSignal | undefined {
   return signal
 }
 
-function validateRequest({ name, mode, ifAvailable, steal, signal }: Request): void {
-  const reason =
-    (name.startsWith('-') && "Lock names that start with '-' are reserved") ||
-    (steal && ifAvailable && "The 'steal' and 'ifAvailable' options cannot be combined") ||
-    (steal && mode !== 'exclusive' && "The 'steal' option requires the mode 'exclusive'") ||
-    (signal !== undefined && (steal || ifAvailable) && "The 'signal' option cannot be combined with 'steal' or 'ifAvailable'")
-  if (reason) throw new DOMException(reason, 'NotSupportedError')
-  if (signal?.aborted) throw getAbortReason(signal)
+function validateRequest(request: Request): void {
+  const reason = getUnsupportedReason(request)
+  if (reason !== undefined) throw new DOMException(reason, 'NotSupportedError')
+  if (request.signal?.aborted) throw getAbortReason(request.signal)
+}
+
+function getUnsupportedReason({ name, mode, ifAvailable, steal, signal }: Request): string | undefined {
+  if (name.startsWith('-')) return "Lock names that start with '-' are reserved"
+  if (steal && ifAvailable) return "The 'steal' and 'ifAvailable' options cannot be combined"
+  if (steal && mode !== 'exclusive') return "The 'steal' option requires the mode 'exclusive'"
+  if (signal !== undefined && (steal || ifAvailable)) return "The 'signal' option cannot be combined with 'steal' or 'ifAvailable'"
+  return undefined
 }
 
 function runRequest(manager: LockManager, request: Request, acknowledge: () => void): Promise<unknown> {
