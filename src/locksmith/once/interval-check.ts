@@ -39,9 +39,17 @@ class IntervalCheck {
     const key = `${everyMs} ${name}`
     const job = jobs.get(key) ?? { name, everyMs, nextLookupAtMs: nowMs }
     if (nowMs < job.nextLookupAtMs || queue.has(job) || queue.size === MAX_JOBS) return
+
     job.nextLookupAtMs = nowMs + everyMs
-    if (jobs.set(key, job).size > MAX_JOBS) jobs.delete(jobs.keys().next().value as string)
-    if (queue.add(job).size === 1) void runOutsideContext(() => this.drain())
+    jobs.set(key, job)
+    if (jobs.size > MAX_JOBS) {
+      const oldestKey = jobs.keys().next().value as string
+      jobs.delete(oldestKey)
+    }
+
+    const isDraining = queue.size > 0
+    queue.add(job)
+    if (!isDraining) void runOutsideContext(() => this.drain())
   }
 
   private async drain(): Promise<void> {

@@ -25,7 +25,7 @@ export function computeKeepMs({ name, warnings }: ManagedLock, getKeepMs: () => 
   return 0
 }
 
-/** Shows only the type of a string or object, which may be the token itself. */
+/** Shows only the type of a string or object, which may be a secret, such as the access token that is being cached. */
 function describeValue(value: unknown): string {
   if (typeof value === 'number' || value === undefined || value === null) return String(value)
   return types.isPromise(value) ? 'a promise' : `a value of type ${typeof value}`

@@ -159,14 +159,17 @@ function decodeJson(text: string): DecodedResult {
   if (whitespace === '') return { value: JSON.parse(json) }
   const extra = whitespace === INCOMPLETE ? undefined : decodeWhitespace(whitespace, JSON_WHITESPACE)
   if (extra === undefined) return { isTooLong: true }
-  return { value: extra.startsWith('{') ? applyTypeAnnotations(JSON.parse(json), JSON.parse(extra).leaves) : decodeValue(extra) }
+
+  const hasAnnotations = extra.startsWith('{')
+  return { value: hasAnnotations ? applyTypeAnnotations(JSON.parse(json), JSON.parse(extra).leaves) : decodeValue(extra) }
 }
 
 /** Splits a message from the data encoded in the whitespace of its last line. Messages from older versions have no such data. */
 function decodeMessage(text: string): [message: string, extra?: string] {
   const end = text.lastIndexOf('\n')
   const whitespace = text.slice(end + 1)
-  const extra = end === -1 || /[^ \t]/.test(whitespace) ? undefined : decodeWhitespace(whitespace, INLINE_WHITESPACE)
+  const mayHaveData = end !== -1 && !/[^ \t]/.test(whitespace)
+  const extra = mayHaveData ? decodeWhitespace(whitespace, INLINE_WHITESPACE) : undefined
   return extra?.startsWith('[') ? [text.slice(0, end), extra] : [text]
 }
 

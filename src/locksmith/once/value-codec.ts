@@ -92,7 +92,7 @@ class ValueEncoder {
   constructor(private readonly hasJson: boolean) {}
 
   add(value: unknown): number {
-    // A Map does not distinguish 0 from -0.
+    // A Map does not distinguish 0 from -0, so the encoder itself is the key of -0.
     const key = Object.is(value, -0) ? this : value
     const existingIndex = this.indexes.get(key)
     if (existingIndex !== undefined) {
@@ -108,8 +108,9 @@ class ValueEncoder {
   private encodePrimitive(value: unknown): unknown {
     if (value === undefined) return ['undefined']
     if (typeof value === 'bigint') return ['BigInt', String(value)]
-    if (typeof value !== 'number' || (Number.isFinite(value) && !Object.is(value, -0))) return value
-    return ['Number', Object.is(value, -0) ? '-0' : String(value)]
+    if (typeof value !== 'number') return value
+    if (Object.is(value, -0)) return ['Number', '-0']
+    return Number.isFinite(value) ? value : ['Number', String(value)]
   }
 
   private encodeObject(value: object): unknown {
@@ -131,8 +132,9 @@ class ValueEncoder {
     }
     if (types.isAnyArrayBuffer(value)) return new BytesEntry('ArrayBuffer', Buffer.from(value))
     if (isError(value)) return ['Error', pickErrorFields(value)]
-    if (isResourceObject(value, this.ancestors.length === 1) && !this.isInJson())
+    if (isResourceObject(value, this.ancestors.length === 1) && !this.isInJson()) {
       throw new NotSerializableError(`it has a ${value.constructor?.name} in it`)
+    }
     return undefined
   }
 
@@ -143,8 +145,13 @@ class ValueEncoder {
 
   private encodeProperties(source: object): unknown {
     const { toJSON } = source as { toJSON?: unknown }
-    const value: unknown =
-      typeof toJSON === 'function' ? toJSON.call(source, '') : types.isBoxedPrimitive(source) ? source.valueOf() : source
+    let value: unknown = source
+    if (typeof toJSON === 'function') {
+      value = toJSON.call(source, '')
+    } else if (types.isBoxedPrimitive(source)) {
+      value = source.valueOf()
+    }
+
     if (typeof value !== 'object' || value === null) return this.encodePrimitive(hasJsonForm(value) ? value : null)
     if (Array.isArray(value)) return Array.from(value, (element) => this.addElement(element))
     const entries = Object.entries(value).filter(([, element]) => hasJsonForm(element))
@@ -178,8 +185,9 @@ class ValueDecoder {
   decodeAt(index: number): unknown {
     if (index in this.decoded) return this.decoded[index]
     const entry = this.table[index]
-    if (Array.isArray(entry))
+    if (Array.isArray(entry)) {
       return typeof entry[0] === 'string' ? this.decodeTagged(index, entry) : this.fill(this.register(index, []), entry)
+    }
     if (typeof entry !== 'object' || entry === null) return this.register(index, entry)
     const object = this.register(index, {})
     for (const [key, childIndex] of Object.entries(entry)) {
@@ -240,13 +248,19 @@ type TypeAnnotation = readonly [kind: string, ...path: (string | number)[]]
 export function collectTypeAnnotations(value: unknown): TypeAnnotation[] | undefined {
   const annotations: TypeAnnotation[] = []
   const path: (string | number)[] = []
+  // Returns false if annotations cannot describe the node. `isJsonForm` marks a result of `toJSON()`, which JSON does not convert again.
   const visit = (node: unknown, isJsonForm = false): boolean => {
     const kind = getAnnotationKind(node)
-    if (kind !== undefined) annotations.push([kind, ...path])
-    if (kind !== undefined || typeof node !== 'object' || node === null) return true
+    if (kind !== undefined) {
+      annotations.push([kind, ...path])
+      return true
+    }
+    if (typeof node !== 'object' || node === null) return true
+
     const { toJSON } = node as { toJSON?: unknown }
     if (!isJsonForm && typeof toJSON === 'function' && !isError(node)) return visit(toJSON.call(node, ''), true)
     if (isLossyInJson(node)) return false
+
     for (const key of Array.isArray(node) ? node.keys() : Object.keys(node)) {
       const child = (node as Record<string | number, unknown>)[key]
       if (!hasJsonForm(child)) continue
@@ -280,10 +294,12 @@ function getOwnProperty(object: Record<string | number, unknown>, key: string | 
 
 function getAnnotationKind(value: unknown): string | undefined {
   if (value === undefined) return 'undefined'
-  if (typeof value === 'number') return Object.is(value, -0) ? '-0' : Number.isFinite(value) ? undefined : String(value)
+  if (Object.is(value, -0)) return '-0'
+  if (typeof value === 'number') return Number.isFinite(value) ? undefined : String(value)
   if (typeof value !== 'object' || value === null) return undefined
   if (types.isDate(value)) return 'Date'
-  return Buffer.isBuffer(value) ? 'Buffer' : types.isUint8Array(value) ? 'Uint8Array' : undefined
+  if (Buffer.isBuffer(value)) return 'Buffer'
+  return types.isUint8Array(value) ? 'Uint8Array' : undefined
 }
 
 /** Whether JSON loses the contents of this value. */
