@@ -46,7 +46,8 @@ export function claimWithHeldLocks<T>(
   getStoreId: LockContext['getStoreId'],
   claim: () => Promise<T>,
 ): Promise<T> {
-  // A second handler on the claim's promise would remove the caller from the stack traces of its errors.
+  // The length of `locks` shows when the claim has succeeded. A second handler on its promise would too, but that would remove the caller
+  // from the stack traces of its errors.
   const countBeforeClaim = locks.length
   const context: LockContext = {
     get locks() {

@@ -1,6 +1,7 @@
 /**
  * Mutual exclusion among the nested acquire calls (claims) that share a reentrant lock (see reentrant.ts) and never contact the store.
- * Sibling claims in one locked callback (section) queue here for their turn, called a hold. A claim nested in one of them runs in its hold.
+ * Sibling claims in one locked callback (section) queue here for a nested hold: the right to use the lock. In this file, a *hold* is such
+ * a nested hold, and not that of an owner. A claim nested in one of the siblings runs in that sibling's hold.
  */
 
 import type { WaitOptions } from '../../acquire/claim.js'
@@ -98,6 +99,7 @@ export class NestedHoldQueue {
       if (isLockGone()) return resolve('ended')
       if (waitMs === 0) return resolve(null)
       if (signal?.aborted) return reject(getAbortReason(signal))
+
       const keepAlive = createKeepAliveToggle()
       const dequeue = () => {
         this.waiters.delete(waiter)
@@ -110,6 +112,7 @@ export class NestedHoldQueue {
         dequeue()
         resolve(result)
       }
+
       const waiter = { request, settle }
       const timer = waitMs < Number.POSITIVE_INFINITY ? clock.after(waitMs, () => settle(null)) : undefined
       const listenerRemovers = [addAbortListener(lockSignal, () => isLockGone() && settle('ended'))]
@@ -120,6 +123,7 @@ export class NestedHoldQueue {
         }
         listenerRemovers.push(addAbortListener(signal, abort))
       }
+
       this.waiters.add(waiter)
       keepAlive(true)
       onWaiting?.()
@@ -166,7 +170,15 @@ export class NestedHoldQueue {
     const { lockMode } = request
     const modes = [lockMode, ...others]
     if (modes.some(({ mode }) => mode === 'exclusive')) return false
-    const { permits, limit } = this.lockMode.mode === 'exclusive' ? { permits: lockMode.limit, limit: lockMode.limit } : this.lockMode
-    return limit === 0 || modes.reduce((sum, claimed) => sum + claimed.permits, 0) <= permits
+
+    // Inside an exclusive lock, the siblings share the limit that the claim states. Otherwise they share the section's permits.
+    const isSectionExclusive = this.lockMode.mode === 'exclusive'
+    const limit = isSectionExclusive ? lockMode.limit : this.lockMode.limit
+    const isReadLock = limit === 0
+    if (isReadLock) return true
+
+    const availablePermits = isSectionExclusive ? limit : this.lockMode.permits
+    const neededPermits = modes.reduce((sum, claimed) => sum + claimed.permits, 0)
+    return neededPermits <= availablePermits
   }
 }

@@ -1,6 +1,8 @@
 /**
  * The `reentrant` option. An acquire call (claim) inside a callback (section) that holds the same lock would wait forever. With this
  * option, such claims share the section's lock, one at a time. The async context determines which section a claim is in.
+ *
+ * A *hold* in these comments is a nested hold: one claim's right to use the section's lock. See nested-holds.ts.
  */
 
 import { LockLostError, LockOptionError, LockUnavailableError } from '../../errors.js'
@@ -56,7 +58,10 @@ export async function runReentrantSection<T>(
   reentrancy: NonNullable<LockContext['reentrancy']>,
 ): Promise<T> {
   const parts = getLockParts(lock) as readonly Part[]
-  for (const part of parts) if (!(part instanceof ReentrantHandle)) rootQueues.set(part, new NestedHoldQueue(reentrancy.lockMode))
+  for (const part of parts) {
+    if (!(part instanceof ReentrantHandle)) rootQueues.set(part, new NestedHoldQueue(reentrancy.lockMode))
+  }
+
   try {
     return await runWithHeldLocks(parts, getStoreId, work, reentrancy)
   } finally {
@@ -75,6 +80,7 @@ export async function shareEnclosingLock(name: string, claim: NestedClaim, waitM
   const { clock } = manager
   const enclosing = findEnclosingLock(manager, name, lockMode)
   if (enclosing === undefined) return undefined
+
   const { lock, holdQueue, intermediateHolds } = enclosing
   const deadlineMs = clock.now() + waitMs
   let warningTimer: Timer | undefined
@@ -88,13 +94,17 @@ export async function shareEnclosingLock(name: string, claim: NestedClaim, waitM
   if (hold === null) return null
   // The section no longer holds the lock, so the name is acquired from the store.
   if (hold === 'ended') return undefined
-  // Only claims made before the guarded hold ended wait for its transaction. A later one may be part of it and would wait for itself.
+
+  // A sibling that called `guard()` may have left its transaction open. Only claims made before that sibling's hold ended wait for the
+  // transaction. A later claim may be part of it and would wait for itself.
   const followsGuard = (guardedHoldEndedAt.get(lock) ?? 0) > claim.sequenceNumber
   const isUnguarded = !followsGuard || (await waitForCommit(lock, hold, claim, () => !isGone() && clock.now() < deadlineMs))
   if (!isUnguarded || isReleasedOrLost(lock)) {
     hold.release()
+    // If the lock is gone, the name is acquired from the store. Otherwise the wait for the transaction has timed out.
     return isGone() ? undefined : null
   }
+
   if (!tryUpgrade(hold, intermediateHolds)) {
     hold.release()
     throw new LockOptionError(
@@ -103,6 +113,7 @@ export async function shareEnclosingLock(name: string, claim: NestedClaim, waitM
       `cannot upgrade lock ${JSON.stringify(name)} while the enclosing callback shares it with concurrent calls`,
     )
   }
+
   warnIfTermsIgnored(lock, claim)
   return new ReentrantHandle(lock, hold, claim.throwIfLost)
 }
@@ -138,8 +149,9 @@ function tryUpgrade(hold: NestedHold, intermediateHolds: readonly NestedHold[]):
 function warnIfTermsIgnored({ terms, warnings }: SingleHeldLock, { ttlMs = 0, maxHoldMs }: NestedClaim): void {
   const effect = 'has no effect in a nested reentrant call, which shares the enclosing lock. Set it on the outermost call'
   if (Math.min(ttlMs, maxHoldMs) > terms.ttlMs) warnings.warnOnce('NO_EFFECT', `A longer ttlMs ${effect}`)
-  if (maxHoldMs !== terms.maxHoldMs && maxHoldMs < Number.POSITIVE_INFINITY)
+  if (maxHoldMs !== terms.maxHoldMs && maxHoldMs < Number.POSITIVE_INFINITY) {
     warnings.warnOnce('NO_EFFECT', `The maxHoldMs option ${effect}`)
+  }
 }
 
 const SIBLING_REASON = 'a concurrent reentrant call inside the same callback is using it. If one awaits the other, they deadlock'
@@ -167,24 +179,33 @@ function findEnclosingLock(manager: object, name: string, lockMode: LockMode): E
     if (reentrancy?.manager !== manager) continue
     const part = section.locks.find((candidate) => candidate.name === name) as Part | undefined
     if (part === undefined) continue
+
+    // An intermediate section: it only shares the lock, so the search continues outward for the section that acquired it.
     if (part instanceof ReentrantHandle) {
       // Code that was not awaited may outlive its section. The next enclosing section then applies.
       if (isReleasedOrLost(part)) continue
       innermost ??= part.nestedHold.children
-      if (reentrancy.lockMode.mode !== 'exclusive' && !covers(reentrancy.lockMode, lockMode)) intermediateHolds.push(part.nestedHold)
+      const isWeakerThanClaim = reentrancy.lockMode.mode !== 'exclusive' && !covers(reentrancy.lockMode, lockMode)
+      if (isWeakerThanClaim) intermediateHolds.push(part.nestedHold)
       continue
     }
+
+    // This section acquired the lock from the store.
     const queue = rootQueues.get(part)
-    // A lock that is no longer held is acquired from the store.
     const isHeld = queue !== undefined && !queue.isClosed && !isReleasedOrLost(part)
-    if (isHeld && (part.isExclusive || covers(reentrancy.lockMode, lockMode)))
-      return { lock: part, holdQueue: innermost ?? queue, intermediateHolds }
+    if (isHeld) {
+      const isSufficient = part.isExclusive || covers(reentrancy.lockMode, lockMode)
+      if (isSufficient) return { lock: part, holdQueue: innermost ?? queue, intermediateHolds }
+
+      if (lockMode.mode === 'exclusive') {
+        const reason = `cannot upgrade the shared lock ${JSON.stringify(name)} to exclusive: the request would wait for itself`
+        throw new LockOptionError('reentrant', true, reason)
+      }
+    }
+
+    // This lock is gone or does not cover the claim. A section further out may hold the name too, so the search starts over from there.
     innermost = undefined
     intermediateHolds = []
-    if (isHeld && lockMode.mode === 'exclusive') {
-      const reason = `cannot upgrade the shared lock ${JSON.stringify(name)} to exclusive: the request would wait for itself`
-      throw new LockOptionError('reentrant', true, reason)
-    }
   }
   return undefined
 }

@@ -26,16 +26,24 @@ export async function runSection<L extends ManagedLock, T>(
     // Read first, because `release` may inspect the signal.
     const { isLossKnown } = lock
     const failure = await getReleaseFailure(lock, release, { error })
-    if (failure === 'lost' && !isLossKnown && !isCausedByAbort(error, lock.signal)) warnOfLoss(lock)
+    const isLossUnnoticed = failure === 'lost' && !isLossKnown && !isCausedByAbort(error, lock.signal)
+    if (isLossUnnoticed) warnOfLoss(lock)
     attachReleaseError(error, failure === 'lost' ? createLossError(lock) : failure)
     throw error
   }
+
   const failure = await getReleaseFailure(lock, release, { value })
   if (failure === undefined) return value
-  if (failure !== 'lost') publishWarning(lock, failure)
-  else if (shouldThrowLoss(lock)) throw createLossError(lock)
-  else if (lock.isLossKnown) publishWarning(lock, createLossError(lock))
-  else warnOfLoss(lock)
+
+  if (failure !== 'lost') {
+    publishWarning(lock, failure)
+  } else if (shouldThrowLoss(lock)) {
+    throw createLossError(lock)
+  } else if (lock.isLossKnown) {
+    publishWarning(lock, createLossError(lock))
+  } else {
+    warnOfLoss(lock)
+  }
   return value
 }
 
