@@ -16,7 +16,7 @@ import { MIN_CONFIRMATION_MS, waitForConfirmation } from './confirmation.js'
 import { getLockParts, isReleasedOrLost } from './section/lock-context.js'
 
 const getRetryDelayMs = backoff({ baseMs: 25, maxMs: 500, jitter: [0.5, 1] })
-/** Releases that take longer continue in the background, so a pause does not extend this time. */
+/** Releases that take longer continue in the background. This wait therefore gets no grace time after a pause of the process. */
 const ROLLBACK_WAIT_MS = 1_000
 
 /** The lock on a single name. */
@@ -61,38 +61,50 @@ export async function acquireAll(
   const { store, clock } = context
   const deadlineMs = clock.now() + waitMs
   const remainingMs = () => (waitMs === 0 ? 0 : Math.max(0, Math.ceil(deadlineMs - clock.now())))
-  // A single attempt would have no deadline.
+  // After the deadline, a name gets 1 ms instead of 0, because 0 means a single attempt, which has no deadline.
   const nextWaitMs = () => Math.max(Math.min(1, waitMs), remainingMs())
+
   const parts: LockPart[] = []
   const deferred: string[] = []
-  // A lease of fixed length would otherwise expire during the wait for the other names.
+  // A lease of fixed length could expire during the wait for the other names, so it is renewed until all are acquired.
   const renewals: (() => Promise<unknown>)[] = []
   const stopRenewals = () => Promise.all(renewals.splice(0).map((stop) => stop()))
   const releaseAll = () => Promise.allSettled([...parts.map((part) => part.releaseUnused()), stopRenewals()])
   const rollBack = () => waitAtMost(ROLLBACK_WAIT_MS, clock, releaseAll(), 0)
+
   try {
     for (const name of acquisitionOrder(names)) {
       const part = await steps.acquireOne(name, nextWaitMs(), parts)
       if (part === null) return rollBack().then(() => steps.onBusy(name))
-      if (part === undefined) deferred.push(name)
-      else parts.push(part)
-      const stop = part?.renewUntilStart?.()
-      if (stop !== undefined) renewals.push(stop)
+      if (part === undefined) {
+        deferred.push(name)
+      } else {
+        parts.push(part)
+      }
+
+      const stopRenewal = part?.renewUntilStart?.()
+      if (stopRenewal !== undefined) renewals.push(stopRenewal)
     }
+
     if (steps.acquireRest !== undefined && deferred.length > 0) {
       const rest = await steps.acquireRest(deferred, nextWaitMs())
       if (rest === null) return rollBack().then(() => null)
       if (parts.length === 0) return rest
       parts.push(...(getLockParts(rest) as LockPart[]))
     }
+
     const fencingToken = Math.max(...parts.map((part) => part.fencingToken))
     const locks = [...parts, ...(steps.getLinkedLocks?.() ?? [])]
     const raising = Promise.all([raiseTokens(locks, fencingToken, { clock, signal, remainingMs }), stopRenewals()]).then(() => true)
-    const [key, untilMs] = [names.join(', '), Math.max(deadlineMs, clock.now() + MIN_CONFIRMATION_MS)]
-    if (!(await waitForConfirmation(raising, key, untilMs, options, context).finally(steps.assertOpen))) {
+    const key = names.join(', ')
+    const untilMs = Math.max(deadlineMs, clock.now() + MIN_CONFIRMATION_MS)
+    const isConfirmed = await waitForConfirmation(raising, key, untilMs, options, context).finally(steps.assertOpen)
+    if (!isConfirmed) {
       if (!isResponding(store, clock.now())) throw createStoreError(key, store.lastError)
+      // The store is only slow, so the call ends like any other whose wait has timed out.
       return rollBack().then(() => steps.onBusy(names[0] as string))
     }
+
     const lost = parts.find(isReleasedOrLost)
     if (lost === undefined) return combineLocks(parts)
     const message = `Failed to acquire lock ${JSON.stringify(key)}: ${JSON.stringify(lost.name)} was lost while waiting for the other names`
@@ -111,7 +123,8 @@ async function raiseTokens(locks: readonly LockPart[], fencingToken: number, { c
       return
     } catch (error) {
       const { cause } = error as Error
-      if (!(cause instanceof StoreFailure && cause.kind === 'unreachable') || remainingMs() === 0) throw error
+      const isUnreachable = cause instanceof StoreFailure && cause.kind === 'unreachable'
+      if (!isUnreachable || remainingMs() === 0) throw error
       await withProcessAlive(() => sleep(clock, Math.min(getRetryDelayMs(attempt), remainingMs())))
     }
   }

@@ -27,8 +27,11 @@ export function waitForConfirmation(
 ): Promise<boolean> {
   let timer: Timer | undefined
   const limited = new Promise<boolean>((resolve, reject) => {
-    if (waitMs === 0) timer = silenceMonitor?.watchAttempt((cause) => reject(createStoreError(name, cause)))
-    else if (untilMs < Number.POSITIVE_INFINITY) timer = setReplyTimer(clock, untilMs - clock.now(), () => resolve(false), 0)
+    if (waitMs === 0) {
+      timer = silenceMonitor?.watchAttempt((cause) => reject(createStoreError(name, cause)))
+    } else if (untilMs < Number.POSITIVE_INFINITY) {
+      timer = setReplyTimer(clock, untilMs - clock.now(), () => resolve(false), 0)
+    }
     confirming.then(resolve, reject)
   })
   return withProcessAlive(() => raceWithSignal(limited, signal)).finally(() => timer?.cancel())

@@ -30,13 +30,17 @@ export function closeWhenCollected(handle: object, locksmith: FinalizerState): v
 const lockRegistry = new FinalizationRegistry<{ handle: LeaseHandle; services: LockServices }>(
   ({ handle, services: { leaseManager, warnings } }) => {
     const { lease } = handle
-    // A step need not keep the handle of an owner's lock. Its signal may live on in others, such as one of `AbortSignal.any()`.
-    if (!leaseManager.isTrackingHandle(handle) || (lease.belongsTo === 'owner' && handle.hasSignal)) return
+    if (!leaseManager.isTrackingHandle(handle)) return
+    // A workflow step need not keep the handle of an owner's lock. Its signal may live on in others, such as one of `AbortSignal.any()`.
+    if (lease.belongsTo === 'owner' && handle.hasSignal) return
+
     leaseManager.drop(handle)
     // The caller may have kept only the signal, and still be working.
     handle.requestStop('its lock object was garbage-collected, so it is no longer renewed', undefined)
     handle.emit('halocksmith:dropped', {})
-    if (lease.belongsTo !== 'process' || leaseManager.isTracking(lease)) return
+
+    const isForgotten = lease.belongsTo === 'process' && !leaseManager.isTracking(lease)
+    if (!isForgotten) return
     const message = `Lock ${JSON.stringify(lease.terms.name)} was garbage-collected without release(). It is no longer renewed and will expire. Keep a reference until you release it`
     warnings.warnOnce('FORGOTTEN', message, 'FORGOTTEN', lease.terms.name)
   },

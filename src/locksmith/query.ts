@@ -16,6 +16,7 @@ export async function queryLocks(
   // Earlier claims must appear in the result. If the store has never responded, waiting for them would only delay the error.
   const requestsSent = store.hasAnswered && filter.holdersOnly !== true ? coordinator.whenRequestsSent(filter.name) : undefined
   if (requestsSent !== undefined) await requestsSent
+
   const { held, pending } = await store.query(filter)
   const nowMs = clock.now()
   const localOnly = filter.holdersOnly === true ? [] : coordinator.getLocalOnlyClaims(filter.name)
@@ -27,7 +28,10 @@ export async function queryLocks(
   return {
     held: await mapYielding(held, (record) => {
       const lease = leaseManager.get(record.id)
-      if (lease === undefined || lease.belongsTo === 'owner' || lease.fencingToken === record.fencingToken) return record
+      if (lease === undefined || lease.belongsTo === 'owner') return record
+      if (lease.fencingToken === record.fencingToken) return record
+
+      // After a handoff, the store still lists an earlier local holder.
       const ageMs = Math.max(0, Math.floor(nowMs - lease.grantedAtMs))
       return { ...record, fencingToken: lease.fencingToken, info: lease.terms.info, ageMs }
     }),
@@ -44,8 +48,13 @@ async function mergeLocalClaims(
 ): Promise<WaiterRecord[]> {
   const matching = name !== undefined ? localOnly : localOnly.filter(({ claim }) => claim.name.startsWith(prefix))
   if (matching.length === 0) return waiters
+
   const queues = new Map<string, WaiterRecord[]>()
-  const getQueue = (lockName: string) => queues.get(lockName) ?? (queues.set(lockName, []).get(lockName) as WaiterRecord[])
+  const getQueue = (lockName: string): WaiterRecord[] => {
+    const queue = queues.get(lockName) ?? []
+    queues.set(lockName, queue)
+    return queue
+  }
   await forEachYielding(waiters, (record) => getQueue(record.name).push(record))
   await forEachYielding(matching, ({ id, claim, startedAtMs }) => {
     const { mode, permits, priority, info } = claim
@@ -55,6 +64,7 @@ async function mergeLocalClaims(
     const predecessor = queue.findLastIndex((other) => other.priority >= priority)
     queue.splice(predecessor + 1, 0, { name: claim.name, id, mode, permits, limit, info, priority, position: 0, ageMs })
   })
+
   const merged: WaiterRecord[] = []
   await forEachYielding(queues.values(), (queue) => {
     for (const [i, record] of queue.entries()) merged.push({ ...record, position: i + 1 })

@@ -29,7 +29,9 @@ export async function shutDown(drainMs: number, session: SessionParts, requests:
   const { lifecycle, services, coordinator, subscription, worker } = session
   const { clock, leaseManager, releaser } = services
   const release = (leases: Lease[]) => {
-    for (const lease of leases) if (!lease.isActive) releaseExpired(lease, services)
+    for (const lease of leases) {
+      if (!lease.isActive) releaseExpired(lease, services)
+    }
     return Promise.allSettled(leases.flatMap(getHandles).map((handle) => releaseUnlessDetached(handle, services, 'close')))
   }
 
@@ -51,9 +53,14 @@ export async function shutDown(drainMs: number, session: SessionParts, requests:
   const allReleased = Promise.all([handlesReleased, sectionsReleased, othersReleased, ...requests]).finally(() => {
     isReleased = true
   })
+
   // Each reply restarts the timeout, because a very large number of locks takes longer.
-  for (let waitMs = RELEASE_TIMEOUT_MS; !isReleased && waitMs > 0; waitMs = releaser.lastReplyAtMs + RELEASE_TIMEOUT_MS - clock.now())
+  let waitMs = RELEASE_TIMEOUT_MS
+  while (!isReleased && waitMs > 0) {
     await waitAtMost(waitMs, clock, allReleased)
+    waitMs = releaser.lastReplyAtMs + RELEASE_TIMEOUT_MS - clock.now()
+  }
+
   await waitAtMost(DISCONNECT_TIMEOUT_MS, clock, Promise.all([leaseManager.close(), subscription.close()]))
   services.silenceMonitor.close()
 }

@@ -66,8 +66,12 @@ export class Subscription implements NotificationSource {
         throw error
       },
     )
-    // No claim may be awaiting this promise. The error is not lost: renewals fail too and report it.
-    if (mayHoldLocks) subscribing.catch(() => this.leaseManager.isEmpty || this.scheduleSubscribe(RETRY_DELAY_MS))
+    // If a holder started the subscription, possibly no claim awaits it. The error is not lost: renewals fail too and report it.
+    if (mayHoldLocks) {
+      subscribing.catch(() => {
+        if (!this.leaseManager.isEmpty) this.scheduleSubscribe(RETRY_DELAY_MS)
+      })
+    }
     return subscribing
   }
 
