@@ -16,8 +16,10 @@ export function getLeaseEnd({ holders, queue }: Pick<SharedState, 'holders' | 'q
   const id = queue[0]?.claim.id
   if (id === undefined) return undefined
   let atMs = Number.POSITIVE_INFINITY
-  for (const { claim, isRetained, expiresAtMs } of holders)
-    if (isRetained || claim.keepForMs === undefined) atMs = Math.min(atMs, expiresAtMs)
+  for (const { claim, isRetained, expiresAtMs } of holders) {
+    const endsByExpiry = isRetained || claim.keepForMs === undefined
+    if (endsByExpiry) atMs = Math.min(atMs, expiresAtMs)
+  }
   return { id, atMs }
 }
 
@@ -28,5 +30,6 @@ export function getLeaseEnd({ holders, queue }: Pick<SharedState, 'holders' | 'q
  */
 export function getUnexpectedLeaseEnd(before: LeaseEnd | undefined, after: LeaseEnd | undefined, nextPollMs: number): LeaseEnd | undefined {
   if (before === undefined || after === undefined) return undefined
-  return (after.id !== before.id || after.atMs < before.atMs) && after.atMs < nextPollMs ? after : undefined
+  const mayExpectLaterEnd = after.id !== before.id || after.atMs < before.atMs
+  return mayExpectLaterEnd && after.atMs < nextPollMs ? after : undefined
 }

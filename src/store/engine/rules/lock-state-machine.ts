@@ -105,9 +105,11 @@ export class LockStateMachine {
     const { id } = request
     const isQueued = this.refreshWaiter(request, nowMs)
     this.expire(nowMs)
+
     const cachedResult = request.acceptCachedResult === true ? this.consumeCachedResult(request, nowMs) : undefined
     if (cachedResult !== undefined) return { status: 'known', outcome: cachedResult }
     if (this.state.tombstones.some((tombstone) => tombstone.id === id)) return { status: 'withdrawn' }
+
     const holder = this.findHolder(id)
     // A repeated request: its reply or its grant notification was lost.
     if (holder) {
@@ -115,21 +117,32 @@ export class LockStateMachine {
       const expiresAtMs = this.getLeaseEndMs(nowMs, getLeaseDurationMs(request, holder.session))
       return { status: 'granted', ...grant, validUntilMs: this.extendLease(holder, expiresAtMs) }
     }
+
     const claim = toClaimParams(request)
-    if (request.steal === true && this.context.isGuarded)
-      throw new StoreFailure('unreachable', 'a transaction that is guarded by the lock is being committed')
-    if (request.steal === true) return { status: 'granted', ...this.steal(claim, nowMs) }
-    // The conflicting limit may belong to a dead waiter, which is dropped when the queue advances after an expired lease.
+    if (request.steal === true) {
+      if (this.context.isGuarded) throw new StoreFailure('unreachable', 'a transaction that is guarded by the lock is being committed')
+      return { status: 'granted', ...this.steal(claim, nowMs) }
+    }
+
+    // A conflicting limit may be that of a dead waiter behind an expired lease. Advancing the queue drops that waiter, so check again.
     if (this.findConflictingLimit(claim) !== undefined) this.grantWaiters(nowMs)
     const limit = this.findConflictingLimit(claim)
     if (limit !== undefined) return { status: 'conflict', limit }
-    if (!isQueued && (request.queue || this.fits(claim))) this.assertCapacity()
 
+    const mayAddEntry = !isQueued && (request.queue || this.fits(claim))
+    if (mayAddEntry) this.assertCapacity()
+    return this.acquireThroughQueue(request, claim, isQueued, nowMs)
+  }
+
+  /** Even a free lock is granted through the queue, because a waiter with a higher priority or an older ticket goes first. */
+  private acquireThroughQueue(request: ClaimRequest, claim: ClaimParams, isQueued: boolean, nowMs: number): ClaimReply {
+    const { id } = request
     const { lastTicket } = this.state
-    // Even a free lock is granted through the queue, because a waiter with a higher priority or an older ticket goes first.
-    const waiter = (isQueued ? this.findWaiter(id) : undefined) ?? this.enqueue(claim, request.ticket, nowMs)
+    const existingWaiter = isQueued ? this.findWaiter(id) : undefined
+    const waiter = existingWaiter ?? this.enqueue(claim, request.ticket, nowMs)
     const grant = this.grantWaiters(nowMs, id)
     if (grant) return { status: 'granted', ...grant }
+
     if (request.queue) {
       const { queue } = this.state
       const newTicket = this.context.toEpochUs(nowMs)
@@ -144,8 +157,9 @@ export class LockStateMachine {
         pollMultiplier,
       }
     }
+
+    // A single attempt never learns its ticket. With the previous last ticket, the state is unchanged and need not be written.
     this.dequeue(id)
-    // The ticket was never reported. Without it, the state is unchanged and need not be written.
     this.state.lastTicket = lastTicket
     // While this single attempt was in the queue, it may have blocked the waiters behind it.
     this.grantWaiters(nowMs)
@@ -156,28 +170,39 @@ export class LockStateMachine {
     this.expire(nowMs)
     let holder = this.findHolder(id)
     if (!holder) return { status: 'lost' }
+
     if (update) {
-      // A late update must not lower the token.
+      // An update reports the holder after a local handoff. If it arrives after a newer one, it must not lower the token.
       const fencingToken = Math.max(holder.fencingToken, update.fencingToken)
       holder = this.updateHolder(holder, { fencingToken, claim: { ...holder.claim, info: update.info } })
       this.recordToken(update.fencingToken)
     }
     if (binding !== undefined) holder = this.rebind(holder, binding, this.getLeaseEndMs(nowMs, ttlMs))
+
     const leaseMs = getLeaseDurationMs({ ttlMs, keepForMs: holder.claim.keepForMs }, holder.session)
     return { status: 'held', validUntilMs: this.extendLease(holder, this.getLeaseEndMs(nowMs, leaseMs)) }
   }
 
   /** Binds the grant to another session. Without a session whose exit the store detects, only the lease applies from now on. */
   private rebind(holder: HolderEntry, { session, keepForMs }: OwnerBinding, leaseExpiresAtMs: number): HolderEntry {
-    const monitoredSession = session !== undefined && this.context.detectsExit?.(session) ? session : undefined
-    const boundedKeepForMs = monitoredSession === undefined || keepForMs === undefined ? undefined : Math.min(keepForMs, NEVER_MS)
-    const expiresAtMs = boundedKeepForMs === undefined && holder.claim.keepForMs !== undefined ? leaseExpiresAtMs : holder.expiresAtMs
+    const isMonitored = session !== undefined && this.context.detectsExit?.(session)
+    const monitoredSession = isMonitored ? session : undefined
+    const boundedKeepForMs = isMonitored && keepForMs !== undefined ? Math.min(keepForMs, NEVER_MS) : undefined
+
+    // A grant that was kept without renewals may never expire. If it is no longer kept, it is cut back to an ordinary lease.
+    const revertsToLease = holder.claim.keepForMs !== undefined && boundedKeepForMs === undefined
+    const expiresAtMs = revertsToLease ? leaseExpiresAtMs : holder.expiresAtMs
     return this.updateHolder(holder, { expiresAtMs, session: monitoredSession, claim: { ...holder.claim, keepForMs: boundedKeepForMs } })
   }
 
   private getLeaseEndMs(nowMs: number, leaseMs: number): number {
     const { clockLagMs = 0 } = this.context
-    return nowMs + leaseMs + (clockLagMs < Math.min(CLOCK_LAG_TOLERANCE_MS, leaseMs / 10) || leaseMs <= VERIFY_TTL_MS ? 0 : clockLagMs)
+    const isLagNegligible = clockLagMs < Math.min(CLOCK_LAG_TOLERANCE_MS, leaseMs / 10)
+    const isVerification = leaseMs <= VERIFY_TTL_MS
+    if (isLagNegligible || isVerification) return nowMs + leaseMs
+
+    // `nowMs` may be behind the actual time by the lag, which the holder would otherwise lose from its lease.
+    return nowMs + leaseMs + clockLagMs
   }
 
   /** Unlike the end of a lease, this time is not reported to the caller, so it must never be early. */
@@ -213,7 +238,8 @@ export class LockStateMachine {
   markGuarded(id: string, nowMs: number): boolean {
     this.expire(nowMs)
     if (!this.findHolder(id)) return false
-    // The state changes with every call, which fails the write of a process that found no transaction just before.
+    // Another process may have just found the guard record unlocked, and be about to write a grant. Every call therefore stores a new mark,
+    // which changes the record's version and fails that write.
     this.state.guardMark = ++this.state.lastToken
     return true
   }
@@ -224,9 +250,11 @@ export class LockStateMachine {
     if (!holder) return { status: 'lost' }
     const { claim } = holder
     if (claim.mode === 'counted') return { status: 'held' }
+
     const reader = { ...claim, mode: 'counted', permits: 1, limit: 0 } as const
     const limit = this.findConflictingLimit(reader)
     if (limit !== undefined) return { status: 'conflict', limit }
+
     this.recordToken(fencingToken)
     this.updateHolder(holder, { fencingToken: Math.max(holder.fencingToken, fencingToken), claim: reader })
     this.grantWaiters(nowMs)
@@ -236,13 +264,20 @@ export class LockStateMachine {
   replacePermits({ id, permits, limit, ttlMs, replaces, info }: ReplaceRequest, nowMs: number): ReplaceReply {
     this.expire(nowMs)
     const { state } = this
+    // A repeated request, whose reply was lost.
     if (this.findHolder(id)) return { status: 'held' }
+
     const claim = { id, mode: 'counted', permits, limit, ttlMs, priority: 0, info, acceptCachedResult: false } as const
-    if (state.holders[0]?.claim.mode === 'exclusive' || this.findConflictingLimit(claim) !== undefined) return { status: 'conflict' }
+    const isHeldExclusively = state.holders[0]?.claim.mode === 'exclusive'
+    if (isHeldExclusively || this.findConflictingLimit(claim) !== undefined) return { status: 'conflict' }
+
+    // Each ID that still has a holder is deleted from the set, which leaves the lost ones.
     const lostIds = new Set(replaces)
     const replaced = new Set(state.holders.filter((holder) => !holder.isRetained && lostIds.delete(holder.claim.id)))
     if (lostIds.size > 0) return { status: 'lost', ids: [...lostIds] }
     if (replaced.size === 0) this.assertCapacity()
+
+    // No permit expires earlier than before.
     const expiresAtMs = [...replaced].reduce((latestMs, holder) => Math.max(latestMs, holder.expiresAtMs), this.getKeepEndMs(nowMs, ttlMs))
     state.holders = state.holders.filter((holder) => !replaced.has(holder))
     state.lastHeldMs = Math.max(state.lastHeldMs, nowMs)
@@ -258,7 +293,9 @@ export class LockStateMachine {
     const { id, receipt, refund } = request
     const holder = this.findHolder(id)
     if (holder?.claim.mode === 'counted') moveToPool(state.holders, holder, request)
-    if (receipt === undefined || refund === undefined || state.holders.length === 0) return
+
+    const hasRefund = receipt !== undefined && refund !== undefined
+    if (!hasRefund || state.holders.length === 0) return
     refundFromPool(state.holders, receipt, refund)
     if (state.holders.length === 0) state.lastHeldMs = Math.max(state.lastHeldMs, nowMs)
     this.grantWaiters(nowMs)
@@ -269,12 +306,18 @@ export class LockStateMachine {
     const holder = this.findHolder(id)
     if (holder && outcome !== undefined) this.cacheResult(outcome, nowMs)
     if (holder) this.recordToken(fencingToken)
+
     if (holder && keepMs > 0) {
       this.updateHolder(holder, { isRetained: true, expiresAtMs: this.getKeepEndMs(nowMs, keepMs) })
       return { status: 'released' }
     }
-    if (holder) this.removeHolder(holder, nowMs)
-    else if (withdraw && !this.dequeue(id)) this.addTombstone(id, nowMs)
+
+    if (holder) {
+      this.removeHolder(holder, nowMs)
+    } else if (withdraw && !this.dequeue(id)) {
+      // The canceled claim neither held nor awaited the lock, so its request may still be on its way.
+      this.addTombstone(id, nowMs)
+    }
     this.grantWaiters(nowMs)
     return { status: holder ? 'released' : 'absent' }
   }
@@ -282,7 +325,9 @@ export class LockStateMachine {
   /** Invalidates the cached result (if it equals the optional `text`) for new claims, but not waiters. Returns whether there was one. */
   forget(nowMs: number, text?: string): boolean {
     const { cachedResult } = this.state
-    if (cachedResult === undefined || (text !== undefined && cachedResult.text !== text)) return false
+    if (cachedResult === undefined) return false
+    if (text !== undefined && cachedResult.text !== text) return false
+
     const wasFresh = nowMs < cachedResult.freshUntilMs
     cachedResult.freshUntilMs = EXPIRED_MS
     cachedResult.retainUntilMs = Math.min(cachedResult.retainUntilMs, nowMs + this.context.waiterTtlMs)
@@ -344,8 +389,10 @@ export class LockStateMachine {
     const { holders, queue, tombstones, cachedResult } = this.state
     let latestMs = cachedResult?.retainUntilMs ?? 0
     for (const { expiresAtMs } of holders) latestMs = Math.max(latestMs, toReplyExpiryMs(expiresAtMs))
-    for (const { isMonitored, lastSeenMs } of queue)
-      latestMs = Math.max(latestMs, isMonitored ? Number.POSITIVE_INFINITY : lastSeenMs + this.context.waiterTtlMs)
+    for (const { isMonitored, lastSeenMs } of queue) {
+      const expiresAtMs = isMonitored ? Number.POSITIVE_INFINITY : lastSeenMs + this.context.waiterTtlMs
+      latestMs = Math.max(latestMs, expiresAtMs)
+    }
     for (const { expiresAtMs } of tombstones) latestMs = Math.max(latestMs, expiresAtMs)
     return latestMs
   }
@@ -358,11 +405,14 @@ export class LockStateMachine {
       state.holders = state.holders.filter(({ expiresAtMs }) => expiresAtMs > nowMs)
       for (const holder of expired) {
         state.lastHeldMs = Math.max(state.lastHeldMs, holder.expiresAtMs)
+        // The holder has not reported the tokens of its local handoffs, so the next grant skips all that it may have used.
         this.recordToken(getMaxHandoffToken(holder))
       }
     }
+
     if (state.tombstones.length > 0) state.tombstones = state.tombstones.filter(({ expiresAtMs }) => expiresAtMs > nowMs)
     if (state.cachedResult !== undefined && nowMs >= state.cachedResult.retainUntilMs) state.cachedResult = undefined
+
     const isAlive = ({ isMonitored, lastSeenMs }: WaiterEntry) => isMonitored || nowMs - lastSeenMs <= this.context.waiterTtlMs
     if (!state.queue.every(isAlive)) state.queue = state.queue.filter(isAlive)
   }
@@ -382,7 +432,7 @@ export class LockStateMachine {
       if (id === requesterId) {
         requesterGrant = this.grant(head.claim, getLeaseDurationMs(head.claim, this.getMonitoredSession(head.claim)), nowMs)
       } else if (this.isConnected(head) === false) {
-        // If the process is alive, it may receive notifications on another connection.
+        // The connection of the waiter's last request has closed. If its process is alive and listens on another one, this makes it poll.
         this.context.notifyChanged(id)
       } else if (this.context.isListening(id)) {
         this.context.notifyGranted(id, this.grant(head.claim, this.getPushedLeaseMs(head, nowMs), nowMs))
@@ -417,8 +467,10 @@ export class LockStateMachine {
     const { cachedResult } = this.state
     const effectiveTicket = this.findWaiter(id)?.ticket ?? ticket
     if (cachedResult === undefined) return undefined
+
     const wasWaiting = effectiveTicket > 0 && effectiveTicket <= cachedResult.maxTicket
     if (!wasWaiting && nowMs >= cachedResult.freshUntilMs) return undefined
+
     this.dequeue(id)
     const holder = this.findHolder(id)
     if (holder) this.removeHolder(holder, nowMs)
@@ -445,8 +497,8 @@ export class LockStateMachine {
   }
 
   private toGrant({ fencingToken, sinceMs, expiresAtMs }: HolderEntry, nowMs: number): Grant {
-    // Reserved tokens are counted by the clock. After several grants in one microsecond the tokens are ahead of it, so none are reserved.
-    // The time of this process may lag more than that of the one that wrote the grant.
+    // Local handoffs count their tokens by the clock. After several grants in one microsecond, the token is ahead of the clock, so none are
+    // allowed. If another process wrote the grant, `nowMs` may lag more than its time did, so the later of the two counts.
     const allowsHandoff = fencingToken <= this.context.toEpochUs(Math.max(nowMs, sinceMs))
     return { fencingToken, validUntilMs: toReplyExpiryMs(expiresAtMs), othersWait: this.state.queue.length > 0, allowsHandoff }
   }
@@ -505,7 +557,11 @@ export class LockStateMachine {
     if (mode !== 'counted') return undefined
     const isCounted = ({ claim }: { claim: ClaimParams }) => claim.mode === 'counted'
     const other = (this.state.holders.find(isCounted) ?? this.state.queue.find(isCounted))?.claim
-    return other === undefined || (other.limit === 0) === (limit === 0) ? undefined : other.limit
+    if (other === undefined) return undefined
+
+    const isReader = limit === 0
+    const isOtherReader = other.limit === 0
+    return isReader === isOtherReader ? undefined : other.limit
   }
 
   private nextEndMs(nowMs: number): number {
@@ -533,12 +589,17 @@ export class LockStateMachine {
     // The previous ticket restores the claim's position if the store has lost or skipped the claim.
     const ticket = previousTicket > 0 ? previousTicket : Math.max(state.lastTicket + 1, this.context.toEpochUs(nowMs))
     state.lastTicket = Math.max(state.lastTicket, ticket)
+
     const isMonitored = this.getMonitoredSession(claim) !== undefined
     const connectionKey = this.context.connections?.ownKey
     const waiter: WaiterEntry = { claim, ticket, sinceMs: nowMs, lastSeenMs: nowMs, isMonitored, connectionKey }
     const [first, second] = state.queue
-    state.queue.splice(state.queue.findLastIndex((other) => !goesBefore(waiter, other)) + 1, 0, waiter)
-    if (first && !second && this.context.getSession(first.claim.id) !== this.context.getSession(claim.id)) {
+    const position = state.queue.findLastIndex((other) => !goesBefore(waiter, other)) + 1
+    state.queue.splice(position, 0, waiter)
+
+    // A session whose waiter is alone in the queue may hand the lock off locally without a limit, until it learns that another one waits.
+    const wasFirstAlone = first !== undefined && second === undefined
+    if (wasFirstAlone && this.context.getSession(first.claim.id) !== this.context.getSession(claim.id)) {
       this.context.notifyOthersWait(first.claim.id)
     }
     return waiter

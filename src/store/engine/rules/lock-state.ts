@@ -50,7 +50,7 @@ export interface Shares {
   readonly startMs: number
   /** One share or several, in the stored format of `store/pools.ts`. */
   readonly text: string
-  /** By slot. Only the slots in `text` are valid: the others may have passed to another process. */
+  /** By pool slot. Only the slots in `text` are valid: the others may have passed to another process. */
   readonly infos: Readonly<Record<string, string | undefined>>
   readonly othersInfo: string
 }

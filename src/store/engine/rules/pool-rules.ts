@@ -13,12 +13,14 @@ export function moveToPool(holders: HolderEntry[], holder: HolderEntry, { stepMs
   const slot = findSlot(holders, info)
   const startMs = Math.floor(holder.expiresAtMs / stepMs) * stepMs
   splitPools(holders, (shares) => shares.startMs === startMs)
+
   const { id } = identifyShare(startMs, slot)
   const previous = holders.find(({ claim }) => claim.id === id)
   const last = previous !== undefined && previous.expiresAtMs > holder.expiresAtMs ? previous : holder
   const [share] = parseShares(previous?.shares?.text ?? '')
   const permits = holder.claim.permits + (share?.permits ?? 0)
   const receipts = (share?.receipts ?? '') + (receipt === undefined ? '' : `,${receipt}`)
+
   const entry = { ...holder, sinceMs: Math.floor(last.sinceMs), expiresAtMs: Math.ceil(last.expiresAtMs) }
   const pool = { startMs, infos: slot === OTHERS_SLOT ? {} : { [slot]: info }, othersInfo }
   holders[holders.indexOf(previous ?? holder)] = toShareEntry(entry, pool, { slot, permits, receipts })
@@ -32,6 +34,7 @@ export function refundFromPool(holders: HolderEntry[], receipt: string, refund: 
   const index = holders.findIndex(({ shares }) => shares !== undefined && `${shares.text},`.includes(item))
   const holder = holders[index]
   if (holder?.shares === undefined) return
+
   const [share] = parseShares(holder.shares.text) as [Share]
   const permits = holder.claim.permits - refund
   const receipts = `${share.receipts},`.replace(item, ',').slice(0, -1)
@@ -43,12 +46,15 @@ export function refundFromPool(holders: HolderEntry[], receipt: string, refund: 
 export function splitPools(holders: HolderEntry[], matches: (shares: Shares) => boolean = () => true): void {
   for (const holder of holders.splice(0)) {
     const { shares } = holder
-    if (shares === undefined || !matches(shares)) holders.push(holder)
-    else for (const share of parseShares(shares.text).reverse()) holders.push(toShareEntry(holder, shares, share))
+    if (shares !== undefined && matches(shares)) {
+      for (const share of parseShares(shares.text).reverse()) holders.push(toShareEntry(holder, shares, share))
+    } else {
+      holders.push(holder)
+    }
   }
 }
 
-/** Returns the info of each process slot that has a share, in the order of their first shares. */
+/** Returns the info of each pool slot that has a share, in the order of their first shares. */
 export function getSlotInfos(holders: readonly HolderEntry[]): Shares['infos'] {
   const infos: Record<string, string | undefined> = {}
   // One bit for each slot, which is much faster than a lookup in `infos` for each share.
@@ -56,6 +62,7 @@ export function getSlotInfos(holders: readonly HolderEntry[]): Shares['infos'] {
   for (const { shares } of holders) {
     if (shares === undefined) continue
     const { text } = shares
+    // Each share begins with a semicolon and the letter of its slot.
     for (let offset = 1; offset > 0; offset = text.indexOf(';', offset) + 1) {
       const bit = 1 << (text.charCodeAt(offset) % 32)
       if ((seen & bit) === 0) infos[text.charAt(offset)] = shares.infos[text.charAt(offset)]
@@ -65,6 +72,7 @@ export function getSlotInfos(holders: readonly HolderEntry[]): Shares['infos'] {
   return infos
 }
 
+/** Returns the pool slot of the process with this info, or else a free one, or else the one that all further processes share. */
 function findSlot(holders: readonly HolderEntry[], info: string): string {
   const infos = getSlotInfos(holders)
   const slots = [...PROCESS_SLOTS]
