@@ -35,11 +35,14 @@ export function getBlockerNotifications(previous: PreviousEntries, { holders, qu
     const previousIndex = previous.queue[expected] === waiter ? expected : findWaiterFrom(previous.queue, waiter, expected)
     if (previousIndex === -1) continue
     expected = previousIndex + 1
-    const predecessor = index === 0 ? undefined : queue[index - 1]
-    const previousPredecessor = previousIndex === 0 ? undefined : previous.queue[previousIndex - 1]
-    const hasMoved = predecessor !== previousPredecessor && predecessor?.claim.id !== previousPredecessor?.claim.id
-    if (!hasMoved && (index > 0 || haveSameSessions(holders, previous.holders))) continue
-    const sessions = index === 0 ? getHolderSessions(holders) : getMonitoredSessions(predecessor)
+
+    const predecessor = getPredecessor(queue, index)
+    const hasSamePredecessor = isSameWaiter(predecessor, getPredecessor(previous.queue, previousIndex))
+    const isFirst = index === 0
+    const hasSameBlockers = hasSamePredecessor && (!isFirst || haveSameSessions(holders, previous.holders))
+    if (hasSameBlockers) continue
+
+    const sessions = isFirst ? getHolderSessions(holders) : getMonitoredSessions(predecessor)
     if (sessions.length > 0) notifications.push({ type: 'holders', id: waiter.claim.id, sessions })
   }
   return notifications
@@ -49,6 +52,14 @@ export function getBlockerNotifications(previous: PreviousEntries, { holders, qu
 function findWaiterFrom(queue: readonly WaiterEntry[], { claim }: WaiterEntry, start: number): number {
   for (let index = start; index < queue.length; index++) if (queue[index]?.claim.id === claim.id) return index
   return -1
+}
+
+function getPredecessor(queue: readonly WaiterEntry[], index: number): WaiterEntry | undefined {
+  return index === 0 ? undefined : queue[index - 1]
+}
+
+function isSameWaiter(a: WaiterEntry | undefined, b: WaiterEntry | undefined): boolean {
+  return a === b || a?.claim.id === b?.claim.id
 }
 
 function haveSameSessions(a: readonly HolderEntry[], b: readonly HolderEntry[]): boolean {

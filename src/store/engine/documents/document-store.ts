@@ -154,13 +154,16 @@ export class DocumentStore implements LockStore {
     const { name, id } = request
     let holders: readonly string[] = []
     const acquire: Operation<ClaimReply> = (lock, nowMs, state, { isListening, interval, isContended }) => {
-      // A local holder would otherwise hand the lock off without a limit, for as long as this request competes for a place in the queue.
+      // If this request has lost a write, other processes want the lock. The session learns that now, or a local holder would hand the
+      // lock off without a limit for as long as the request competes for a place in the queue.
       if (isContended && request.queue) this.listeners.get(getSessionId(id))?.othersWait(id)
       this.localTimes.addWaiter(id, request.queue ? interval : undefined)
       if (!this.detectsProcessExit) return lock.acquire(request, nowMs)
+
       // An exited waiter cannot be monitored. It is still queued if the process that detected its exit has not removed it yet.
       const exited = getPredecessorSessions(state, id).filter((session) => !isListening(session))
       if (exited.length > 0) lock.reapSessions(new Set(exited), nowMs)
+
       const reply = lock.acquire(request, nowMs)
       if (reply.status !== 'granted') holders = getHolderSessions(state.holders)
       // Recorded now, because the notification of a later operation may be delivered before this reply.
@@ -168,11 +171,15 @@ export class DocumentStore implements LockStore {
       else this.blockingSessions.delete(id)
       return reply
     }
+
     let reply = await this.requestLease(name, request.ttlMs, acquire)
-    // A claim that does not queue cannot be notified of a dead holder, so check now. Each round removes a holder; the bound is a safeguard.
-    for (let rounds = 0; isDenied(reply) && rounds < MAX_CLAIMS && (await this.backend.exits?.check(holders)); rounds += 1) {
+    // A claim that does not queue cannot be notified of a dead holder, so check now. Each retry removes a holder; the bound is a safeguard.
+    for (let retries = 0; isDenied(reply) && retries < MAX_CLAIMS; retries += 1) {
+      const hasHolderExited = await this.backend.exits?.check(holders)
+      if (!hasHolderExited) break
       reply = await this.requestLease(name, request.ttlMs, acquire)
     }
+
     if (reply.status === 'waiting') this.watchBlockers(id)
     else this.localTimes.removeWaiter(id)
     const yielding = this.tickBudget.yieldIfExhausted()
@@ -192,7 +199,9 @@ export class DocumentStore implements LockStore {
     const renew: Operation<RenewReply> = (lock, nowMs, _state, { interval, document }) => {
       const reply = lock.renew(id, ttlMs, nowMs, holder, binding)
       if (reply.status === 'lost' || interval === undefined || ttlMs > VERIFY_TTL_MS) return reply
-      // If the clock was set back, the next update counts the rest of the lease from the time of the last write.
+
+      // This renewal only verifies the lease, and `validUntilMs` will be cut to its `ttlMs`. So the stored end is reported separately.
+      // If the clock was set back, the next update counts the rest of the lease from the time of the last write, so this does too.
       const remainingMs = reply.validUntilMs - Math.max(interval.latestMs, getWriteTimeMs(document))
       return remainingMs > ttlMs ? { ...reply, storedUntilMs: interval.localMs + remainingMs } : reply
     }
@@ -206,10 +215,11 @@ export class DocumentStore implements LockStore {
       this.localTimes.removeWaiter(id)
       return lock.release(id, getOptions(interval?.localMs ?? this.backend.toLocalTime?.(nowMs)), nowMs)
     }
-    // A withdrawal writes even if it finds nothing.
+    // A withdrawal that finds nothing is not a miss: it writes a tombstone, and that write fails if the document was outdated.
     const releasing = this.updateEntry(name, release, ({ status }) => status === 'absent' && !options.withdraw)
     if ((options.outcome?.keepMs ?? 0) === 0) return releasing
-    // A job whose cached result is lost would run again.
+
+    // The release has cached the result of a job. It must survive a power loss, or the job would run again.
     return releasing.then((reply) => this.backend.persist?.().then(() => reply) ?? reply)
   }
 
@@ -301,7 +311,8 @@ export class DocumentStore implements LockStore {
     let cursor: string | undefined
     do {
       this.assertOpen()
-      // An owner would take a missing grant for a lost one. Other queries only inform, so they must not wait for a server that lags.
+      // A search by claim info looks for an owner's locks, and would take a grant that a lagging server lacks for a lost one. Other queries
+      // only inform, so they must not wait for such a server.
       const page = await this.backend.list({ ...filter, needsLatest: filter.infoIncludes !== undefined }, HELD_MARKER, cursor)
       this.hasAnswered = true
       await forEachYielding(page.entries, (entry) => visit(entry, page))
@@ -314,8 +325,10 @@ export class DocumentStore implements LockStore {
   private requestLease<Reply extends object>(name: string, ttlMs: number, operate: Operation<Reply>, holdersOnly = false): Promise<Reply> {
     const convert: Operation<Reply> = (lock, nowMs, state, snapshot) => {
       const reply = operate(lock, nowMs, state, snapshot)
-      // Forces a write even if the lease seems long enough. That fails the write of a process that saw it expire before the clock was set back.
-      if (snapshot.interval !== undefined && 'validUntilMs' in reply && ttlMs > VERIFY_TTL_MS) state.lastHeldMs = nowMs
+      // After the server's clock was set back, the stored lease may seem long enough, although another process has seen it expire and is
+      // about to replace it. Changing the state forces a write, so that only one of the two succeeds.
+      const promisesLease = 'validUntilMs' in reply && ttlMs > VERIFY_TTL_MS
+      if (snapshot.interval !== undefined && promisesLease) state.lastHeldMs = nowMs
       return this.localTimes.convertReply(reply, snapshot.interval, ttlMs)
     }
     return this.update(name, convert, holdersOnly)
@@ -335,10 +348,14 @@ export class DocumentStore implements LockStore {
     for (let attempt = 0; attempt < 2; attempt += 1) {
       const result = await run()
       if (!this.backend.mayLag || !isMiss(result)) return result
+
+      // Tries the operation on the latest document, without writing it.
       const { entries, nowMs } = await this.backend.list({ name, needsLatest: true }, '')
       const snapshot = { document: entries[0]?.document, nowMs, isListening: () => true }
       const state = decodeLock(name, snapshot.document, nowMs)
-      if (isMiss(operate(new LockStateMachine(name, state, this.createContext([])), nowMs, state, snapshot))) return result
+      const lock = new LockStateMachine(name, state, this.createContext([]))
+      const isMissConfirmed = isMiss(operate(lock, nowMs, state, snapshot))
+      if (isMissConfirmed) return result
     }
     throw new StoreFailure('unreachable', 'the server lags behind the other members of its cluster. Retry later')
   }
@@ -359,6 +376,7 @@ export class DocumentStore implements LockStore {
     const endTimesMs = interval === undefined ? [] : getEndTimesMs(state)
     if (minTokenMs > nowMs) state.lastToken = Math.max(state.lastToken, toTokenTimeUs(minTokenMs))
     const running = state.holders.filter(({ expiresAtMs }) => expiresAtMs > nowMs)
+
     const lock = new LockStateMachine(name, state, this.createContext(messages, snapshot))
     const exited = getHolderSessions(state.holders).filter((session) => !isListening(session))
     let newToken: number | undefined
@@ -366,22 +384,33 @@ export class DocumentStore implements LockStore {
       const previous = { holders: state.holders.slice(), queue: state.queue.slice() }
       if (index === 0 && exited.length > 0) lock.reapSessions(new Set(exited), nowMs)
       const outcome = tryOperation(operate, lock, state, snapshot)
-      if (this.detectsProcessExit)
+
+      if (this.detectsProcessExit) {
         for (const notification of getBlockerNotifications(previous, state)) messages.push(toMessage(notification))
+      }
       const leaseEnd = getLeaseEndNotification(previous, state, nowMs, this.maxPollMultiplier * this.checkEveryMs)
       if (leaseEnd !== undefined) messages.push(toMessage(leaseEnd))
       newToken = getNewToken(previous.holders, state.holders) ?? newToken
       return outcome
     })
+
+    // When the lock changes hands, the guard mark moves from the state to the update. The backend revokes it before it writes the grant.
     const guardMark = newToken === undefined ? undefined : state.guardMark
     if (guardMark !== undefined) state.guardMark = undefined
-    // A poll revokes the mark. While the lock has holders, that would make their snapshots look stale.
-    if (isGuarded && state.queue.length > 0) this.guardPoller.onBlocked(name, state.holders.length > 0 ? undefined : state.guardMark)
+    if (isGuarded && state.queue.length > 0) {
+      // The poller checks for the transaction by trying to revoke the mark. While the lock has holders, it gets no mark, because a
+      // revocation would make `guard()` reject the snapshots of their transactions as stale.
+      const revocableMark = state.holders.length > 0 ? undefined : state.guardMark
+      this.guardPoller.onBlocked(name, revocableMark)
+    }
+
     // Tokens are derived from the time in microseconds. With a monotonic clock, the last token is not needed once the time has passed it.
     // The extra 2 µs allow for rounding.
     const expiresAtMs = Math.max(lock.getStateExpiryMs(nowMs), (getMaxToken(state) + 2) / 1_000)
-    const encoded = this.backend.hasMonotonicClock && expiresAtMs <= nowMs ? null : encodeState(state, nowMs, document, codecs)
-    const newDocument = encoded === (document ?? null) ? undefined : encoded
+    const canDelete = this.backend.hasMonotonicClock && expiresAtMs <= nowMs
+    const encoded = canDelete ? null : encodeState(state, nowMs, document, codecs)
+    const isUnchanged = encoded === (document ?? null)
+
     const { writeDeadlineMs, firstLeaseEndMs } = getWriteDeadlines(running, state.holders)
     return {
       result,
@@ -391,7 +420,7 @@ export class DocumentStore implements LockStore {
       firstLeaseEndMs,
       newToken,
       guardMark,
-      document: newDocument,
+      document: isUnchanged ? undefined : encoded,
       isInUse: state.holders.length + state.queue.length > 0,
       mayBeGuarded: state.guardMark !== undefined,
       isClockCritical: document !== undefined && isClockCritical(document, endTimesMs, state, nowMs),
@@ -429,12 +458,24 @@ export class DocumentStore implements LockStore {
 
   private onNotification(notification: SessionNotification | undefined, listener: SessionListener): void {
     if (notification === undefined) return
-    if (notification.type === 'granted')
-      listener.granted(notification.id, this.localTimes.convertPushedGrant(notification.id, notification.grant))
-    else if (notification.type === 'changed') listener.changed(notification.id)
-    else if (notification.type === 'others wait') listener.othersWait(notification.id)
-    else if (notification.type === 'lease end') listener.leaseEnds?.(notification.id, this.clock.now() + notification.inMs)
-    else if (notification.type === 'holders') this.addBlockers(notification.id, notification.sessions)
+
+    const { id } = notification
+    switch (notification.type) {
+      case 'granted':
+        listener.granted(id, this.localTimes.convertPushedGrant(id, notification.grant))
+        break
+      case 'changed':
+        listener.changed(id)
+        break
+      case 'others wait':
+        listener.othersWait(id)
+        break
+      case 'lease end':
+        listener.leaseEnds?.(id, this.clock.now() + notification.inMs)
+        break
+      case 'holders':
+        this.addBlockers(id, notification.sessions)
+    }
   }
 
   /** Sessions from earlier messages are kept until the next reply, because messages of two processes may be reordered. */
@@ -471,7 +512,7 @@ function getMaxToken({ holders, lastToken }: SharedState): number {
 
 /** See {@link DocumentUpdate.newToken}. Holders are in grant order, so a previous holder that remains is the first. */
 function getNewToken(previousHolders: readonly HolderEntry[], [first]: readonly HolderEntry[]): number | undefined {
-  // A share of a pool continues earlier grants.
+  // A share of a pool has a new ID, but its permits were granted earlier, so the lock has not changed hands.
   if (first === undefined || first.shares !== undefined) return undefined
   return previousHolders.some(({ claim }) => claim.id === first.claim.id) ? undefined : first.fencingToken
 }

@@ -27,10 +27,12 @@ export class EntryListCodec<Entry extends { readonly claim: { readonly id: strin
   /** Decodes the list at the start of `source`, which must not be empty. @throws SyntaxError if there is none */
   decode(source: string): Entry[] {
     if (source.slice(0, this.text.length) === this.text) return this.entries.slice()
+
     const entries: Entry[] = []
     const offsets = [1]
     let indexById: Map<string, number> | undefined
     let offset = 1
+    // `expected` is the index of the remembered entry that probably comes next. If the text matches it, nothing has to be parsed.
     for (let expected = 0; source[offset - 1] !== ']'; offsets.push(offset)) {
       let text = expected < this.entries.length ? this.getText(expected, expected + 1) : undefined
       if (text !== undefined && source.slice(offset, offset + text.length) === text) {
@@ -39,8 +41,11 @@ export class EntryListCodec<Entry extends { readonly claim: { readonly id: strin
         text = readEntryText(source, offset)
         const entry = this.fromFields(JSON.parse(text))
         entries.push(entry)
+
+        // If the entry has changed, or those before it were removed, its remembered successor comes next. A new entry skips none.
         if (expected < this.entries.length) indexById ??= new Map(this.entries.map(({ claim }, index) => [claim.id, index]))
-        expected = (indexById?.get(entry.claim.id) ?? expected - 1) + 1
+        const rememberedIndex = indexById?.get(entry.claim.id)
+        if (rememberedIndex !== undefined) expected = rememberedIndex + 1
       }
       offset += text.length + 1
     }

@@ -49,7 +49,9 @@ export class GuardPoller {
 
   private async poll(name: string, queue: BlockedQueue): Promise<void> {
     const isRecent = this.clock.now() - (queue.blockedAtMs as number) < RECHECK_MS
-    if (!(isRecent && (await this.isGuarded(name, queue.guardMark)))) {
+    const isStillBlocked = isRecent && (await this.isGuarded(name, queue.guardMark))
+    if (!isStillBlocked) {
+      // If the update finds the queue blocked, `onBlocked()` sets this time again, and the loop continues.
       queue.blockedAtMs = undefined
       await this.advance(name)
     }

@@ -33,6 +33,7 @@ export class LocalTimes {
     return converted as Reply
   }
 
+  /** Keeps the interval of a waiter's first request. After the server's clock was set forward, that is no upper bound, and is replaced. */
   addWaiter(id: string, interval: TimeInterval | undefined): void {
     if (interval === undefined) return
     const first = this.queuedAt.get(id)
@@ -47,8 +48,10 @@ export class LocalTimes {
   /** The clock may have been set back since another process wrote the grant, so only an interval from before that write bounds its time. */
   convertPushedGrant(id: string, grant: Grant): Grant {
     const queuedAt = this.queuedAt.get(id)
-    const waitedMs = queuedAt === undefined ? 0 : this.clock.now() - queuedAt.localMs
-    const interval = queuedAt && { ...queuedAt, latestMs: queuedAt.latestMs + DRIFT * waitedMs + missedMs(this.clock, queuedAt.localMs) }
-    return this.convertReply(grant, interval, Number.POSITIVE_INFINITY)
+    if (queuedAt === undefined) return this.convertReply(grant, undefined, Number.POSITIVE_INFINITY)
+
+    const waitedMs = this.clock.now() - queuedAt.localMs
+    const latestMs = queuedAt.latestMs + DRIFT * waitedMs + missedMs(this.clock, queuedAt.localMs)
+    return this.convertReply(grant, { ...queuedAt, latestMs }, Number.POSITIVE_INFINITY)
   }
 }

@@ -69,10 +69,12 @@ export class OperationBatcher<Operation> {
     const collect: OperationBatch['collect'] = () => {
       const queue = this.queues.get(name) ?? []
       const isAlone = jobs[0]?.isAlone || queue[0]?.isAlone
-      for (const job of queue.splice(0, isAlone ? 1 - jobs.length : MAX_BATCH_SIZE)) {
+      const maxCount = isAlone ? 1 - jobs.length : MAX_BATCH_SIZE
+      for (const job of queue.splice(0, maxCount)) {
         batch.size = jobs.push(job)
         if (job.holdersOnly) batch.renewalCount += 1
       }
+
       if (hasCollected) return
       hasCollected = true
       hasBacklog = queue.length > 0
@@ -84,14 +86,23 @@ export class OperationBatcher<Operation> {
       const operations = jobs.map(({ operation }) => operation)
       return this.apply(name, operations, snapshot)
     }
+
     try {
       const results = await this.backend.update(name, apply, batch)
-      jobs.forEach(({ resolve, reject }, i) => void (results[i] instanceof StoreFailure ? reject : resolve)(results[i]))
+      jobs.forEach(({ resolve, reject }, index) => {
+        const result = results[index]
+        if (result instanceof StoreFailure) reject(result)
+        else resolve(result)
+      })
     } catch (error) {
       if (!hasCollected) collect()
       for (const job of jobs) job.isAlone = true
-      if (jobs.length > 1 && this.backend.isValueError?.(error)) this.prepend(name, jobs)
-      else for (const { reject } of jobs) reject(error)
+      const shouldRetrySeparately = jobs.length > 1 && this.backend.isValueError?.(error)
+      if (shouldRetrySeparately) {
+        this.prepend(name, jobs)
+      } else {
+        for (const { reject } of jobs) reject(error)
+      }
     }
     if (hasBacklog) void yieldToEventLoop().then(() => this.run(name))
   }

@@ -1,6 +1,6 @@
 /**
  * Stores all pools of a lock as its first holder. That has their sum and their last expiry, so versions without pools never count too few.
- * They keep its info unchanged, which has two further elements: the info of each slot, and the pools, separated by spaces.
+ * They keep its info unchanged, which has two further elements: the info of each pool slot, and the pools, separated by spaces.
  *
  * A pool is `<start>:<expiry><shares>`. Both times are subtracted from those of the previous pool. The first expiry is subtracted from that
  * of the holder, which any version shifts if the clock was set back.
@@ -31,13 +31,16 @@ export function packPools(holders: HolderEntry[]): HolderEntry[] {
     pools.set(startMs, pool)
     permits += claim.permits
   }
+
   let [previousStartMs, previousEndMs] = [0, last.expiresAtMs]
   const texts = Array.from(pools, ([startMs, { expiresAtMs, text }]) => {
-    const [startGapMs, endGapMs] = [previousStartMs - startMs, Math.floor(previousEndMs - expiresAtMs)]
+    const startGapMs = previousStartMs - startMs
+    const endGapMs = Math.floor(previousEndMs - expiresAtMs)
     previousStartMs = startMs
     previousEndMs -= endGapMs
     return `${startGapMs}:${endGapMs}${text}`
   })
+
   const info = JSON.stringify([...JSON.parse(last.shares.othersInfo), getSlotInfos(pooled), texts.join(' ')])
   const claim = { ...last.claim, id: PACKED_ID, permits, info }
   return [

@@ -25,8 +25,9 @@ const ROLLBACK_TOLERANCE_MS = 1_000
 /** The numbers are keepForMs, priority, permits (0: exclusive), limit and acceptCachedResult. Trailing zeros are omitted. */
 type ClaimFields = [id: string, info: string, ttlMs: number, ...number[]]
 const CLAIM_FIELD_COUNT = 8
-/** `boundTo` is the session, 1 for the session of the claim's id, or 0 for none. */
-type HolderFields = [fencingToken: number, sinceMs: number, expiresAtMs: number, isRetained: 0 | 1, boundTo: string | 0 | 1, ...ClaimFields]
+/** The session to which a holder is bound: its ID, 1 for the session of the claim's ID, or 0 for none. */
+type BoundTo = string | 0 | 1
+type HolderFields = [fencingToken: number, sinceMs: number, expiresAtMs: number, isRetained: 0 | 1, boundTo: BoundTo, ...ClaimFields]
 /** `lastSeenMs` is 0 for `isMonitored`. A `connectionKey` comes last, after all fields of the claim. Older versions ignore it. */
 type WaiterFields = [ticket: number, sinceMs: number, lastSeenMs: number, ...ClaimFields]
 
@@ -91,6 +92,7 @@ export function encodeState(state: SharedState, nowMs: number, previous?: LockDo
   const fields = JSON.stringify(stored)
   const line = holders.length > 0 ? `${HELD_PREFIX}${codecs.holders.encode(packPools(holders))},${fields.slice(1)}` : fields
   const queue = state.queue.length > 0 ? codecs.queue.encode(state.queue) : null
+
   const isUnchanged = previous?.state.slice(previous.state.indexOf(' ') + 1) === line && (previous.queue ?? null) === queue
   return isUnchanged ? previous : { state: `${nowMs} ${line}`, queue }
 }
@@ -149,7 +151,10 @@ export function mentionsSession({ state, queue }: LockDocument, sessions: readon
 /** Returns the number of waiters ahead of the first one of these sessions, if they have one. */
 export function findQueuePosition({ queue }: LockDocument, sessions: readonly string[]): number | undefined {
   const offsets = sessions.map((session) => queue?.indexOf(`"${session}.`) ?? -1).filter((offset) => offset >= 0)
-  return queue && offsets.length > 0 ? queue.slice(0, Math.min(...offsets)).split('],[').length - 1 : undefined
+  if (!queue || offsets.length === 0) return undefined
+
+  const textAhead = queue.slice(0, Math.min(...offsets))
+  return textAhead.split('],[').length - 1
 }
 
 export function findFirstToken({ state }: LockDocument): string | undefined {
@@ -186,7 +191,11 @@ export function isClockCritical(document: LockDocument, endTimesMs: readonly num
   if (endTimesMs.length === 0) return false
   const writtenMs = getWriteTimeMs(document)
   const keptMs = nowMs - writtenMs < ROLLBACK_TOLERANCE_MS ? [] : getEndTimesMs(next)
-  return endTimesMs.some((endMs) => endMs > writtenMs && (endMs <= nowMs || keptMs.includes(endMs)))
+  return endTimesMs.some((endMs) => {
+    const wasRunning = endMs > writtenMs
+    const hasExpired = endMs <= nowMs
+    return wasRunning && (hasExpired || keptMs.includes(endMs))
+  })
 }
 
 function toStoredResult(result: CachedResultEntry): StoredResult {
@@ -198,14 +207,24 @@ function fromStoredResult(stored: StoredResult): CachedResultEntry {
 }
 
 function encodeHolder({ claim, fencingToken, sinceMs, expiresAtMs, isRetained, session }: HolderEntry): HolderFields {
-  const boundTo = session === undefined ? 0 : session === getSessionId(claim.id) ? 1 : session
+  const boundTo = encodeBoundTo(session, claim.id)
   return [fencingToken, sinceMs, expiresAtMs, isRetained ? 1 : 0, boundTo, ...encodeClaim(claim)]
 }
 
 function decodeHolder([fencingToken, sinceMs, expiresAtMs, isRetained, boundTo, ...fields]: HolderFields): HolderEntry {
   const claim = decodeClaim(fields)
-  const session = boundTo === 1 ? getSessionId(claim.id) : boundTo === 0 ? undefined : boundTo
+  const session = decodeBoundTo(boundTo, claim.id)
   return { claim, fencingToken, sinceMs, expiresAtMs, session, isRetained: isRetained === 1 }
+}
+
+function encodeBoundTo(session: string | undefined, claimId: string): BoundTo {
+  if (session === undefined) return 0
+  return session === getSessionId(claimId) ? 1 : session
+}
+
+function decodeBoundTo(boundTo: BoundTo, claimId: string): string | undefined {
+  if (boundTo === 0) return undefined
+  return boundTo === 1 ? getSessionId(claimId) : boundTo
 }
 
 function encodeWaiter({ claim, ticket, sinceMs, lastSeenMs, isMonitored, connectionKey }: WaiterEntry): WaiterFields {

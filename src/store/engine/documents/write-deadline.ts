@@ -19,7 +19,7 @@ export function getWriteDeadlines(
     const previousById = new Map(before.filter(isLease).map((holder) => [holder.claim.id, holder]))
     for (const holder of after.filter(isLease)) {
       const previous = previousById.get(holder.claim.id)
-      // Entries are immutable.
+      // Entries are immutable, so another object means a changed lease, whose previous end counts, or a new one.
       if (holder !== previous) deadlineMs = Math.min(deadlineMs, (previous ?? holder).expiresAtMs)
     }
   }
