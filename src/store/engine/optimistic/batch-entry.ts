@@ -73,7 +73,7 @@ export function rejectEntry(entry: BatchEntry, error: unknown): void {
   entry.job.reject(error)
 }
 
-/** A missing row cannot be reserved. */
+/** After two lost inserts, the row is probably still missing, and a missing row cannot be reserved. */
 export function shouldReserve({ contender, lostInsertCount }: BatchEntry): boolean {
   return contender.shouldReserve && lostInsertCount < 2
 }
@@ -84,9 +84,11 @@ export function recordRound(entry: BatchEntry, startedMs: number): void {
   const nowMs = systemClock.now()
   entry.isRetry = true
   entry.obstacle = undefined
+
   if (obstacle === 'clock') entry.hasRereadClock = true
-  // Detecting a guard takes two rounds, which a reservation would not shorten.
-  else if (obstacle !== 'guard') contender.recordLoss(nowMs, nowMs - startedMs, obstacle === 'reservation refused')
+  // Losses lead to a reservation. That would save neither the round that samples the clock nor the two that detect a guarding transaction.
+  const isLoss = obstacle !== 'clock' && obstacle !== 'guard'
+  if (isLoss) contender.recordLoss(nowMs, nowMs - startedMs, obstacle === 'reservation refused')
   const failure = entry.lostInsertCount < MAX_LOST_INSERTS ? contender.failure : createLostInsertFailure()
   if (failure !== undefined) rejectEntry(entry, failure)
 }

@@ -24,6 +24,9 @@ const ROUNDS_PER_RESERVATION = 3
 const OVERDUE_MS = 1_000
 /** Each level of precedence makes an update count as this much older. */
 const LEVEL_MS = 3_600_000
+const NORMAL_LEVEL = 0
+const URGENT_LEVEL = 1
+const OVERDUE_LEVEL = 2
 /** Below one second, after which a store without a reply no longer counts as responding. */
 const MAX_RETRY_DELAY_MS = 750
 /** The delay of an urgent update grows by this much with each loss. */
@@ -43,7 +46,10 @@ export interface ReservationRequest {
   readonly durationMs: number
 }
 
-/** Renewals and handoffs are urgent: without them, a holder loses the lock, or the lock is idle while others join its queue. */
+/**
+ * `handoff` means that the store passes the lock to a waiter, not a local handoff. It is urgent, because the lock is idle until then. So is
+ * a renewal, without which a holder loses the lock.
+ */
 export type UpdatePurpose = 'renewal' | 'handoff' | 'other'
 
 export function isReservationActive(untilMs: number, backendNowMs: number): boolean {
@@ -108,21 +114,26 @@ export class Contender {
     this.isOvertaking = wasRefused && nowMs >= this.overtakeAtMs
   }
 
-  /**
-   * An update that has lost a reservation gets the level of urgent ones, so that they cannot starve it. Overdue ones precede both. So
-   * does a slow update that has lost one, because urgent ones become overdue during its round.
-   */
   createRequest(nowMs: number, backendNowMs: number): ReservationRequest {
     this.reservationId ??= randomInt(2 ** 47)
     const durationMs = Math.round(Math.min(MAX_RESERVATION_MS, MIN_RESERVATION_MS + ROUNDS_PER_RESERVATION * this.longestRoundMs))
-    const isOverdue = this.isUrgent ? nowMs >= this.overdueAtMs : this.hasReserved && this.longestRoundMs > OVERDUE_MS
-    const level = isOverdue ? 2 : Number(this.isUrgent || this.hasReserved)
-    const rankMs = Math.round(backendNowMs - (nowMs - this.startedMs) - level * LEVEL_MS)
+    const ageMs = nowMs - this.startedMs
+    const rankMs = Math.round(backendNowMs - ageMs - this.getPrecedenceLevel(nowMs) * LEVEL_MS)
     return { owner: this.reservationId, rankMs, yieldsBeforeMs: rankMs - durationMs, durationMs }
   }
 
   /** The limit of the random delay before the next round. It grows, or hundreds of waiters would keep the backend busy with their attempts. */
   getMaxDelayMs(nowMs: number): number {
     return this.isUrgent ? URGENT_DELAY_STEP_MS * this.losses : Math.min(nowMs - this.startedMs, MAX_RETRY_DELAY_MS)
+  }
+
+  private getPrecedenceLevel(nowMs: number): number {
+    if (this.isUrgent) return nowMs >= this.overdueAtMs ? OVERDUE_LEVEL : URGENT_LEVEL
+    if (!this.hasReserved) return NORMAL_LEVEL
+
+    // This update has lost a reservation, and gets the level of urgent ones so that they cannot starve it. If it is slow, they become
+    // overdue during its round, so it needs that level.
+    const isSlow = this.longestRoundMs > OVERDUE_MS
+    return isSlow ? OVERDUE_LEVEL : URGENT_LEVEL
   }
 }

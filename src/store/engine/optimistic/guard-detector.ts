@@ -17,7 +17,8 @@ export class GuardDetector {
    * @param isCertain the guard row was checked separately, which cannot mistake a concurrent write for a guard
    */
   recordLocked(version: number, isCertain: boolean): boolean {
-    const [wasGuarded, isFirst] = [this.isGuarded, this.lockedAtVersion === undefined]
+    const wasGuarded = this.isGuarded
+    const isFirst = this.lockedAtVersion === undefined
     this.isGuarded = isCertain || this.lockedAtVersion === version
     this.lockedAtVersion = version
     return !wasGuarded && (isFirst || this.isGuarded)

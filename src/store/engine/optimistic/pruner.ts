@@ -24,7 +24,8 @@ export class Pruner {
     const nowMs = systemClock.now()
     this.dueMs ??= nowMs + INTERVAL_MS * Math.random()
     this.newNameCount += newNameCount
-    if (this.isRunning || (nowMs < this.dueMs && this.newNameCount < NEW_NAMES_PER_RUN)) return
+    const isTooEarly = nowMs < this.dueMs && this.newNameCount < NEW_NAMES_PER_RUN
+    if (this.isRunning || isTooEarly) return
     this.isRunning = true
     this.newNameCount = 0
     // Errors are ignored: the next run or another process deletes the rows.

@@ -15,8 +15,9 @@ import type { Apply, DocumentSnapshot, OperationBatch, TimeInterval } from '../d
 import { CLOCK_LAG_TOLERANCE_MS } from '../rules/lock-state-machine.js'
 import { type BatchEntry, createEntry, recordRound, rejectEntry, resolveEntry, shouldReserve, type UpdateJob } from './batch-entry.js'
 import { FIRST_WRITE_LENGTH, getNextWriteLength, MAX_REPLY_BYTES, splitByLength } from './batch-sizes.js'
+import type { UpdatePurpose } from './contention.js'
 import { KeyedBatcher } from './keyed-batcher.js'
-import type { Doubt, ReadRow, Row, RowStorage, RowWrite } from './row-storage.js'
+import type { Doubt, ReadRow, Row, RowStorage, RowWrite, WriteOutcomes } from './row-storage.js'
 import type { ServerClock } from './server-clock.js'
 
 /** For one round trip after a write, and at least this long, the cached copy of a contended row is about as recent as a read would be. */
@@ -94,10 +95,13 @@ export class RowUpdater {
     this.collect(entries)
     await this.runRound(entries)
     for (const entry of entries) {
-      if (entry.isSettled) this.retriedRenewals.delete(entry)
-      else if (entry.job.operations.renewalCount > 0) this.retriedRenewals.add(entry)
-      if (entry.isSettled) this.batcher.finish(entry.key)
-      else void this.retry(entry)
+      if (entry.isSettled) {
+        this.retriedRenewals.delete(entry)
+        this.batcher.finish(entry.key)
+      } else {
+        if (entry.job.operations.renewalCount > 0) this.retriedRenewals.add(entry)
+        void this.retry(entry)
+      }
     }
   }
 
@@ -108,10 +112,13 @@ export class RowUpdater {
       for (const entry of entries) if (!entry.isSettled) recordRound(entry, startedMs)
     } catch (error) {
       const unsettled = entries.filter(({ isSettled }) => !isSettled)
-      // Halving the batch finds the name whose value the server rejects.
-      const half = this.storage.isValueError?.(error) ? unsettled.length >> 1 : 0
-      if (half === 0) for (const entry of unsettled) rejectEntry(entry, error)
-      else for (const part of [unsettled.slice(0, half), unsettled.slice(half)]) await this.runRound(part)
+      // If the server rejects one value, the whole batch fails. Halving it finds the name with that value, and lets the others succeed.
+      if (this.storage.isValueError?.(error) && unsettled.length > 1) {
+        const half = unsettled.length >> 1
+        for (const part of [unsettled.slice(0, half), unsettled.slice(half)]) await this.runRound(part)
+      } else {
+        for (const entry of unsettled) rejectEntry(entry, error)
+      }
     }
   }
 
@@ -138,17 +145,20 @@ export class RowUpdater {
     })
   }
 
-  /** Lets later operations share an entry's turn. Otherwise, a renewal would wait for that turn, and then for its own. */
+  /** Adds new operations to each entry. Otherwise, a renewal would wait until the entry wins a round, and then compete again. */
   private collect(entries: readonly BatchEntry[]): void {
     for (const entry of entries) {
       const { operations } = entry.job
-      const { size, renewalCount } = operations
-      // The transaction may have ended before the later operations were submitted.
+      const { size: previousSize, renewalCount: previousRenewalCount } = operations
+      // New operations do not join an entry that has found a guarding transaction. It may have ended since, but would still block them.
       if (!entry.guard.isGuarded) operations.collect()
       if (operations.size === 0) resolveEntry(entry, undefined)
       entry.holdersOnly = this.storage.storesQueueSeparately === true && operations.renewalCount === operations.size
-      if (size > 0 && operations.renewalCount > renewalCount)
+
+      const hasRenewalJoined = previousSize > 0 && operations.renewalCount > previousRenewalCount
+      if (hasRenewalJoined) {
         entry.contender.setPurpose('renewal', systemClock.now(), entry.leaseEndMs - this.serverClock.now().latestMs)
+      }
     }
   }
 
@@ -190,29 +200,45 @@ export class RowUpdater {
   private async planWithRead(entries: readonly BatchEntry[], reserves: boolean): Promise<PlannedWrite[]> {
     const planned: PlannedWrite[] = []
     for (const [entry, row] of await this.read(entries, reserves)) {
-      const plan = this.plan(entry, row)
-      if (plan === undefined && !entry.hasRereadClock) entry.obstacle = 'clock'
-      entry.needsTime = plan === undefined
-      if (plan === undefined) continue
-      if (isWrite(plan)) {
-        if (reserves || !row.isReserved || entry.contender.ignoresReservations) planned.push(plan)
-        else this.recordPurpose(plan)
-      } else if (reserves && row.document !== undefined) {
-        // Only a write ends the reservation.
-        const document = this.storage.storesQueueSeparately ? { state: row.document.state } : row.document
-        planned.push({ ...plan, document, messages: [] })
-      } else resolveEntry(entry, plan.result)
+      const write = this.planFromRead(entry, row, reserves)
+      if (write !== undefined) planned.push(write)
     }
     return planned
   }
 
-  /** Taking a free lock is not a handoff: all processes may have planned that, and they see no newer state while they are refused. */
-  private recordPurpose({ entry, newToken, messages, writeDeadlineMs, firstLeaseEndMs = writeDeadlineMs }: PlannedWrite): void {
-    const isHandoff = newToken !== undefined && messages.length > 0
-    const purpose = entry.job.operations.renewalCount > 0 ? 'renewal' : isHandoff ? 'handoff' : 'other'
-    // The renewal of any lease may join the next round.
+  /** Returns undefined if the entry has been settled, or needs another round. */
+  private planFromRead(entry: BatchEntry, row: CachedRow, hasReserved: boolean): PlannedWrite | undefined {
+    const plan = this.plan(entry, row)
+    entry.needsTime = plan === undefined
+    if (plan === undefined) {
+      // The next round samples the clock again. Only the first such round does not count as lost.
+      if (!entry.hasRereadClock) entry.obstacle = 'clock'
+      return undefined
+    }
+
+    if (isWrite(plan)) {
+      const mayWrite = hasReserved || !row.isReserved || entry.contender.ignoresReservations
+      if (mayWrite) return plan
+      this.recordPurpose(plan)
+      return undefined
+    }
+
+    // The operations changed nothing. After a reservation, the row is written back anyway, or other processes would wait for its end.
+    if (hasReserved && row.document !== undefined) {
+      const document = this.storage.storesQueueSeparately ? { state: row.document.state } : row.document
+      return { ...plan, document, messages: [] }
+    }
+
+    resolveEntry(entry, plan.result)
+    return undefined
+  }
+
+  /** Records how urgent a write is that has lost its round or has been postponed. */
+  private recordPurpose(write: PlannedWrite): void {
+    const { entry, writeDeadlineMs, firstLeaseEndMs = writeDeadlineMs } = write
+    // The first lease to expire counts even if this write does not depend on it, because its renewal may join the next round.
     entry.leaseEndMs = Math.min(firstLeaseEndMs, writeDeadlineMs)
-    entry.contender.setPurpose(purpose, systemClock.now(), entry.leaseEndMs - this.serverClock.now().latestMs)
+    entry.contender.setPurpose(getPurpose(write), systemClock.now(), entry.leaseEndMs - this.serverClock.now().latestMs)
   }
 
   /**
@@ -222,41 +248,68 @@ export class RowUpdater {
   private planWithoutRead(entry: BatchEntry): PlannedWrite | undefined {
     const cached = this.cache.get(entry.key)
     if (!this.serverClock.isSynchronized) return cached && this.planFinalRelease(entry, cached)
-    // The token comes from this time. If the name's rows have been deleted, nothing else makes it greater than their last token.
+
+    // A new token comes from this time, so it is the estimate, which lags less than the earliest time. If the name's rows have been
+    // deleted, only the time makes the new token greater than their last one.
     const nowMs = this.serverClock.estimate()
-    const seemsFree =
-      cached === undefined || (this.storage.checksDeadlines && cached.expiresAtMs !== undefined && cached.expiresAtMs < nowMs)
-    if (seemsFree && !entry.holdersOnly) {
-      if (!this.serverClock.isPrecise) return undefined
-      const plan = this.plan(entry, MISSING_ROW, { ...this.serverClock.now(), earliestMs: nowMs })
-      // A single operation that grants a free lock is an acquisition. Unlike others, it may be applied again if its write is in doubt.
-      if (!isWrite(plan) || plan.newToken === undefined || entry.job.operations.size > 1) return undefined
-      // A row does not expire before the time of its last token, so the new token is greater than any that it replaces.
-      const freeAtMs = Math.min(nowMs, plan.newToken / 1_000)
-      // After the server's clock was set forward, the lease may have expired already.
-      return { ...plan, isNew: cached === undefined, freeAtMs, writeDeadlineMs: plan.expiresAtMs }
-    }
+    const hasExpired = cached?.expiresAtMs !== undefined && cached.expiresAtMs < nowMs
+    const seemsFree = cached === undefined || (this.storage.checksDeadlines && hasExpired)
+    if (seemsFree && !entry.holdersOnly) return this.planFreeGrant(entry, cached, nowMs)
+
     return cached !== undefined && seemsCurrent(cached) ? this.planFromCache(entry, cached) : undefined
+  }
+
+  /** Plans a grant as if the row did not exist. The write has no effect if the name turns out to be in use. */
+  private planFreeGrant(entry: BatchEntry, cached: CachedRow | undefined, nowMs: number): PlannedWrite | undefined {
+    if (!this.serverClock.isPrecise) return undefined
+    const plan = this.plan(entry, MISSING_ROW, { ...this.serverClock.now(), earliestMs: nowMs })
+    // A single operation that grants a free lock is an acquisition. Unlike others, it may be applied again if its write is in doubt.
+    if (!isWrite(plan) || plan.newToken === undefined) return undefined
+    if (entry.job.operations.size > 1) return undefined
+
+    // The write may replace a row that expired before this time. No row expires before the time of its last token (in microseconds), so
+    // the new token is greater than any that it replaces.
+    const freeAtMs = Math.min(nowMs, plan.newToken / 1_000)
+    // If the server's clock was set forward since its last sample, the new lease may have expired on arrival. Its end is the deadline.
+    return { ...plan, isNew: cached === undefined, freeAtMs, writeDeadlineMs: plan.expiresAtMs }
   }
 
   /** An update that ends a running lease, and leaves nothing that expires, needs no recent sample of the clock. */
   private planFinalRelease(entry: BatchEntry, cached: CachedRow): PlannedWrite | undefined {
     const nowMs = this.serverClock.now().earliestMs
-    const plan =
-      !entry.holdersOnly && seemsCurrent(cached) && (cached.expiresAtMs ?? nowMs) >= nowMs ? this.planFromCache(entry, cached) : undefined
-    return plan !== undefined && plan.expiresAtMs < nowMs && Number.isFinite(plan.writeDeadlineMs) ? plan : undefined
+    if (entry.holdersOnly || !seemsCurrent(cached)) return undefined
+    const mayBeHeld = (cached.expiresAtMs ?? nowMs) >= nowMs
+    if (!mayBeHeld) return undefined
+
+    const plan = this.planFromCache(entry, cached)
+    if (plan === undefined) return undefined
+
+    const leavesNothing = plan.expiresAtMs < nowMs
+    const hadRunningLease = Number.isFinite(plan.writeDeadlineMs)
+    return leavesNothing && hadRunningLease ? plan : undefined
   }
 
+  /** Returns undefined if the row must be read. */
   private planFromCache(entry: BatchEntry, cached: CachedRow): PlannedWrite | undefined {
-    if (!entry.holdersOnly && cached.document !== undefined && cached.document.queue === undefined) return undefined
+    const isQueueUnknown = cached.document !== undefined && cached.document.queue === undefined
+    if (isQueueUnknown && !entry.holdersOnly) return undefined
+
     const plan = this.plan(entry, cached)
+    // Only a read shows whether the waiters of other processes are still connected.
     if (!isWrite(plan) || entry.needsCheckedKeys) return undefined
-    // A guard would be revoked before the version is checked.
-    if (!this.storage.checksGuard && plan.guardMark !== undefined) return undefined
+
+    // A record store revokes the guard mark in a request of its own, before the write checks the version. If the cached row is outdated,
+    // that could change the guard record of a lock that is still held, and the failed write would not undo it.
+    const revokesBeforeWrite = !this.storage.checksGuard && plan.guardMark !== undefined
+    if (revokesBeforeWrite) return undefined
     if (this.storage.checksDeadlines) return plan
+
+    // This server accepts a write after its deadline. Near the end of a lease, a read must first show whether the lease is still running.
     const isNearDeadline = (plan.firstLeaseEndMs ?? plan.writeDeadlineMs) - this.serverClock.now().latestMs < CLOCK_LAG_TOLERANCE_MS
+    if (isNearDeadline) return undefined
+
     // If the write succeeds, the row is stable enough for another one without a read. Polls report later changes.
-    return isNearDeadline ? undefined : { ...plan, base: { ...cached, isContended: false } }
+    return { ...plan, base: { ...cached, isContended: false } }
   }
 
   /** Omits the entries whose reservation is refused, and rejects those whose row is unusable. */
@@ -266,35 +319,51 @@ export class RowUpdater {
       return { key, holdersOnly, needsTime, reservation }
     })
     const rows = await this.storage.read(requests)
+    // The read has conflicted with a concurrent transaction, so all entries need another round.
+    if (rows === undefined) return []
+
     const served: [BatchEntry, CachedRow][] = []
-    for (const entry of rows === undefined ? [] : entries) {
-      const row = rows?.get(entry.key)
-      if (row === undefined) entry.obstacle = 'reservation refused'
-      else if (row.failure !== undefined) rejectEntry(entry, row.failure)
-      else {
-        const { version, document, history, isReserved, checkedKeys } = row
-        entry.checkedKeys = checkedKeys
-        if (reserves) entry.contender.recordReservation()
-        if (reserves) entry.guard.recordReservation(version)
-        const previous = this.cache.get(entry.key)
-        const [known, nowMs] = [entry.lastRead ?? previous, systemClock.now()]
-        const seenAtMs = known !== undefined && known.document?.state === document?.state ? known.seenAtMs : nowMs
-        const hasChanged = previous !== undefined && previous.version !== version
-        const mayHaveWaiters = document !== undefined && document.queue !== null
-        const isContended = isReserved || (hasChanged && (mayHaveWaiters || nowMs - previous.seenAtMs < CONTENTION_MS))
-        const cached = { version, document, history, seenAtMs, isContended, expiresAtMs: undefined, isReserved }
-        this.cache.set(entry.key, cached)
-        entry.lastRead = cached
-        served.push([entry, cached])
+    for (const entry of entries) {
+      const row = rows.get(entry.key)
+      if (row === undefined) {
+        entry.obstacle = 'reservation refused'
+      } else if (row.failure !== undefined) {
+        rejectEntry(entry, row.failure)
+      } else {
+        served.push([entry, this.recordRead(entry, row, reserves)])
       }
     }
     return served
   }
 
+  /** Stores a row that has been read in its entry and in the cache. */
+  private recordRead(entry: BatchEntry, row: ReadRow, hasReserved: boolean): CachedRow {
+    const { version, document, history, isReserved, checkedKeys } = row
+    entry.checkedKeys = checkedKeys
+    if (hasReserved) {
+      entry.contender.recordReservation()
+      entry.guard.recordReservation(version)
+    }
+
+    const previous = this.cache.get(entry.key)
+    const known = entry.lastRead ?? previous
+    const nowMs = systemClock.now()
+    // An unchanged state keeps the time when it was first seen, so that the clock sample of a repeated read is newer. See `plan()`.
+    const isSameState = known !== undefined && known.document?.state === document?.state
+    const seenAtMs = isSameState ? known.seenAtMs : nowMs
+    const isContended = seemsContended(row, previous, nowMs)
+
+    const cached = { version, document, history, seenAtMs, isContended, expiresAtMs: undefined, isReserved }
+    this.cache.set(entry.key, cached)
+    entry.lastRead = cached
+    return cached
+  }
+
   private createSnapshot(entry: BatchEntry, document: Row['document'], interval: TimeInterval): DocumentSnapshot {
     const nowMs = interval.earliestMs
     const estimateMs = document === undefined ? this.serverClock.estimate() : 0
-    // While the reply to the read was waiting to be processed, the name may have been granted and its rows deleted.
+    // If the reply to the read waited long to be processed, `nowMs` lags. Meanwhile, the name may have been granted and its rows deleted.
+    // For a missing row, the token then comes from the estimate, so that it is greater than the token of that grant.
     const minTokenMs = estimateMs - nowMs < CLOCK_LAG_TOLERANCE_MS ? 0 : estimateMs
     const connections = this.storage.getConnections?.(entry.checkedKeys, () => {
       entry.needsCheckedKeys = true
@@ -314,14 +383,18 @@ export class RowUpdater {
   /** Applies the entry's operations to the row's document. Returns undefined if the clock has to be read again, or one has thrown. */
   private plan(entry: BatchEntry, base: CachedRow, interval = this.serverClock.now()): Plan | undefined {
     if (this.serverClock.hasGap) return undefined
-    // The storage may read its clock before the row. In between, the clock may have been set back and the row written.
-    const mayBeAhead = !this.storage.checksDeadlines && this.serverClock.requestedAtMs < base.seenAtMs
+
+    // The storage may read its clock before the row. If the clock was set back and the row written in between, the sample is ahead of the
+    // row's times, and would end its leases early.
+    const mayClockBeAhead = !this.storage.checksDeadlines && this.serverClock.requestedAtMs < base.seenAtMs
     const narrow = (document: Row['document']) => (document && entry.holdersOnly ? { state: document.state } : document)
     try {
       const update = entry.job.apply(this.createSnapshot(entry, narrow(base.document), interval))
-      // Only a backend with a monotonic clock deletes documents.
+      // Null would delete the document. It does not occur here, because it requires a backend with a monotonic clock.
       const document = narrow(update.document ?? undefined)
-      if (mayBeAhead && update.isClockCritical && document !== undefined) return undefined
+      const mayExpireEarly = mayClockBeAhead && update.isClockCritical && document !== undefined
+      if (mayExpireEarly) return undefined
+
       const isNew = base.version === 0
       // The initial version is random, so that a new row is never mistaken for another one with the same name.
       const expectedVersion = isNew ? -randomInt(1, 2 ** 48) : base.version
@@ -355,39 +428,63 @@ export class RowUpdater {
   /** Settles the entries that were written or have failed, and resolves to the failures. */
   private async write(planned: readonly PlannedWrite[]): Promise<unknown[]> {
     const sentMs = systemClock.now()
-    const { versions, histories, guarded, hadConflict, failures, doubts } = await this.storage.write(planned).catch((error) => {
+    const outcomes = await this.storage.write(planned).catch((error) => {
       for (const { key } of planned) this.invalidate(key)
       throw error
     })
+
+    const { versions, histories, failures, doubts } = outcomes
     for (const write of planned) {
-      const { entry, key, base } = write
+      const { entry, key } = write
       const version = versions.get(key)
       if (version !== undefined) {
         this.cache.set(key, toCachedRow(write, version, histories?.get(key), sentMs))
         resolveEntry(entry, write.result)
-        continue
+      } else {
+        this.invalidate(key)
+        if (failures?.has(key)) rejectEntry(entry, failures.get(key))
+        this.recordUnconfirmedWrite(write, outcomes)
       }
-      this.invalidate(key)
-      if (failures?.has(key)) rejectEntry(entry, failures.get(key))
-      if (!guarded.has(key)) entry.guard.recordUnlocked()
-      else if (entry.guard.recordLocked(base.version, !this.storage.checksGuard)) entry.obstacle = 'guard'
-      const isLost = write.freeAtMs === undefined && !guarded.has(key)
-      if (isLost) entry.hasLostWrite = true
-      entry.lostInsertCount = isLost && write.isNew && !hadConflict ? entry.lostInsertCount + 1 : 0
-      if (this.storage.reservesEarly && base === entry.lastRead && !guarded.has(key)) entry.contender.recordLostRace()
-      this.recordPurpose(write)
     }
+
     if (doubts !== undefined && doubts.size > 0) await this.settleInDoubt(planned, doubts)
     return [...(failures?.values() ?? [])]
   }
 
-  /** Operations are applied again only if their write certainly had no effect: a forced release would otherwise remove the next holder. */
+  /** Records what stood in the way of a write, which decides how the entry's next round begins. */
+  private recordUnconfirmedWrite(write: PlannedWrite, { guarded, hadConflict }: WriteOutcomes): void {
+    const { entry, key, base } = write
+    const wasGuardLocked = guarded.has(key)
+    if (wasGuardLocked) {
+      const wasDetectionRound = entry.guard.recordLocked(base.version, !this.storage.checksGuard)
+      if (wasDetectionRound) entry.obstacle = 'guard'
+    } else {
+      entry.guard.recordUnlocked()
+      const wasBasedOnRead = base === entry.lastRead
+      if (this.storage.reservesEarly && wasBasedOnRead) entry.contender.recordLostRace()
+    }
+
+    // A grant without a read fails whenever the name is in use, which does not show that another process is writing.
+    const assumedFreeName = write.freeAtMs !== undefined
+    const isLost = !assumedFreeName && !wasGuardLocked
+    if (isLost) entry.hasLostWrite = true
+    const isLostInsert = isLost && write.isNew && !hadConflict
+    entry.lostInsertCount = isLostInsert ? entry.lostInsertCount + 1 : 0
+
+    this.recordPurpose(write)
+  }
+
+  /**
+   * Reads the rows of writes in doubt to find out whether they were executed. An entry gets another round only if its write certainly had
+   * no effect: a forced release that is applied twice would remove the next holder.
+   */
   private async settleInDoubt(planned: readonly PlannedWrite[], doubts: ReadonlyMap<string, Doubt>): Promise<void> {
     const inDoubt = planned.filter(({ key }) => doubts.has(key))
     const served = await this.read(inDoubt.map(({ entry }) => entry)).catch(() => [])
     const rows = new Map(served.map(([{ key }, row]) => [key, row]))
     for (const { entry, key, result } of inDoubt) {
-      const [row, doubt] = [rows.get(key), doubts.get(key) as Doubt]
+      const row = rows.get(key)
+      const doubt = doubts.get(key) as Doubt
       const wasWritten = row && doubt.wasWritten(row, rows)
       if (wasWritten === undefined) rejectEntry(entry, doubt.getFailure())
       else if (wasWritten) resolveEntry(entry, result)
@@ -423,6 +520,23 @@ function getLength(row: Pick<Row, 'document'> | undefined): number {
 
 function getTotalLength(writes: readonly PlannedWrite[]): number {
   return writes.reduce((sum, write) => sum + getLength(write), 0)
+}
+
+function getPurpose({ entry, newToken, messages }: PlannedWrite): UpdatePurpose {
+  if (entry.job.operations.renewalCount > 0) return 'renewal'
+  // A process that takes a free lock for itself notifies no waiter, and is not urgent. All processes may have planned the same, and they
+  // see no newer state while their reservations are refused.
+  const passesLockToWaiter = newToken !== undefined && messages.length > 0
+  return passesLockToWaiter ? 'handoff' : 'other'
+}
+
+/** Whether other processes also update a row that has just been read, judging by its previous copy. */
+function seemsContended({ version, document, isReserved }: ReadRow, previous: CachedRow | undefined, nowMs: number): boolean {
+  if (isReserved) return true
+  const hasChanged = previous !== undefined && previous.version !== version
+  if (!hasChanged) return false
+  const mayHaveWaiters = document !== undefined && document.queue !== null
+  return mayHaveWaiters || nowMs - previous.seenAtMs < CONTENTION_MS
 }
 
 function seemsCurrent({ isContended, recentUntilMs }: CachedRow): boolean {

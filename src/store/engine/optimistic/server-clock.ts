@@ -50,9 +50,12 @@ export class ServerClock {
     const driftMs = DRIFT * (nowMs - this.sampledAtMs)
     const minMs = timeMs - nowMs
     const maxMs = timeMs + resolutionMs - sentMs + DRIFT * (nowMs - sentMs)
+
+    // The previous bounds, widened by the drift since, narrow those of this sample. If the two do not overlap, the clock has been set.
     const narrowMinMs = Math.max(minMs, this.likelyOffsetMs - driftMs)
     const narrowMaxMs = Math.min(maxMs, this.maxOffsetMs + driftMs)
     const isConsistent = this.isValid && !this.hasGap && narrowMinMs <= narrowMaxMs
+
     this.minOffsetMs = minMs
     this.likelyOffsetMs = isConsistent ? narrowMinMs : minMs
     this.maxOffsetMs = isConsistent ? narrowMaxMs : maxMs
