@@ -64,9 +64,12 @@ export class BackendCaller {
     } catch (error) {
       const first = error as StoreFailure
       const hasNeverResponded = this.lastReplyAtMs === undefined && systemClock.now() - startedMs > TIMEOUT_MS / 2
-      if (first.kind !== 'unreachable' || !mayRetry || hasNeverResponded) throw first
+      const shouldRetry = first.kind === 'unreachable' && mayRetry && !hasNeverResponded
+      if (!shouldRetry) throw first
+
       onRetry?.(first)
-      // A refusal would tell the caller that the task had no effect.
+      // The first attempt may have been executed. If the second is refused, the caller gets the first failure, because a refusal would
+      // tell it that the task had no effect.
       return await this.attempt(task).catch((second: StoreFailure) => Promise.reject(second.kind === 'unreachable' ? second : first))
     } finally {
       if (!isBackground) this.keepAlive.set(--this.awaitedCount > 0)
@@ -76,7 +79,8 @@ export class BackendCaller {
   /** See `LockStore.reconnectIfSilent()`. */
   reconnectIfSilent(): void {
     const nowMs = systemClock.now()
-    const silentMs = this.pending.size === 0 || this.backend.isConnecting ? 0 : nowMs - this.lastProgressMs
+    const awaitsReply = this.pending.size > 0 && !this.backend.isConnecting
+    const silentMs = awaitsReply ? nowMs - this.lastProgressMs : 0
     if (this.backend.disconnect === undefined || !this.replyTimes.takeSuspicion(silentMs, nowMs)) return
     for (const { sentMs, reject } of this.pending) reject(this.onTimeout(sentMs, silentMs))
   }
@@ -119,10 +123,11 @@ export class BackendCaller {
 
   private recordReply(call: PendingCall): void {
     const nowMs = systemClock.now()
-    // The first reply includes the time to load the driver.
+    // The first reply includes the time to load the driver, so it is not measured.
     if (this.lastReplyAtMs !== undefined) this.replyTimes.record(nowMs - call.sentMs, nowMs)
     this.lastReplyAtMs = this.lastProgressMs = nowMs
-    if (call === this.pending.values().next().value) this.queuedUntilMs = nowMs
+    const isOldest = call === this.pending.values().next().value
+    if (isOldest) this.queuedUntilMs = nowMs
   }
 
   private scheduleCheck(delayMs: number): void {

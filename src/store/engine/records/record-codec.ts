@@ -63,6 +63,7 @@ export function decodeRecord(record: StoredRecord | undefined): RecordRow {
 /** Whether the write that produced `written` has been executed. Undefined if too many writes have followed, or the record was deleted. */
 export function wasWritten({ history: [version, previous] }: RecordRow, { history = [] }: Row): boolean | undefined {
   if (history.includes(version as number)) return true
+  // The write's absence proves something only if the history reaches back to its base or, for an insert, to the record's creation.
   const coversWrite = previous === undefined ? history.length < HISTORY_LENGTH : history.includes(previous)
   return coversWrite ? false : undefined
 }

@@ -124,12 +124,14 @@ class RecordEngine implements DocumentBackend, RowStorage {
   async list({ name, prefix = '', needsLatest }: ListFilter, _marker: string, cursor?: string): Promise<DocumentPage> {
     const start = toKey(this.prefix + (name ?? prefix))
     const { records, nowMs } = await this.readOne(start)
+
     const from = cursor ?? start
     // A shared scan uses the time of its first caller, which can only add expired records.
     const scan = () =>
       this.caller.call((onProgress) => this.backend.scan(from, Math.floor(nowMs), PAGE_SIZE + 1, ...this.toArguments(onProgress)))
     const readNamed = () => (needsLatest && this.mayLag ? this.readConsistently(start) : records)
     const found = await (name === undefined ? this.scans.run(from, scan) : readNamed())
+
     const page = found.filter(({ key }) => key.startsWith(start))
     const entries = page.slice(0, PAGE_SIZE).flatMap((record) => {
       const { document } = decodeRecord(record)
@@ -141,10 +143,12 @@ class RecordEngine implements DocumentBackend, RowStorage {
   async listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
     const { listeners } = this.watcher
     listeners.set(session, listener)
-    return async () => void (listeners.get(session) === listener && listeners.delete(session))
+    return async () => {
+      if (listeners.get(session) === listener) listeners.delete(session)
+    }
   }
 
-  /** Unlike `isLocked()`, a revocation cannot conflict with the transaction of a later holder. */
+  /** Checks by trying to revoke the mark. After a later grant, `isLocked()` could conflict with the new holder's transaction. */
   async isGuarded(name: string, guardMark: number | undefined): Promise<boolean> {
     return guardMark !== undefined && !(await this.tryRevoke(toKey(this.prefix + name), guardMark))
   }
@@ -161,18 +165,27 @@ class RecordEngine implements DocumentBackend, RowStorage {
   async read(requests: readonly RowRequest[]): Promise<Map<string, ReadRow>> {
     const { count, versions } = requests[0]?.reservation ? await this.reserve(requests) : { count: requests.length, versions: [] }
     if (count === 0 && Math.random() > READ_AFTER_REFUSAL) return new Map()
+
     const keys = requests.map(({ key }) => key)
-    // On MongoDB, the time costs a second command.
+    // The time is read only if it is needed, because it costs a second command on MongoDB.
     const needsTime = !this.serverClock.isSynchronized || requests.some((request) => request.needsTime)
     const { records } = await (needsTime ? this.readWithTime(keys) : this.readRecords(keys))
+
+    const isPlainRead = versions.length === 0
+    const hasReservedAll = count === requests.length
     const rows = new Map<string, ReadRow>()
     for (const [index, record] of orderBy(keys, records).entries()) {
-      const [key, row] = [keys[index] as string, decodeRecord(record)]
+      const key = keys[index] as string
+      const row = decodeRecord(record)
       this.watcher.observe(key, row)
       const readRow = this.toReadRow(row)
-      // A more urgent update may have taken the reservation since, and would lose its turn to a write that is based on this read.
-      const isUsable = versions.length === 0 || (count === requests.length && !readRow.isReserved)
-      if (isUsable || row.version === versions[index] || row.version === 0) rows.set(key, readRow)
+
+      // Between the reservation and this read, a more urgent update may have displaced it. The row is then omitted, as after a refusal,
+      // because a write that is based on it would make that update lose its round.
+      const holdsReservation = row.version === versions[index]
+      const hasReservationEnded = hasReservedAll && !readRow.isReserved
+      const isMissing = row.version === 0
+      if (isPlainRead || holdsReservation || hasReservationEnded || isMissing) rows.set(key, readRow)
     }
     return rows
   }
@@ -181,6 +194,7 @@ class RecordEngine implements DocumentBackend, RowStorage {
     const outcomes = new Outcomes()
     const marked = writes.filter(({ guardMark }) => guardMark !== undefined)
     if (marked.length > 0) await Promise.all(marked.map((write) => this.revokeGuard(write, outcomes)))
+
     const allowed = writes.filter(({ key }) => !outcomes.guarded.has(key) && !outcomes.failures.has(key))
     // The same order in all processes prevents deadlocks.
     const encoded = allowed.sort((a, b) => (a.key < b.key ? -1 : 1)).map((write) => ({ write, ...encodeRecord(write, this.nowMs) }))
@@ -188,11 +202,13 @@ class RecordEngine implements DocumentBackend, RowStorage {
       const failure = this.backend.checkRecord?.(record)
       if (failure !== undefined) outcomes.failures.set(record.key, failure)
     }
+
     const { conflictCount } = this.backend
     const storable = encoded.filter(({ record }) => !outcomes.failures.has(record.key))
     const batches = splitByLength(storable, MAX_BATCH_LENGTH, ({ record }) => record.value.length)
     for (const batch of batches) await this.writeOrHalve(batch, outcomes)
     outcomes.hadConflict = this.backend.conflictCount !== conflictCount
+
     if (outcomes.versions.size > 0) this.pruner.onWrite(allowed.filter(({ isNew }) => isNew).length)
     return outcomes
   }
@@ -214,13 +230,20 @@ class RecordEngine implements DocumentBackend, RowStorage {
 
   private async writeBatch(batch: readonly EncodedWrite[], { versions, histories, doubts }: Outcomes): Promise<void> {
     const records = batch.map(({ record }) => record)
-    if (records.some(({ value }) => value.length > MAX_BATCH_LENGTH && Buffer.byteLength(value) > MAX_VALUE_BYTES))
+    const isTooLarge = records.some(({ value }) => value.length > MAX_BATCH_LENGTH && Buffer.byteLength(value) > MAX_VALUE_BYTES)
+    if (isTooLarge) {
       throw new StoreFailure('refused', "the lock's state exceeds 7 MB. Use smaller metadata and results, or fewer concurrent requests")
+    }
+
     let lostAttempt: StoreFailure | undefined
     const count = await this.caller.call(() => this.backend.write(records), { onRetry: (failure) => void (lostAttempt = failure) })
-    if (count === 0 && lostAttempt === undefined) return
+    const hadNoEffect = count === 0 && lostAttempt === undefined
+    if (hadNoEffect) return
+
+    // The count does not say which records were written, and omits those of an attempt whose reply was lost.
+    const isInDoubt = count < batch.length
     for (const { write, row } of batch) {
-      if (count < batch.length) {
+      if (isInDoubt) {
         doubts.set(write.key, {
           wasWritten(current, rows) {
             if (lostAttempt === undefined) return wasWritten(row, current) ?? inferFromCount(batch, count, rows)
@@ -232,6 +255,7 @@ class RecordEngine implements DocumentBackend, RowStorage {
         })
         continue
       }
+
       versions.set(write.key, row.version)
       histories.set(write.key, row.history)
       this.watcher.track(write.key, row)
@@ -261,25 +285,26 @@ class RecordEngine implements DocumentBackend, RowStorage {
     if (typeof nowMs !== 'number' || !(nowMs > 0)) throw new StoreFailure('refused', "the backend's read() must return the time as nowMs")
     // The server may have truncated its time to milliseconds.
     this.serverClock.recordSample(nowMs, sentMs, 1)
-    // The first sample includes the time to connect, by which the first lease would be too long.
+    // The first sample includes the time to connect. An imprecise one is repeated, or the first lease would be that much longer.
     return isFirst && !this.serverClock.isPrecise ? this.readWithTime(keys) : { records, nowMs }
   }
 
   /** Resolves to the number of reserved records, and to the version by which a read recognizes each of them. */
   private reserve(requests: readonly RowRequest[]): Promise<{ count: number; versions: number[] }> {
     const { backend, serverClock } = this
+    const nowMs = Math.round(serverClock.estimate())
     // The latest time is about that at which the request arrives.
-    const [nowMs, arrivalMs] = [Math.round(serverClock.estimate()), Math.round(serverClock.now().latestMs)]
+    const arrivalMs = Math.round(serverClock.now().latestMs)
     return this.caller.call(async () => {
       const reservations = requests.map(({ key, reservation }) => {
         const { durationMs, ...request } = reservation as ReservationRequest
-        // A repeated request must not restore a version that has been replaced.
         return {
           ...request,
           key,
           nowMs,
           untilMs: arrivalMs + durationMs,
           horizonMs: arrivalMs + RESERVATION_HORIZON_MS,
+          // Each attempt has a new version. A retry could otherwise restore one that a write has replaced since the first attempt.
           version: createVersion(),
         }
       })
@@ -333,8 +358,12 @@ function inferFromCount(batch: readonly EncodedWrite[], count: number, rows: Rea
     const current = rows.get(write.key)
     return current && wasWritten(row, current)
   })
-  if (outcomes.filter((outcome) => outcome === true).length === count) return false
-  return outcomes.filter((outcome) => outcome !== false).length === count || undefined
+
+  const confirmedCount = outcomes.filter((outcome) => outcome === true).length
+  if (confirmedCount === count) return false
+
+  const possibleCount = outcomes.filter((outcome) => outcome !== false).length
+  return possibleCount === count ? true : undefined
 }
 
 function orderBy(keys: readonly string[], records: readonly StoredRecord[]): (StoredRecord | undefined)[] {

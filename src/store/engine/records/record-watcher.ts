@@ -17,10 +17,10 @@ import type { RecordRow } from './record-codec.js'
 const WAIT_FRACTION = 1 / 8
 const MIN_DELAY_MS = 2
 const MAX_DELAY_MS = 100
-/** Waiters far back poll less often, or a long queue would leave the server no time for its handoffs. */
+/** Waiters far back poll less often, or a long queue would leave the server no time to pass the lock on. */
 const DELAY_PER_POSITION_MS = 10
-/** In a slower queue, the delay for each position is this fraction of the last measured turn, up to the limit. */
-const TURN_FRACTION = 0.8
+/** In a slower queue, the delay for each position is this fraction of {@link Watch.advanceMs}, up to the limit. */
+const ADVANCE_FRACTION = 0.8
 const MAX_DELAY_PER_POSITION_MS = 30
 const MAX_KEYS_PER_READ = 500
 
@@ -31,7 +31,7 @@ interface Watch {
   readonly position: number
   readonly holderToken: string | undefined
   /** How long the queue last took to advance by one position. 0 until it has. */
-  readonly turnMs: number
+  readonly advanceMs: number
 }
 
 /** Records that are polled together. */
@@ -65,15 +65,17 @@ export class RecordWatcher {
     this.held.watches.delete(key)
     const sessions = [...this.listeners.keys()]
     if (row.heldUntilMs === 0 || row.document === undefined || !mentionsSession(row.document, sessions)) return
-    const found = findQueuePosition(row.document, sessions)
-    const [group, position] = found === undefined ? [this.held, 0] : [this.awaited, found]
+
+    const queuePosition = findQueuePosition(row.document, sessions)
+    const group = queuePosition === undefined ? this.held : this.awaited
+    const position = queuePosition ?? 0
     const holderToken = findFirstToken(row.document)
     // Renewals and heartbeats do not move the queue.
     const hasMoved = previous?.position !== position || previous.holderToken !== holderToken
-    const turnCount = (previous?.position ?? 0) - position
-    const turnMs =
-      previous !== undefined && turnCount > 0 ? (systemClock.now() - previous.changedAtMs) / turnCount : (previous?.turnMs ?? 0)
-    const watch = { row, position, holderToken, turnMs, changedAtMs: hasMoved ? systemClock.now() : previous.changedAtMs }
+    const advanceMs = measureAdvanceMs(previous, position)
+    const changedAtMs = hasMoved ? systemClock.now() : previous.changedAtMs
+
+    const watch = { row, position, holderToken, advanceMs, changedAtMs }
     group.watches.set(key, watch)
     this.schedule(group, this.getDelayMs(group, watch))
   }
@@ -83,7 +85,11 @@ export class RecordWatcher {
     const previous = (this.awaited.watches.get(key) ?? this.held.watches.get(key))?.row
     if (previous !== undefined && previous.version === row.version) return false
     this.track(key, row)
-    if (previous !== undefined) this.notify(decodeRow(key, previous), decodeRow(key, row), row.version !== row.history[0])
+    if (previous !== undefined) {
+      // A reservation changes the version without adding it to the history of writes.
+      const isReserved = row.version !== row.history[0]
+      this.notify(decodeRow(key, previous), decodeRow(key, row), isReserved)
+    }
     return true
   }
 
@@ -105,22 +111,34 @@ export class RecordWatcher {
     const send = (type: 'changed' | 'others wait', id: string) => this.deliver(getSessionId(id), encodeNotification({ type, id }))
     const holders = new Set(after.holders.map(({ claim }) => claim.id))
     const waiters = new Set(after.queue.map(({ claim }) => claim.id))
-    for (const { claim, isRetained } of before.holders) if (!isRetained && !holders.has(claim.id)) send('changed', claim.id)
+
+    for (const { claim, isRetained } of before.holders) {
+      const hasLostLock = !isRetained && !holders.has(claim.id)
+      if (hasLostLock) send('changed', claim.id)
+    }
+
     const leaseEnd = getLeaseEndNotification(before, after, this.context.getServerTimeMs(), Number.POSITIVE_INFINITY)
     if (leaseEnd !== undefined) this.deliver(getSessionId(leaseEnd.id), encodeNotification(leaseEnd))
+
     const resultTicket = after.cachedResult?.maxTicket ?? 0
+    const wasAlone = before.queue.length === 1
     for (const { claim, ticket } of before.queue) {
-      const isForeign = (id: string) => getSessionId(id) !== getSessionId(claim.id)
-      if (!waiters.has(claim.id) || (claim.acceptCachedResult && ticket <= resultTicket)) send('changed', claim.id)
-      else if (before.queue.length === 1 && (isReserved || [...waiters].some(isForeign))) send('others wait', claim.id)
+      const hasLeftQueue = !waiters.has(claim.id)
+      const hasResult = claim.acceptCachedResult && ticket <= resultTicket
+      if (hasLeftQueue || hasResult) {
+        send('changed', claim.id)
+      } else if (wasAlone) {
+        const othersWait = isReserved || [...waiters].some((id) => getSessionId(id) !== getSessionId(claim.id))
+        if (othersWait) send('others wait', claim.id)
+      }
     }
   }
 
-  private getDelayMs(group: Group, { changedAtMs, position, turnMs }: Watch): number {
+  private getDelayMs(group: Group, { changedAtMs, position, advanceMs }: Watch): number {
     const { checkEveryMs } = this.context
     if (group === this.held) return checkEveryMs
     const adaptiveMs = Math.min((systemClock.now() - changedAtMs) * WAIT_FRACTION, MAX_DELAY_MS)
-    const stepMs = Math.min(Math.max(DELAY_PER_POSITION_MS, TURN_FRACTION * turnMs), MAX_DELAY_PER_POSITION_MS)
+    const stepMs = Math.min(Math.max(DELAY_PER_POSITION_MS, ADVANCE_FRACTION * advanceMs), MAX_DELAY_PER_POSITION_MS)
     return Math.max(MIN_DELAY_MS, adaptiveMs, Math.min(position * stepMs, checkEveryMs / 2))
   }
 
@@ -135,7 +153,7 @@ export class RecordWatcher {
   private async poll(group: Group): Promise<void> {
     group.dueMs = Number.NEGATIVE_INFINITY
     const startedMs = systemClock.now()
-    // At most half of the time is spent polling. Requests and renewals report a failure.
+    // At most half of the time is spent polling. A failed poll is not reported here, because requests and renewals report the outage.
     const minDelayMs = await this.readAll(group).then(
       () => Math.min(systemClock.now() - startedMs, this.context.checkEveryMs),
       () => this.context.checkEveryMs / 2,
@@ -148,22 +166,40 @@ export class RecordWatcher {
 
   private async readAll(group: Group): Promise<void> {
     const { watches } = group
-    // A connection may run one statement at a time. Each statement of the renewal would then wait for a poll.
-    if (this.context.isRetryingRenewal() && systemClock.now() - group.polledAtMs < this.context.checkEveryMs) return
+    // While a renewal is being retried, most polls are skipped. A connection may run only one statement at a time, and each statement of
+    // the renewal would then wait for a poll.
+    const yieldsToRenewal = this.context.isRetryingRenewal() && systemClock.now() - group.polledAtMs < this.context.checkEveryMs
+    if (yieldsToRenewal) return
+
     group.polledAtMs = systemClock.now()
-    if ([...this.listeners.values()].every((listener) => listener.isIdle?.())) watches.clear()
+    const areAllSessionsIdle = [...this.listeners.values()].every((listener) => listener.isIdle?.())
+    if (areAllSessionsIdle) watches.clear()
+
     const snapshot = [...watches]
     for (let start = 0; start < snapshot.length; start += MAX_KEYS_PER_READ) {
       const page = snapshot.slice(start, start + MAX_KEYS_PER_READ)
       const rows = await this.context.read(page.map(([key]) => key))
       for (const [index, [key, watch]] of page.entries()) {
-        // An update of this process may be more recent than the reply.
+        // If an update of this process has replaced the watch during the read, its row may be more recent than the reply.
         if (watches.get(key) !== watch) continue
-        if (this.observe(key, rows[index] as RecordRow)) this.context.onChange(key, rows[index] as RecordRow)
-        else if (watch.row.heldUntilMs < this.context.getServerTimeMs()) watches.delete(key)
+
+        const row = rows[index] as RecordRow
+        const hasChanged = this.observe(key, row)
+        if (hasChanged) {
+          this.context.onChange(key, row)
+        } else if (watch.row.heldUntilMs < this.context.getServerTimeMs()) {
+          watches.delete(key)
+        }
       }
     }
   }
+}
+
+/** See {@link Watch.advanceMs}. */
+function measureAdvanceMs(previous: Watch | undefined, position: number): number {
+  if (previous === undefined) return 0
+  const gainedPositions = previous.position - position
+  return gainedPositions > 0 ? (systemClock.now() - previous.changedAtMs) / gainedPositions : previous.advanceMs
 }
 
 function decodeRow(key: string, { document }: RecordRow): SharedState {
