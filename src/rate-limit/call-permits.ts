@@ -10,13 +10,14 @@ import type { Permit, Quota } from './quota.js'
 const RELEASE_WAIT_MS = 1_000
 /** How long a call waits for an extension, even after its deadline. */
 const MIN_EXTENSION_WAIT_MS = 3_000
-/** A timer can fire early. */
+/** Added to a wait that must last until a permit needs an extension, because a timer can fire early. */
 const TIMER_TOLERANCE_MS = 2
 
 export class CallPermits {
   /** The quotas that the call needs, in the order in which it takes them. */
   readonly quotas: readonly Quota[]
   private held: (readonly [Quota, Permit])[] = []
+  /** How often the call has released its permits after a failed extension. */
   private restartCount = 0
   /** The margin of the last extension, and how long that took. */
   private extensionMarginMs = 0
@@ -78,8 +79,13 @@ export class CallPermits {
       () => undefined,
     )
     await call.waitFor(extending, MIN_EXTENSION_WAIT_MS)
+
     this.extensionMarginMs = marginMs
-    if (isExtended) return void (this.extensionMs = call.clock.now() - sentAtMs)
+    if (isExtended) {
+      this.extensionMs = call.clock.now() - sentAtMs
+      return
+    }
+
     this.restartCount += 1
     await this.release()
   }
@@ -104,7 +110,8 @@ export class CallPermits {
   async correct(quota: Quota, actualWeight: number): Promise<void> {
     const excess = actualWeight - this.call.weight
     if (excess < 0) return this.refund(-excess)
-    // In the same tick as a charge, so that they share a round trip.
+
+    // No refund will follow. The store is told so in the same tick as an excess is charged, so that both share a round trip.
     this.keepWeight()
     if (excess > 0) await quota.charge(excess)
   }

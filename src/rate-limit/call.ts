@@ -19,7 +19,7 @@ export class Call<T = unknown> {
   /** For all limits together. With 0, the call makes a single attempt. Undefined leaves the limit to a stub of the locksmith. */
   readonly waitMs: number | undefined
   readonly clock: Clock
-  /** From now on, an error is that of the callback. */
+  /** Whether the callback has been called. Any later error is the callback's own. */
   hasStarted = false
   private readonly calledAtMs: number
   private isReported = false
@@ -31,10 +31,13 @@ export class Call<T = unknown> {
     maxWeight: number | undefined,
     services: LimiterServices | undefined,
   ) {
+    // The arguments are either (fn) or (options, fn).
     if (typeof first === 'function' && second !== undefined) throw new LockOptionError('options', second, 'must come before the callback')
     this.fn = (second ?? first) as () => T
     if (typeof this.fn !== 'function') throw new LockOptionError('fn', this.fn, 'must be a function. Pass () => work() instead of work()')
-    const options = checkCallOptions(((second === undefined ? undefined : first) ?? {}) as RateLimitCallOptions, maxWeight)
+
+    const givenOptions = second === undefined ? undefined : first
+    const options = checkCallOptions((givenOptions ?? {}) as RateLimitCallOptions, maxWeight)
     this.weight = options.weight
     this.actualWeight = options.actualWeight
     this.priority = options.priority ?? 0

@@ -44,7 +44,13 @@ export function getLedger(services: LimiterServices, lockName: string, limiter: 
   const registry = ledgers.get(services) ?? new Map<string, Ledger>()
   ledgers.set(services, registry)
   const key = `${windowMs} ${limiter.limit} ${lockName}`
-  const onUse = (ledger: Ledger | undefined) => void (ledger === undefined ? registry.delete(key) : registry.set(key, ledger))
+  const onUse = (ledger: Ledger | undefined) => {
+    if (ledger === undefined) {
+      registry.delete(key)
+    } else {
+      registry.set(key, ledger)
+    }
+  }
   return registry.get(key) ?? new Ledger(services, { lockName, limiter, owner: PERMIT_OWNER }, windowMs, onUse)
 }
 
@@ -68,9 +74,10 @@ export class Ledger {
     const group = this.services.canMerge === false ? this.createSingleGroup(endMs) : this.getGroup(endMs)
     const entry: Entry = { id, permits, unused: 0 }
     group.add(entry, endMs)
+
     let mergeableCount = 0
     for (const { size } of this.groups.values()) mergeableCount += Math.max(0, size - 1)
-    // The calls that are granted together reach the store in one request.
+    // merge() does not send at once, so one request also covers the other calls that were granted together with this one.
     if (mergeableCount >= MIN_MERGED_COUNT) runOutsideContext(() => this.groups.forEach((other) => other.merge()))
     return (unused) => group.refund(entry, unused)
   }
@@ -79,13 +86,21 @@ export class Ledger {
     const index = Math.floor((endMs * STEPS_PER_WINDOW) / this.windowMs)
     const existing = this.groups.get(index)
     if (existing !== undefined) return existing
+
     const group = new PermitGroup(this.services, this.target, endMs)
-    if (this.groups.set(index, group).size === 1) this.onUse(this)
-    this.scheduleEnd(group, () => this.groups.delete(index) && this.groups.size === 0 && this.onUse(undefined))
+    this.groups.set(index, group)
+    if (this.groups.size === 1) this.onUse(this)
+    this.scheduleEnd(group, () => {
+      const wasDeleted = this.groups.delete(index)
+      if (wasDeleted && this.groups.size === 0) this.onUse(undefined)
+    })
     return group
   }
 
-  /** A replacement in two steps counts its permits twice for a round trip, so it must not include those of other calls. */
+  /**
+   * A store without `replacePermits()` replaces a holder in two steps, and counts its permits twice for a round trip. Each call then gets
+   * its own group, so that a refund does not double the permits of other calls.
+   */
   private createSingleGroup(endMs: number): PermitGroup {
     const group = new PermitGroup(this.services, this.target, endMs)
     if (isShortWindow(this.windowMs)) this.scheduleEnd(group, () => {})
@@ -96,9 +111,11 @@ export class Ledger {
     this.services.after(group.endMs - this.services.clock.now(), () => {
       // The group has received later permits, or the timer was early.
       if (this.services.clock.now() < group.endMs) return this.scheduleEnd(group, onEnd, sinceMs)
+
       onEnd()
-      // The clock rounds a system suspend up, so the window may not have ended. The permits then expire.
-      group.end(isShortWindow(this.windowMs) && missedMs(storeClock, sinceMs) === 0)
+      // After a system suspend, whose length the clock rounds up, the window may not have ended. The permits are then left to expire.
+      const shouldRelease = isShortWindow(this.windowMs) && missedMs(storeClock, sinceMs) === 0
+      group.end(shouldRelease)
     })
   }
 }
@@ -117,8 +134,12 @@ class PermitGroup {
   private readonly update = coalesce<void, void>(async () => {
     this.isMergeRequested = false
     if (this.pending !== undefined) await this.send(this.pending)
-    // A further round has fewer holders, because some were lost.
-    for (let next = this.prepare(); next !== undefined; next = this.prepare()) if (await this.send(next)) break
+
+    // If some holders no longer exist, the store changes nothing, and the request is repeated without them. The loop therefore ends.
+    for (let next = this.prepare(); next !== undefined; next = this.prepare()) {
+      const isReplaced = await this.send(next)
+      if (isReplaced) break
+    }
     return []
   })
 
@@ -145,8 +166,12 @@ class PermitGroup {
   }
 
   async refund(entry: Entry, permits: number): Promise<void> {
-    if (permits === 0 || this.state !== 'open' || this.services.clock.now() >= this.endMs) return
+    if (permits === 0) return
+    const hasEnded = this.state !== 'open' || this.services.clock.now() >= this.endMs
+    if (hasEnded) return
+
     this.isOnlyMerge = false
+    // If the call's holder has been replaced, its permits are now in the last successor.
     let current = entry
     while (current.successor !== undefined) current = current.successor
     current.unused += permits
@@ -163,8 +188,12 @@ class PermitGroup {
   /** Sets `pending` and returns it, unless the store is up to date. */
   private prepare(): Replacement | undefined {
     const { entries, state } = this
+    if (state === 'expired' || entries.length === 0) return undefined
+
     const used = state === 'releasing' ? 0 : countUsed(entries)
-    if (state === 'expired' || entries.length === 0 || (entries.length === 1 && entries[0]?.permits === used)) return undefined
+    const isUpToDate = entries.length === 1 && entries[0]?.permits === used
+    if (isUpToDate) return undefined
+
     const replaces = entries.map(({ id }) => id)
     this.pending = { change: { ...this.target, id: this.services.createId(), permits: used, replaces, untilMs: this.endMs }, entries }
     this.entries = []
@@ -181,6 +210,7 @@ class PermitGroup {
       return false
     }
     if (change.permits === 0) return true
+
     // More permits may have turned out to be unused in the meantime.
     const successor = { id: result.id, permits: change.permits, unused: change.permits - countUsed(entries) }
     for (const entry of entries) entry.successor = successor

@@ -1,4 +1,7 @@
-/** Runs the calls of a rate limiter. A call takes its concurrency slot first, so that calls with quota do not bunch up behind it. */
+/**
+ * Runs the calls of a rate limiter. A call takes its concurrency slot ("slot" in this file) before its quota. In the other order, calls
+ * that have quota would pile up while they wait for slots, and then start together.
+ */
 
 import { type HeldLock, isLockError, LockOptionError, type Locksmith, type LockTimeoutError } from '../api.js'
 import { MAX_PERMITS } from '../checks.js'
@@ -15,11 +18,11 @@ import { Quota } from './quota.js'
 import { type Turn, TurnQueue } from './turn-queue.js'
 import { readEntries, SharedUsage } from './usage.js'
 
-/** Nothing tells when a running call will end. */
+/** The `retryAfterMs` of a call that found all slots taken. It is a guess, because nothing tells when a running call will end. */
 const BUSY_RETRY_MS = 1_000
 /** How often a call extends its permits, or replaces a lost slot, even after its deadline. */
 const MAX_LATE_ATTEMPTS = 3
-/** After this many extensions, a call passes the previous one, which may need its permits. */
+/** A call may hold the very permits for which the call of the previous turn waits. After this many extensions, it passes that call. */
 const MAX_ORDERED_ATTEMPTS = 3
 /** How much longer than `waitMs` a call may take to describe its timeout. */
 const LOOKUP_TIMEOUT_MS = 100
@@ -61,16 +64,21 @@ export class Limiter {
     const call = new Call<T>(this.name, args, isTry, this.options.maxWeight, this.services)
     let outcome: { value: T } | Obstacle = 'lost slot'
     try {
-      for (let attempt = 0; outcome === 'lost slot'; attempt++) outcome = isLate(call, attempt) ? 'late' : await this.runInSlot(call)
+      for (let attempt = 0; outcome === 'lost slot'; attempt++) {
+        outcome = isLate(call, attempt) ? 'late' : await this.runInSlot(call)
+      }
     } catch (error) {
       throw call.hasStarted ? error : await this.reportFailure(call, error)
     }
+
     if (typeof outcome === 'object') return outcome
     if (outcome === 'late') {
       const error = createLateError(this.name)
       call.report('failed', error)
       throw error
     }
+
+    // A single attempt has found no room: that of tryUsing(), or of using() with a `waitMs` of 0.
     call.report('refused')
     if (isTry) return { retryAfterMs: await this.getRetryAfterMs(call, outcome) }
     throw await this.explainTimeout(call, outcome === 'quota' ? undefined : this.slots?.lockName)
@@ -80,8 +88,9 @@ export class Limiter {
     const durationMs = checkPauseMs(ms)
     if (durationMs === 0) return
     const { services } = this
-    if (services === undefined)
+    if (services === undefined) {
       throw new LockOptionError('locksmith', 'object', 'must come from createLocksmith() of this version, to pause')
+    }
     try {
       await Promise.all(this.pauses.map((pauses) => pauses.add(services, durationMs)))
     } catch (error) {
@@ -102,42 +111,61 @@ export class Limiter {
   private async runInSlot<T>(call: Call<T>): Promise<{ value: T } | Obstacle> {
     const { slots } = this
     if (slots === undefined) return this.runInQuota(call, undefined)
+
     const options = slots.mark(call.getRequestOptions())
     const run = (slot: Slot) => this.runInQuota(call, slot)
     if (!call.isSingleAttempt) return slots.semaphore.using(options, run)
     return (await slots.semaphore.tryUsing(options, run)).value ?? 'concurrency'
   }
 
+  /** Takes the call's permits, and starts the callback at a moment when they outlast a whole window. */
   private async runInQuota<T>(call: Call<T>, slot: Slot | undefined): Promise<{ value: T } | Obstacle> {
     const { fn } = call
     let permits = new CallPermits(this.quotas, call)
     let turn: Turn | undefined
     let running: T | Promise<T>
     try {
-      if (this.turns !== undefined && permits.quotas.length > 1 && !call.isSingleAttempt) {
+      const mayWaitForTwoQuotas = permits.quotas.length > 1 && !call.isSingleAttempt
+      if (this.turns !== undefined && mayWaitForTwoQuotas) {
         const taken = await this.turns.tryWithoutTurn(permits)
-        if (taken === undefined) turn = await this.turns.takeTurn(permits)
-        else permits = taken
+        if (taken === undefined) {
+          turn = await this.turns.takeTurn(permits)
+        } else {
+          permits = taken
+        }
       }
+
       for (let attempt = 0; ; attempt++) {
-        if (!(await permits.takeMissing())) return 'quota'
+        const hasPermits = await permits.takeMissing()
+        if (!hasPermits) return 'quota'
+
+        // The call of the previous turn starts first, even if this one has got its permits earlier.
         if (turn?.previous !== undefined && attempt < MAX_ORDERED_ATTEMPTS) await permits.waitWhileCovered(turn.previous)
         call.signal?.throwIfAborted()
         if (isLost(slot)) return 'lost slot'
-        // Nothing may be awaited between this check and the callback. A subscriber of the event takes time, so it precedes the check.
+
+        // The subscribers of the event run synchronously and may use up the permits' margin, so the check is repeated after them.
+        // Nothing may be awaited between the second check and the callback.
         if (this.mayStart(permits, slot)) call.report('started', undefined, slot?.claimId)
         if (this.mayStart(permits, slot)) break
+
+        // Too little is left of the lease of a permit, or of the slot.
         if (isLate(call, attempt)) return 'late'
-        await permits.extendOrRelease(this.isFresh(slot) ? undefined : slot?.extend())
+        await permits.extendOrRelease(this.extendUnlessFresh(slot))
       }
+
       call.hasStarted = true
       running = invoke(fn)
     } finally {
-      // After the start of the callback, because a release can block.
+      // Releasing the turn can block the event loop, so it must not happen between the last check and the start of the callback.
       turn?.end()
-      if (call.hasStarted) permits.spend()
-      else await permits.release()
+      if (call.hasStarted) {
+        permits.spend()
+      } else {
+        await permits.release()
+      }
     }
+
     try {
       const value = await running
       await this.correct(call, permits, value)
@@ -156,20 +184,26 @@ export class Limiter {
     return slot === undefined || slot.remainingMs > (this.services?.ttlMs ?? 0) / 2
   }
 
+  private extendUnlessFresh(slot: Slot | undefined): Promise<void> | undefined {
+    return this.isFresh(slot) ? undefined : slot?.extend()
+  }
+
   /** Applies `actualWeight`. Never rejects, because the caller must get the result. */
   private async correct(call: Call, permits: CallPermits, result: unknown): Promise<void> {
     const { actualWeight } = call
     if (actualWeight === undefined || this.weightQuota === undefined) return
     try {
       const weight = actualWeight(result as never) ?? call.weight
-      if (typeof weight !== 'number' || !(weight >= 0 && weight < Number.POSITIVE_INFINITY)) {
-        // The rejection of an async function would otherwise be unhandled.
+      const isValid = typeof weight === 'number' && weight >= 0 && weight < Number.POSITIVE_INFINITY
+      if (!isValid) {
+        // If `actualWeight` is an async function, it has returned a promise, whose rejection must not be unhandled.
         Promise.resolve(weight).catch(() => undefined)
         throw new Error(`actualWeight must return a number of at least 0 or undefined, but returned ${describeValue(weight)}`)
       }
       await permits.correct(this.weightQuota, Math.min(Math.ceil(weight), MAX_PERMITS))
     } catch (error) {
       if (isLockError(error, 'LOCK_CLOSED')) return
+
       const problem = `Failed to correct the weight of a call of rate limiter ${JSON.stringify(this.name)}, so its estimate counts`
       const key = isLockError(error) ? 'CORRECTION of the store' : 'CORRECTION'
       this.services?.warnings.warnOnce('CORRECTION', `${problem}: ${Object(error).message ?? 'actualWeight threw'}`, key, this.name)
@@ -185,10 +219,12 @@ export class Limiter {
 
   /** Returns the error for a call that has stopped waiting. The reason of its signal belongs to the caller, and is not changed. */
   private async reportFailure(call: Call, cause: unknown): Promise<unknown> {
-    if (call.signal?.aborted && (cause === call.signal.reason || !isLockError(cause))) {
+    const isAbort = call.signal?.aborted && (cause === call.signal.reason || !isLockError(cause))
+    if (isAbort) {
       call.report('aborted', cause)
       return cause
     }
+
     const isTimeout = isLockError(cause, 'LOCK_TIMEOUT')
     const error = isTimeout ? await this.explainTimeout(call, cause.key, cause) : toLimiterError(cause, describeCall(this.name))
     call.report(isTimeout ? 'timeout' : 'failed', error)
@@ -200,12 +236,16 @@ export class Limiter {
     const { waitMs, weight, clock } = call
     const entries = await withTimeout(LOOKUP_TIMEOUT_MS, clock, this.usage.read(), () => new Error('no answer')).catch(() => undefined)
     const summary = entries && summarizeLimiter(entries, { ...this.options, weight })
-    const hasWeight = summary !== undefined && summary.weight + weight <= (summary.maxWeight ?? 0)
-    const key = lockName ?? (hasWeight ? this.quotas.at(-1) : this.quotas[0])?.lockName
+
+    // The weight quota is the first. If it has room for the call, the limit on calls must have refused it.
+    const fitsWeightQuota = summary !== undefined && summary.weight + weight <= (summary.maxWeight ?? 0)
+    const fullQuota = fitsWeightQuota ? this.quotas.at(-1) : this.quotas[0]
+    const key = lockName ?? fullQuota?.lockName
     const holders = original?.holders.length ? original.holders : (entries?.held.filter(({ name }) => name === key) ?? [])
-    // Only the error about a slot says more, such as a deadlock.
+    // The locksmith's timeout for a slot can say more than this error, such as a deadlock. Of other timeouts, only the cause is kept.
     const cause = key === this.slots?.lockName ? original : original?.cause
-    // The calls without a slot lengthen the estimate, but are no sign that the quota is used up.
+
+    // Calls that wait for a slot lengthen `retryAfterMs` even if the quota has room, so they are left out to find out whether it has.
     const pending = entries?.pending.filter(({ name }) => name !== this.slots?.semaphore.name) ?? []
     const hasQuota = summarizeLimiter({ held: entries?.held ?? [], pending }, { ...this.options, weight }).retryAfterMs === 0
     return createTimeoutError(this.name, this.options, { waitMs, weight, key, holders, summary, hasQuota, cause })
@@ -223,7 +263,10 @@ function invoke<T>(fn: () => T | Promise<T>): T | Promise<T> {
 
 const isLate = (call: Call, attempt: number): boolean => attempt >= MAX_LATE_ATTEMPTS && call.remainingMs <= 0
 
-/** Reading the signal of a lost lock tells the locksmith that no warning is needed. */
-const isLost = (slot: Slot | undefined): boolean => (slot?.state === 'lost' || slot?.state === 'released') && slot.signal.aborted
+function isLost(slot: Slot | undefined): boolean {
+  const hasEnded = slot?.state === 'lost' || slot?.state === 'released'
+  // The locksmith warns about a lost lock unless its holder has read the signal. The limiter handles this loss, so it reads the signal.
+  return hasEnded && slot.signal.aborted
+}
 
 const describeValue = (value: unknown): string => (typeof value === 'number' ? String(value) : `a value of the type ${typeof value}`)

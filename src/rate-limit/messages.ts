@@ -5,7 +5,7 @@ import { parseLimiterLockName } from '../limiter-contract.js'
 import type { LimiterSummary } from '../locks/limiter-summary.js'
 import type { RateLimiterOptions } from './options.js'
 
-/** A slot that was taken this soon after a call began is one that made it wait, and does not show that calls end. */
+/** A holder that acquired its lock this soon after the wait began may have raced the waiting call, so it does not show that calls end. */
 const CONCURRENT_GRANT_MS = 1_000
 
 export const describeCall = (name: string): string => `start a call of rate limiter ${JSON.stringify(name)}`
@@ -45,9 +45,12 @@ const hasMoved = ({ holders, waitMs = 0 }: Timeout): boolean => holders.some(({ 
 function describeLimit({ windowMs, maxCalls, maxWeight, concurrency }: RateLimiterOptions, timeout: Timeout): string {
   const { weight, summary } = timeout
   if (summary?.pausedMs) return 'it is paused'
-  if (lacksSlot(timeout))
-    return `its concurrency is ${concurrency}, and ${hasMoved(timeout) ? 'other calls were ahead' : 'no call has ended in time'}`
+  if (lacksSlot(timeout)) {
+    const reason = hasMoved(timeout) ? 'other calls were ahead' : 'no call has ended in time'
+    return `its concurrency is ${concurrency}, and ${reason}`
+  }
   if (lacksTurn(timeout)) return 'it has quota, but other calls were ahead'
+
   const describeUse = (used: number | undefined, limit: number) => (used === undefined ? `up to ${limit}` : `${used} of ${limit}`)
   const used = [
     maxCalls !== undefined && `${describeUse(summary?.calls, maxCalls)} calls`,
@@ -62,8 +65,9 @@ function describeLimit({ windowMs, maxCalls, maxWeight, concurrency }: RateLimit
 export function toLimiterError(error: unknown, action: string): unknown {
   if (!isLockError(error)) return error
   const { code, key, cause, message } = error
-  if (code === 'LOCK_CLOSED')
+  if (code === 'LOCK_CLOSED') {
     return new LockClosedError(`Failed to ${action}: the locksmith was closed. Await the calls first, then call close()`, { key })
+  }
   if (code !== 'LOCK_UNAVAILABLE') return error
   return new LockUnavailableError(`Failed to ${action}: ${(cause as Error | undefined)?.message ?? message}`, {
     key,

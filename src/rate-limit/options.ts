@@ -43,11 +43,11 @@ export interface RateLimitCallOptions<T = unknown> {
   signal?: AbortSignal | undefined
 }
 
-/** A smaller value is probably in seconds. */
+/** A smaller `windowMs` is rejected, because it was probably meant as seconds. */
 const MIN_WINDOW_MS = 100
 /** The smallest gap between calls, which a store cannot keep in less than two round trips. */
 const MIN_GAP_MS = 20
-/** Even as a gap, this value usually means a minute. */
+/** This `windowMs` usually means a minute, so it is rejected even with `maxCalls: 1`, where the window is the gap between calls. */
 const MINUTE_IN_SECONDS = 60
 /** The share of a store's capacity that permits may fill. Waiters need the rest. */
 const PERMIT_SHARE = 0.9
@@ -68,13 +68,13 @@ export function checkLimiterOptions(options: RateLimiterOptions): RateLimiterOpt
     checkObject('options', options as unknown)
     rejectUnknownOptions(options, LIMITER_KEYS, 'createRateLimiter()', REPLACEMENTS)
     const windowMs = checkWindowMs(options.windowMs, options.maxCalls === 1)
-    const [maxCalls, maxWeight, concurrency] = (['maxCalls', 'maxWeight', 'concurrency'] as const).map((name) =>
-      options[name] === undefined || options[name] === Number.POSITIVE_INFINITY
-        ? undefined
-        : checkInteger(name, options[name], 1, MAX_PERMITS),
-    )
-    if (maxCalls === undefined && maxWeight === undefined)
+    const [maxCalls, maxWeight, concurrency] = (['maxCalls', 'maxWeight', 'concurrency'] as const).map((name) => {
+      const isUnlimited = options[name] === undefined || options[name] === Number.POSITIVE_INFINITY
+      return isUnlimited ? undefined : checkInteger(name, options[name], 1, MAX_PERMITS)
+    })
+    if (maxCalls === undefined && maxWeight === undefined) {
       throw new LockOptionError('maxCalls', options.maxCalls, 'or maxWeight is required')
+    }
     return { windowMs, maxCalls, maxWeight, concurrency }
   })
 }
@@ -92,6 +92,7 @@ function checkWindowMs(value: unknown, isGap: boolean): number {
 export function checkCapacity({ maxCalls = 0 }: RateLimiterOptions, { maxClaims, storeName, warnings, pool }: LimiterServices): void {
   const capacity = Math.floor(PERMIT_SHARE * maxClaims)
   if (pool !== undefined || maxCalls <= capacity) return
+
   const reason = `at most ${capacity} on ${storeName ?? 'this store'}, which may have to keep each call. Use Redis, or divide both maxCalls and windowMs`
   if (storeName !== undefined) throw new LockOptionError('maxCalls', maxCalls, `must be ${reason}`)
   // Only a warning, because 3.3.0 accepted any limit on a custom backend.
@@ -105,12 +106,15 @@ export function checkCallOptions<T>(
   return readOption('options', options, () => {
     checkObject('options', options as unknown)
     rejectUnknownOptions(options, CALL_KEYS, 'a call of a rate limiter')
+
     const { weight = 1, actualWeight, waitMs, priority, signal } = options
     if (typeof weight !== 'number' || !(weight >= 0)) throw new LockOptionError('weight', weight, 'must be a number of at least 0')
-    if (weight > maxWeight)
+    if (weight > maxWeight) {
       throw new LockOptionError('weight', weight, `must not exceed maxWeight (${maxWeight}), or the call could never start`)
-    if (actualWeight !== undefined && typeof actualWeight !== 'function')
+    }
+    if (actualWeight !== undefined && typeof actualWeight !== 'function') {
       throw new LockOptionError('actualWeight', actualWeight, 'must be a function that takes the result, such as (result) => result.tokens')
+    }
     return {
       weight: Math.ceil(weight),
       actualWeight,

@@ -18,6 +18,7 @@ export class Pauses {
     const retryUntilMs = nowMs + Math.min(durationMs, waitMs)
     const pause = { lockName: semaphore.name, limiter, owner: PAUSE_OWNER, untilMs } as const
     const result = await services.replace({ ...pause, id: createId(), permits: limiter.limit, replaces: [], retryUntilMs })
+
     const covered = this.held.filter((other) => other.untilMs <= untilMs && other.untilMs > clock.now())
     this.held = this.held.filter((other) => other.untilMs > untilMs)
     if ('id' in result) this.held.push({ id: result.id, untilMs })

@@ -20,6 +20,8 @@ const MAX_FIRST_MARGIN_MS = 256
 const MAX_RETRY_MARGIN_MS = 60_000
 /** The share by which the margin follows each measurement. */
 const SMOOTHING = 0.2
+/** The margin aims at this multiple of the measured delay. */
+const MARGIN_HEADROOM = 1.5
 
 export type Permit = HeldLock & LimiterLock
 
@@ -46,6 +48,7 @@ export class Quota extends LimiterSemaphore {
     const { services, request: limiter, windowMs } = this
     const lockName = this.semaphore.name
     if (services === undefined) return undefined
+
     const pool = isShortWindow(windowMs) ? undefined : services.pool
     const refund = pool?.({ lockName, id, limiter, windowMs, untilMs: services.clock.now() + remainingMs, isRefundable })
     return refund ?? getLedger(services, lockName, limiter, windowMs).record(id, permits, remainingMs)
@@ -56,6 +59,7 @@ export class Quota extends LimiterSemaphore {
     const { services, request: limiter, windowMs } = this
     const lockName = this.semaphore.name
     if (services === undefined) return
+
     const untilMs = services.clock.now() + windowMs + safetyMarginMs(windowMs)
     const result = await services.replace({
       lockName,
@@ -80,12 +84,15 @@ export class Quota extends LimiterSemaphore {
    * @param restartCount doubles the margin, or the first permit of a slow process would always expire before it has the second
    */
   async take(weight: number, options: AcquireOptions, isTry: boolean, restartCount = 0): Promise<Permit | null> {
-    // Few distinct leases let waiting calls share their place in the store's queue.
+    // Waiting calls share a queue slot only if they request the same lease, so the margin is rounded up to a power of two.
     const marginMs = 2 ** (Math.ceil(Math.log2(this.marginMs)) + restartCount)
     const request = this.mark({ ...options, permits: this.getPermits(weight), owner: PERMIT_OWNER, ttlMs: this.getLeaseMs(marginMs) })
     const permit = await (isTry ? this.semaphore.tryAcquire : this.semaphore.acquire)(request)
+
+    // The margin of later calls follows how much of this lease had passed when the permit arrived.
     const usedMs = permit === null ? 0 : marginMs + this.windowMs - permit.remainingMs
-    this.marginMs += SMOOTHING * (Math.min(MAX_MARGIN_MS, Math.max(this.minMarginMs, 1.5 * usedMs)) - this.marginMs)
+    const targetMarginMs = Math.min(MAX_MARGIN_MS, Math.max(this.minMarginMs, MARGIN_HEADROOM * usedMs))
+    this.marginMs += SMOOTHING * (targetMarginMs - this.marginMs)
     return permit
   }
 
@@ -98,7 +105,7 @@ export class Quota extends LimiterSemaphore {
     return permit.extend(this.getLeaseMs(marginMs))
   }
 
-  /** `remainingMs` excludes the safety margin of a lease. */
+  /** Returns the lease for a window plus `marginMs`. It adds the safety margin, which the permit's `remainingMs` will exclude. */
   private getLeaseMs(marginMs: number): number {
     const neededMs = this.windowMs + Math.min(marginMs, MAX_RETRY_MARGIN_MS)
     return Math.ceil(neededMs + safetyMarginMs(neededMs) * (1 + DRIFT))

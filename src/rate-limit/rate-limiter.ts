@@ -67,12 +67,15 @@ export interface ControllableRateLimiter extends RateLimiter {
  * @example const limiter = createRateLimiter(locksmith, 'model', { windowMs: 60_000, maxCalls: 500, maxWeight: 200_000 })
  */
 export function createRateLimiter(locksmith: Locksmith, name: string, options: RateLimiterOptions): ControllableRateLimiter {
-  if (readOption('locksmith', typeof locksmith, () => typeof locksmith?.semaphore !== 'function'))
+  if (readOption('locksmith', typeof locksmith, () => typeof locksmith?.semaphore !== 'function')) {
     throw new LockOptionError('locksmith', typeof locksmith, 'must come from createLocksmith()')
+  }
   if (typeof name !== 'string') throw new LockOptionError('name', name, 'must be a string')
+
   const limits = checkLimiterOptions(options)
   const limiter = new Limiter(locksmith, name, limits)
   if (limiter.services !== undefined) checkCapacity(limits, limiter.services)
+
   return Object.freeze({
     using: async <T>(...args: unknown[]) => ((await limiter.run<T>(args, false)) as { value: T }).value,
     async tryUsing<T>(...args: unknown[]): Promise<RateLimitResult<T>> {

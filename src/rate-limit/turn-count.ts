@@ -1,4 +1,7 @@
-/** Decides how many calls may have a turn: enough that the round trips of a turn do not lower the rate, and few enough for priorities. */
+/**
+ * Decides how many calls may have a limiter turn at a time: enough that the round trips of a turn do not lower the rate, and few enough
+ * for priorities, which order only the calls that still wait for a turn.
+ */
 
 /** As many calls have a turn as the limit allows in this time, or in {@link ROUND_TRIPS_PER_TURN} if that is longer. */
 const NEAR_TURN_MS = 250

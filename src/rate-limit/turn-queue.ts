@@ -73,10 +73,14 @@ export class TurnQueue extends LimiterSemaphore {
 
   /** Resolves to the call's permits if both quotas have room and no call is waiting. Otherwise, resolves to undefined. */
   async tryWithoutTurn({ quotas, call }: CallPermits): Promise<CallPermits | undefined> {
-    this.meanWeight += (this.meanWeight === 0 ? 1 : SMOOTHING) * (call.weight - this.meanWeight)
-    // During a batch, the call would pass those that are about to be refused.
+    const smoothing = this.meanWeight === 0 ? 1 : SMOOTHING
+    this.meanWeight += smoothing * (call.weight - this.meanWeight)
+
+    // If other calls are queued, this one needs a turn too. But while a batch is in flight, it lines up behind that batch. Otherwise, it
+    // would request its turn before the earlier calls that are about to be refused.
     if (this.queuedCount > 0 && !this.isTrying) return undefined
-    // Separate permits, because an attempt can outlast its call.
+
+    // The call may stop waiting while its requests are in flight, so the attempt has its own permits, which the batch then releases.
     const attempt: Attempt = { permits: new CallPermits(quotas, call), settle: undefined }
     let hasPermits = false
     const trying = new Promise<void>((resolve) => {
@@ -87,6 +91,7 @@ export class TurnQueue extends LimiterSemaphore {
     })
     this.attempts.push(attempt)
     if (!this.isTrying) void this.tryBatches()
+
     try {
       await call.waitFor(trying, MIN_ATTEMPT_WAIT_MS)
     } catch (error) {
@@ -107,21 +112,29 @@ export class TurnQueue extends LimiterSemaphore {
     requests.callCount += 1
     this.queuedCount += 1
     this.checkTurnCount(requests).catch(() => undefined)
+
     const end = (turn?: HeldLock) => {
       this.queuedCount -= 1
       requests.callCount -= 1
-      if (requests.callCount === 0) shared.requests.delete(key)
-      else this.checkTurnCount(requests).catch(() => undefined)
+      if (requests.callCount === 0) {
+        shared.requests.delete(key)
+      } else {
+        this.checkTurnCount(requests).catch(() => undefined)
+      }
       // The turn decides only the order, so its loss does not matter.
       turn?.release().catch(() => undefined)
     }
+
     try {
       const turn = await requests.acquire(call)
       const { last } = requests
       let onEnd: () => void
       requests.last = { priority: call.priority, ended: new Promise((resolve) => (onEnd = resolve)) }
-      // The further turns for a distant store must not let calls pass each other.
-      const mustFollow = requests.limit > this.request.limit && last !== undefined && last.priority >= call.priority
+
+      // A distant store gets extra turns, so more calls collect their permits at once, and could start in any order. Each then follows
+      // the previous call, unless it has a higher priority.
+      const hasExtraTurns = requests.limit > this.request.limit
+      const mustFollow = hasExtraTurns && last !== undefined && last.priority >= call.priority
       return {
         previous: mustFollow ? last.ended : undefined,
         end() {
@@ -135,46 +148,58 @@ export class TurnQueue extends LimiterSemaphore {
     }
   }
 
-  /** With fewer turns than another process, a request would block the queue. It shows only its own need, so that the number can fall again. */
+  /**
+   * Returns the semaphore from which to request turns. Its limit is the largest that any process needs, because a request with a smaller
+   * one would block the store's queue. It shows the others only this process's own need, or they would keep each other's limits high.
+   */
   private createTurns(): LimiterSemaphore {
     const callCount = Math.min(this.maxCalls, this.maxWeight / this.meanWeight)
-    const count = Math.max(this.request.limit, getDistantTurnCount(callCount, this.windowMs, this.shared.roundTrip))
-    const limit = Math.max(count, this.fleetTurnCount)
-    return limit === this.request.limit ? this : new LimiterSemaphore(this.locksmith, this.request.name, 'queue', limit, count)
+    const ownTurnCount = Math.max(this.request.limit, getDistantTurnCount(callCount, this.windowMs, this.shared.roundTrip))
+    const limit = Math.max(ownTurnCount, this.fleetTurnCount)
+    if (limit === this.request.limit) return this
+    return new LimiterSemaphore(this.locksmith, this.request.name, 'queue', limit, ownTurnCount)
   }
 
   /** The store may have become slower since the calls began to wait, or a distant process may have joined them. */
   private async checkTurnCount(requests: TurnRequests): Promise<void> {
     if (this.clock.now() - requests.checkedAtMs < CHECK_EVERY_MS) return
+
     requests.checkedAtMs = Number.POSITIVE_INFINITY
     await this.readQueue()
     requests.checkedAtMs = this.clock.now()
     if (!this.shared.roundTrip.isDoubtful) requests.raiseLimit(this.createTurns(), this.fleetTurnCount)
   }
 
-  /** Once a call has failed, those behind it fail too, so that none passes it. */
+  /** Tries both quotas for all `attempts`, one batch at a time. Once a call is refused, so are all behind it, so that none passes it. */
   private async tryBatches(): Promise<void> {
     this.isTrying = true
-    // Collects the calls of a burst. The first would have found the queue empty, so no priority passes it.
+    // Lets the other calls of a synchronous burst join the first batch.
     await undefined
-    for (let fixedCount = 1; this.attempts.length > 0; fixedCount = 0) {
-      const byPriority = this.attempts.splice(fixedCount).sort((a, b) => b.permits.call.priority - a.permits.call.priority)
-      for (const attempt of byPriority) this.attempts.push(attempt)
-      const batch = this.attempts.splice(0, Math.min(MAX_BATCH_SIZE, this.maxCalls)).filter(({ settle }) => settle !== undefined)
+
+    // The first call arrived when no other was waiting, so it keeps its place whatever the priorities of the others.
+    let fixedCount = 1
+    while (this.attempts.length > 0) {
+      const batch = this.takeBatch(fixedCount)
+      fixedCount = 0
+
       const [isQueueEmpty, ...results] = await Promise.all([this.readQueue(), ...batch.map(({ permits }) => permits.tryAll())])
-      let isOpen = isQueueEmpty
-      const refused: Attempt[] = []
-      for (const [index, { permits, settle }] of batch.entries()) {
-        if (settle !== undefined) isOpen &&= results[index] === true
-        if (!isOpen || settle === undefined) void permits.release()
-        if (isOpen) settle?.(true)
-        else refused.push(batch[index] as Attempt)
-      }
-      if (isOpen) continue
+      const refused = admitInOrder(batch, results, isQueueEmpty)
+      if (isQueueEmpty && refused.length === 0) continue
+
+      // The refused calls will request turns, whose number depends on the round trip. If that is in doubt, it is measured again first.
       if (this.shared.roundTrip.isDoubtful) await this.readQueue()
       for (const { settle } of [...refused, ...this.attempts.splice(0)]) settle?.(false)
     }
     this.isTrying = false
+  }
+
+  /** Removes the next attempts by priority, and returns those whose calls still wait. @param fixedCount how many stay at the front */
+  private takeBatch(fixedCount: number): Attempt[] {
+    const byPriority = this.attempts.splice(fixedCount).sort((a, b) => b.permits.call.priority - a.permits.call.priority)
+    for (const attempt of byPriority) this.attempts.push(attempt)
+
+    const batch = this.attempts.splice(0, Math.min(MAX_BATCH_SIZE, this.maxCalls))
+    return batch.filter(({ settle }) => settle !== undefined)
   }
 
   /** Resolves to whether the queue is empty, and records what decides the number of turns. */
@@ -186,8 +211,35 @@ export class TurnQueue extends LimiterSemaphore {
       this.fleetTurnCount = [...held, ...pending].reduce((count, { limit }) => Math.max(count, limit ?? 0), 0)
       return held.length + pending.length === 0
     } catch {
-      // The request for a turn waits for the store, or reports its error.
+      // If the store fails, the calls go on to request turns. Those requests wait for the store, or report its error.
       return false
     }
   }
+}
+
+/**
+ * Gives the calls of a batch their permits, up to the first waiting call that did not get both. Releases all other permits, and returns
+ * the refused attempts, which are not settled yet.
+ *
+ * @param results whether each attempt got its permits
+ * @param isQueueEmpty if false, an earlier call of some process has a turn or waits for one, and the whole batch is refused
+ */
+function admitInOrder(batch: readonly Attempt[], results: readonly boolean[], isQueueEmpty: boolean): Attempt[] {
+  const refused: Attempt[] = []
+  let isAdmitting = isQueueEmpty
+  for (const [index, attempt] of batch.entries()) {
+    const { permits, settle } = attempt
+    const isWaiting = settle !== undefined
+    if (isWaiting && !results[index]) isAdmitting = false
+
+    if (!isAdmitting) {
+      void permits.release()
+      refused.push(attempt)
+    } else if (isWaiting) {
+      settle(true)
+    } else {
+      void permits.release()
+    }
+  }
+  return refused
 }

@@ -1,4 +1,4 @@
-/** The requests of one locksmith for the turns of one name. They use the same limit, or each would need its own place in the store's queue. */
+/** The requests of one locksmith for the limiter turns of one name. They use the same limit, or each would need its own queue slot. */
 
 import type { HeldLock } from '../api.js'
 import { addAbortListener, getAbortReason } from '../util/async/abort.js'
@@ -8,7 +8,7 @@ import type { LimiterSemaphore } from './limiter-semaphore.js'
 
 /** A process that dies with a turn delays the others for this long. */
 const TURN_TTL_MS = 5_000
-/** A smaller increase of the limit is not worth the place in the store's queue. */
+/** To raise the limit, the waiting calls give up their place in the store's queue. An increase by a smaller factor is not worth that. */
 const MIN_GROWTH = 1.5
 /** Subscribers of `halocksmith:ungranted` see this reason. */
 const LIMIT_RAISED = new Error('The rate limiter repeats this request with more turns')
@@ -35,6 +35,7 @@ export class TurnRequests {
     const { signal } = call
     for (;;) {
       if (signal?.aborted) throw getAbortReason(signal)
+
       const controller = new AbortController()
       const removeListener = signal && addAbortListener(signal, () => controller.abort(getAbortReason(signal)))
       this.waiting.add(controller)
@@ -42,6 +43,7 @@ export class TurnRequests {
         const options = { ...call.getRequestOptions(), signal: controller.signal, ttlMs: TURN_TTL_MS }
         return await this.turns.semaphore.acquire(this.turns.mark(options))
       } catch (error) {
+        // If raiseLimit() has aborted the request, the loop repeats it with the new semaphore.
         if (controller.signal.reason !== LIMIT_RAISED) throw error
       } finally {
         this.waiting.delete(controller)
@@ -53,7 +55,10 @@ export class TurnRequests {
   /** The waiting calls repeat their requests with this semaphore if it has many more turns, or if another process has more than they do. */
   raiseLimit(turns: LimiterSemaphore, fleetTurnCount: number): void {
     const { limit } = this
-    if (!(turns.semaphore.limit >= MIN_GROWTH * limit || fleetTurnCount > limit)) return
+    const hasGrownEnough = turns.semaphore.limit >= MIN_GROWTH * limit
+    const hasOtherProcessMore = fleetTurnCount > limit
+    if (!hasGrownEnough && !hasOtherProcessMore) return
+
     this.turns = turns
     for (const controller of this.waiting) controller.abort(LIMIT_RAISED)
   }

@@ -44,17 +44,26 @@ export class SharedUsage {
 
   private query(clock: Clock): Promise<Snapshot> {
     const snapshot = readEntries(this.locksmith, this.locks).then((entries) => ({ ...entries, readAtMs: clock.now() }))
-    const expire = () => void (this.snapshot === snapshot && this.invalidate())
+    const expire = () => {
+      if (this.snapshot === snapshot) this.invalidate()
+    }
     snapshot.then(({ held }) => {
       const services = held.length > MAX_UNCACHED_HOLDERS ? this.locks[0]?.services : undefined
-      if (services === undefined) expire()
-      else services.after(Math.min(held.length, MAX_REUSE_SHARE * this.windowMs), expire)
+      if (services === undefined) {
+        expire()
+      } else {
+        const reuseMs = Math.min(held.length, MAX_REUSE_SHARE * this.windowMs)
+        services.after(reuseMs, expire)
+      }
     }, expire)
     this.snapshot = snapshot
     return snapshot
   }
 
-  /** A call was refused, so the permits that have expired since the query were used again. */
+  /**
+   * Predicts a holder `ageMs` after the query. The list is read for a call that found no room, so a permit that has expired since then
+   * counts as used again for another window. An expired pause is dropped.
+   */
   private advance(info: LockInfo, ageMs: number): LockInfo[] {
     const expiresInMs = (info.expiresInMs ?? 0) - ageMs
     if (expiresInMs > 0) return [{ ...info, expiresInMs }]
