@@ -40,11 +40,13 @@ const addsPrefixCache = new WeakMap<object, boolean>()
 export function applyFenced(client: object, { script, keys, args, token, allowsOom, isIdempotent }: FencedCall): Promise<FencedReply> {
   return withAdapter(client, async (adapter) => {
     await waitForConnection(adapter)
+
     const { keyPrefix: prefix = '' } = adapter
     const fullKeys = keys.map((key) => prefix + key)
     const [firstKey] = fullKeys as [string]
     const isPrefixAdded = prefix !== '' && (await addsPrefix(client, adapter, firstKey))
     const scriptKeys = [...fullKeys, ...fullKeys.map(getFenceKey)].map((key) => (isPrefixAdded ? key.slice(prefix.length) : key))
+
     const send: SendCommand = (command) => sendCommand(adapter, command, firstKey, !isIdempotent)
     const reply = await retryOnTryAgain(() =>
       evalScript(send, wrapWithFence(script, allowsOom), [String(scriptKeys.length), ...scriptKeys, String(token), ...args]),
@@ -79,15 +81,17 @@ async function evalScript(send: SendCommand, source: string, args: readonly stri
   try {
     return await send(['EVALSHA', hash, ...args])
   } catch (error) {
-    if ((error as ClientError).replyCode !== 'NOSCRIPT' && !NO_EVALSHA.test((error as Error).message)) throw error
+    const needsSource = (error as ClientError).replyCode === 'NOSCRIPT' || NO_EVALSHA.test((error as Error).message)
+    if (!needsSource) throw error
     return send(['EVAL', source, ...args])
   }
 }
 
 /** Probes once per client whether script keys get the prefix. Libraries differ, and some even differ between ways to send one command. */
 async function addsPrefix(client: object, adapter: RedisClient, key: string): Promise<boolean> {
-  // U+FFFD replaces bytes that are not valid UTF-8.
+  // If the prefix has bytes that are not valid UTF-8, decoding has replaced them with U+FFFD, and the real keys are unknown.
   if (adapter.keyPrefix?.includes('\uFFFD')) throw new LockOptionError('client', client, 'must have a key prefix that is valid UTF-8')
+
   const cached = addsPrefixCache.get(client)
   if (cached !== undefined) return cached
   const isPrefixAdded = (await sendCommand(adapter, ['EVAL', 'return KEYS[1]', '1', key], key)) !== key
@@ -111,6 +115,7 @@ function waitForConnection(adapter: RedisClient): Promise<void> | undefined {
     adapter.connect()
     isSynchronous = false
   })
+
   return withDeadline(up, () => createView(adapter, 'client').lastError?.message ?? 'the client is not connected')
     .catch((error) => {
       const message = `Failed to send the fenced write: ${(error as Error).message}. Nothing was written. Check the Redis connection`

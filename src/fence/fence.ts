@@ -76,8 +76,10 @@ export function fence(lock: HeldLock | number, client: unknown): Fence {
 
 function getToken(lock: HeldLock | number): number {
   const isObject = typeof lock === 'object' && lock !== null
-  const token = isObject ? readOption('lock', lock, () => lock.fencingToken) : lock
-  return checkInteger(isObject ? 'lock.fencingToken' : 'lock', token, 1, Number.MAX_SAFE_INTEGER, isObject ? '' : ', or a held lock')
+  if (!isObject) return checkInteger('lock', lock, 1, Number.MAX_SAFE_INTEGER, ', or a held lock')
+
+  const token = readOption('lock', lock, () => lock.fencingToken)
+  return checkInteger('lock.fencingToken', token, 1, Number.MAX_SAFE_INTEGER, '')
 }
 
 function checkString(option: string, value: unknown): string {

@@ -2,13 +2,24 @@
 
 import { type HeldLock, LockLostError, LockOptionError, LockUnavailableError } from '../api.js'
 
+// The SQLSTATEs of PostgreSQL.
 const READ_ONLY_SQL_TRANSACTION = '25006'
 const INSUFFICIENT_PRIVILEGE = '42501'
 /** Raised for locking a row that was updated after the transaction took its snapshot, at REPEATABLE READ and SERIALIZABLE. */
 const SERIALIZATION_FAILURE = '40001'
 
+// The error numbers of MySQL and MariaDB.
+const ER_CHECKREAD = 1020
+const ER_DBACCESS_DENIED_ERROR = 1044
+const ER_BAD_DB_ERROR = 1049
+const ER_TABLEACCESS_DENIED_ERROR = 1142
+const ER_COLUMNACCESS_DENIED_ERROR = 1143
+const ER_NO_SUCH_TABLE = 1146
+const ER_BINLOG_STMT_MODE_AND_ROW_ENGINE = 1665
+const ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION = 1792
+
 /**
- * SERIALIZABLE raises the same SQLSTATE for read/write dependencies between transactions. These are unrelated to the lock, and the
+ * SERIALIZABLE also raises SERIALIZATION_FAILURE for read/write dependencies between transactions. These are unrelated to the lock, and the
  * transaction can be retried. The error's detail is never localized; Prisma exposes only the message.
  */
 const DEPENDENCY_CONFLICT = /^Reason code: |read\/write dependencies/
@@ -25,10 +36,10 @@ const SEE_DOCS = 'See docs/fencing.md#privileges'
 export function translateGuardError(cause: unknown, lock: HeldLock, transaction: object, table: string): unknown {
   for (const { code, originalCode, detail, message, originalMessage } of getErrorChain(cause)) {
     const state = originalCode ?? code
-    if (state === SERIALIZATION_FAILURE)
-      return [detail, message, originalMessage].some((text) => DEPENDENCY_CONFLICT.test(String(text)))
-        ? cause
-        : createLostError(lock, cause)
+    if (state === SERIALIZATION_FAILURE) {
+      const isDependencyConflict = [detail, message, originalMessage].some((text) => DEPENDENCY_CONFLICT.test(String(text)))
+      return isDependencyConflict ? cause : createLostError(lock, cause)
+    }
     if (state === READ_ONLY_SQL_TRANSACTION) {
       const reason = 'must not be read-only or on a standby, because guard() locks a row. Use a read-write transaction on the primary'
       return new LockOptionError('transaction', transaction, reason, { key: lock.name, cause })
@@ -45,17 +56,27 @@ export function translateGuardError(cause: unknown, lock: HeldLock, transaction:
 export function translateMysqlGuardError(cause: unknown, lock: HeldLock, transaction: object, table: string): unknown {
   const has = (...numbers: number[]) => hasMysqlCode(cause, numbers)
   // With `innodb_snapshot_isolation`, MariaDB itself rejects a row that is newer than the snapshot.
-  if (has(1020)) return createLostError(lock, cause)
+  if (has(ER_CHECKREAD)) return createLostError(lock, cause)
+
   const details = { key: lock.name, cause }
-  if (has(1049, 1146)) return new LockOptionError('transaction', transaction, `must be on the server that has the table ${table}`, details)
-  if (!has(1044, 1142, 1143)) return cause
+  if (has(ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE)) {
+    return new LockOptionError('transaction', transaction, `must be on the server that has the table ${table}`, details)
+  }
+
+  const lacksPrivileges = has(ER_DBACCESS_DENIED_ERROR, ER_TABLEACCESS_DENIED_ERROR, ER_COLUMNACCESS_DENIED_ERROR)
+  if (!lacksPrivileges) return cause
   const remedy = `the transaction's user lacks privileges on the lock table. Run: GRANT SELECT, UPDATE ON ${table} TO <user>`
   return new LockUnavailableError(`guard() cannot check lock ${JSON.stringify(lock.name)}: ${remedy}`, details)
 }
 
 /** The transaction is intact, but is read-only, lacks the privilege, or has an isolation level that the binary log cannot record. */
 export function isMysqlWriteDenied(error: unknown): boolean {
-  return hasMysqlCode(error, [1792, 1142, 1143, 1665])
+  return hasMysqlCode(error, [
+    ER_CANT_EXECUTE_IN_READ_ONLY_TRANSACTION,
+    ER_TABLEACCESS_DENIED_ERROR,
+    ER_COLUMNACCESS_DENIED_ERROR,
+    ER_BINLOG_STMT_MODE_AND_ROW_ENGINE,
+  ])
 }
 
 function hasMysqlCode(error: unknown, numbers: readonly number[]): boolean {

@@ -22,7 +22,10 @@ export interface GuardedRecord extends Required<GuardRow> {
   readonly commitKey?: string
   readonly isFirstOfGrant?: boolean
   readonly isTransferred?: boolean
-  /** Reentrant holds follow each other without a grant, so only a write of the transaction exposes a stale snapshot of the next one. */
+  /**
+   * Whether this is a nested call of a reentrant lock. Such calls follow each other without a grant that would raise the guard record, so
+   * each transaction writes it. The next one can then tell whether its snapshot is stale.
+   */
   readonly isNested: boolean
 }
 
@@ -43,7 +46,10 @@ const DAY_MS = 86_400_000
 /** Returns a row if MariaDB's `innodb_snapshot_isolation` is on. MySQL ignores the comment, and older versions lack the variable. */
 const SNAPSHOT_ISOLATION_SQL = `SELECT 'on' AS setting FROM DUAL WHERE FALSE /*M! OR EXISTS (SELECT 1 FROM information_schema.session_variables
   WHERE variable_name = 'innodb_snapshot_isolation' AND variable_value = 'ON') */`
-/** That setting rolls back the transaction if the store has only created the row since the snapshot, or postponed its expiry. */
+/**
+ * With that setting, locking a row that has changed since the snapshot rolls back the transaction, even if the store has only created
+ * the row or postponed its expiry. This prefix turns it off for one statement.
+ */
 const WITHOUT_SNAPSHOT_ISOLATION = 'SET STATEMENT innodb_snapshot_isolation = OFF FOR '
 const DIALECTS: Record<GuardRecord['dialect'], (value: object, lock: HeldLock) => Transaction> = { mysql: adaptSql, mongodb: adaptSession }
 
@@ -52,11 +58,25 @@ export async function guardRecords(lock: HeldLock, targets: readonly GuardedReco
   const transaction = DIALECTS[(targets[0] as GuardedRecord).record.dialect](value, lock)
   const checkAll = (request: (target: GuardedRecord) => Promise<boolean>) => requestFromStore(lock, Promise.all(targets.map(request)))
   const [isMultiPrimary = false] = await checkAll(({ record }) => record.prepare())
-  for (const target of targets) if (!(await transaction.lock(target, isMultiPrimary || target.isNested))) throw createLostError(lock)
-  // Otherwise the statement was committed at once, or ran on another server.
-  if (!isMultiPrimary && (await checkAll(({ isLocked }) => isLocked())).includes(false)) throw transaction.createNotInTransactionError()
+
+  // With several primaries, a row lock is local to one server, and the others notice only a write.
+  for (const target of targets) {
+    const mustWrite = isMultiPrimary || target.isNested
+    const isSnapshotRecent = await transaction.lock(target, mustWrite)
+    if (!isSnapshotRecent) throw createLostError(lock)
+  }
+
+  // The store must now find each record locked. If it does not, the statement was committed at once, or ran on another server.
+  if (!isMultiPrimary) {
+    const areLocked = await checkAll(({ isLocked }) => isLocked())
+    if (areLocked.includes(false)) throw transaction.createNotInTransactionError()
+  }
+
+  // The store refuses the guard mark for a name that the caller no longer holds.
   if ((await checkAll(({ record, id }) => record.mark(id))).includes(false)) throw createLostError(lock)
-  // The marks of a lock on several names follow their common token instead.
+
+  // The commit row assumes that the first mark is the name's token plus one. The marks of a lock on several names follow their common
+  // token instead, so such a lock writes no commit row.
   if (targets.length === 1) await transaction.writeCommitRow?.(targets[0] as GuardedRecord)
 }
 
@@ -76,15 +96,23 @@ function adaptSql(value: object, lock: HeldLock): Transaction {
     createNotInTransactionError,
     async writeCommitRow({ record, table, commitKey, fencingToken, isFirstOfGrant, isTransferred }) {
       if (commitKey === undefined || !isFirstOfGrant) return
-      // Another process of this grant may have written the row, and may be waiting for this transaction. Without `SKIP LOCKED`, the store
-      // checks that: a failed `NOWAIT` would roll back the transaction if `innodb_rollback_on_timeout` is on.
+
+      // If the lock was transferred, another process of this grant may have written the commit row, and may be waiting for this
+      // transaction. To avoid a deadlock, a locked row is left alone. On a server without `SKIP LOCKED`, the store probes the row: a
+      // failed `NOWAIT` would roll back the transaction if `innodb_rollback_on_timeout` is on.
       const isLocked = isTransferred && record.probeCommitRow ? await requestFromStore(lock, record.probeCommitRow()) : undefined
       if (isLocked) return
+
+      const mustProbeInTransaction = isTransferred && isLocked === undefined
       try {
-        const sql = `${prefix}SELECT 1 FROM ${table} ${where(commitKey)} FOR UPDATE SKIP LOCKED`
-        if (isTransferred && isLocked === undefined && (await run({ fragments: [sql], values: [] })).length === 0) return
+        if (mustProbeInTransaction) {
+          const sql = `${prefix}SELECT 1 FROM ${table} ${where(commitKey)} FOR UPDATE SKIP LOCKED`
+          const unlockedRows = await run({ fragments: [sql], values: [] })
+          if (unlockedRows.length === 0) return
+        }
         await update(table, commitKey, fencingToken + 1)
       } catch (error) {
+        // A transaction that may not write is still guarded. The commit row would only let the next holder use an older snapshot.
         if (!isMysqlWriteDenied(error)) throw translateMysqlGuardError(error, lock, value, table)
       }
     },
@@ -94,13 +122,25 @@ function adaptSql(value: object, lock: HeldLock): Transaction {
         const [row] = await run({ fragments: [sql], values: [] })
         return row && Number(toText(row).slice(1))
       }
-      // A version above the token is from a transaction of this grant or a later one.
-      const isVisible = async (version: number) =>
-        version === 0 ||
-        version === (await select(key)) ||
-        (commitKey !== undefined && version <= fencingToken && version === (await select(commitKey)))
+
+      // Whether the snapshot, which a plain SELECT reads, includes the guarded transactions up to this version of the guard row.
+      const isVisible = async (version: number) => {
+        const wasNeverRaised = version === 0
+        if (wasNeverRaised) return true
+        if (version === (await select(key))) return true
+
+        // The snapshot predates the version, but the commit row may show that it includes the previous holder's transaction. That does
+        // not apply to a version above the token, which is from a transaction of this grant or a later one.
+        const canUseCommitRow = commitKey !== undefined && version <= fencingToken
+        return canUseCommitRow && version === (await select(commitKey))
+      }
+
       try {
-        prefix ??= (await run({ fragments: [SNAPSHOT_ISOLATION_SQL], values: [] })).length > 0 ? WITHOUT_SNAPSHOT_ISOLATION : ''
+        if (prefix === undefined) {
+          const hasSnapshotIsolation = (await run({ fragments: [SNAPSHOT_ISOLATION_SQL], values: [] })).length > 0
+          prefix = hasSnapshotIsolation ? WITHOUT_SNAPSHOT_ISOLATION : ''
+        }
+
         // At REPEATABLE READ, a locking read returns the newest row without an error, while the application sees its snapshot.
         const current = await select(key, mustWrite ? 'FOR UPDATE' : 'LOCK IN SHARE MODE')
         if (current === undefined || !(await isVisible(current))) return false
@@ -113,7 +153,7 @@ function adaptSql(value: object, lock: HeldLock): Transaction {
   }
 }
 
-/** The application's options may have nested the value, or left it as bytes. */
+/** Returns the only value of a row. Depending on the options of the application's driver, it is nested in an object, or is bytes. */
 function toText(value: unknown): string {
   if (value instanceof Uint8Array) return Buffer.from(value).toString()
   return typeof value === 'object' && value !== null ? toText(Object.values(value)[0]) : `${value}`

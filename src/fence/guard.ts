@@ -56,32 +56,45 @@ interface GuardableLock extends HeldLock {
 export async function guard(lock: HeldLock, transaction: object): Promise<void> {
   const names = getGuardedNames(lock)
   const [{ table, record }] = names as [GuardedName]
+
+  // MySQL and MongoDB.
   if (record !== undefined) {
     const targets = getParts(lock).map(({ hold }, index) => ({ ...names[index], isNested: hold !== undefined }) as GuardedRecord)
     await guardRecords(lock, targets, transaction)
     return assertHoldsActive(lock)
   }
+
+  // PostgreSQL: one statement compares the tokens and locks the guard rows.
   const { run, createNotInTransactionError } = toTransactionAdapter(transaction)
   const rows = await run(createGuardStatement(table, names)).catch((error) => {
     throw translateGuardError(error, lock, transaction, table)
   })
   if (rows.length < names.length) {
+    // A row is missing if a later holder has raised its token, but also if row-level security hides it.
     const [[isHidden] = []] = await run(createIsHiddenStatement(table, names))
     throw isHidden === 'true' ? createRowSecurityError(lock, table) : createLostError(lock)
   }
   assertHoldsActive(lock)
+
   // Verify that a transaction is open. It gets an ID on its first write, or at the latest by locking the row. If there is still no ID,
   // each statement ran in autocommit mode.
   const [earlierXid, isolation] = rows[0] as SqlRow
   const xid = earlierXid ?? (await run(XID_STATEMENT))[0]?.[0]
   if (typeof xid !== 'string') throw createNotInTransactionError()
-  if (isolation === 'repeatable read' || isolation === 'serializable') await checkSnapshot(lock, names, run)
-  for (const { hold } of getParts(lock)) if (hold !== undefined) lastNestedXids.set(hold, xid)
+
+  const keepsOneSnapshot = isolation === 'repeatable read' || isolation === 'serializable'
+  if (keepsOneSnapshot) await checkSnapshot(lock, names, run)
+  for (const { hold } of getParts(lock)) {
+    if (hold !== undefined) lastNestedXids.set(hold, xid)
+  }
 }
 
-/** The database does not track reentrant holds. If one was released before the row was locked, the next may already have started. */
+/** The database does not track nested reentrant locks. If one was released before the row was locked, the next may already have started. */
 function assertHoldsActive(lock: HeldLock): void {
-  for (const part of getParts(lock)) if (part.hold !== undefined && part.state === 'released') part.assertHeld()
+  for (const part of getParts(lock)) {
+    const isNested = part.hold !== undefined
+    if (isNested && part.state === 'released') part.assertHeld()
+  }
 }
 
 /** For each reentrant lock, the ID of the last transaction that a nested call guarded. */
@@ -92,11 +105,17 @@ const lastNestedXids = new WeakMap<GuardableLock, string>()
  * row has verified that. This function covers the holders that follow each other within the process, which do not update the row.
  */
 async function checkSnapshot(lock: HeldLock, names: readonly GuardedName[], run: TransactionAdapter['run']): Promise<void> {
-  // A holder that calls guard() never hands off, so a predecessor's guarded writes precede this grant. From now on, unguarded ones do too.
+  // A holder that calls guard() never hands off, so a predecessor's guarded writes precede this grant. A holder that writes without
+  // guard() could still hand off, and a stale snapshot would miss its writes. So from now on, no lock of this store is handed off.
   for (const name of names) name.disableAllHandoffs?.()
+
+  // The nested calls of a reentrant lock share one grant, so each checks that it sees the transaction of the previous one.
   for (const { hold } of getParts(lock)) {
-    const xid = hold && lastNestedXids.get(hold)
-    if (xid !== undefined && (await run(createEndedAfterSnapshotStatement(xid))).length > 0) throw createLostError(lock)
+    const previousXid = hold && lastNestedXids.get(hold)
+    if (previousXid === undefined) continue
+
+    const endedAfterSnapshot = (await run(createEndedAfterSnapshotStatement(previousXid))).length > 0
+    if (endedAfterSnapshot) throw createLostError(lock)
   }
 }
 
@@ -107,6 +126,7 @@ function getGuardedNames(lock: HeldLock): GuardedName[] {
     if (typeof single?.[GUARDED] !== 'function') throw new LockOptionError('lock', lock, 'must be a held lock')
     // A nested reentrant lock may be released before the outer lock.
     if (part.state === 'released') part.assertHeld()
+
     const name = single[GUARDED]()
     if (name === undefined) throw new LockOptionError('lock', lock, WRONG_STORE_REASON)
     if (name.isSealed !== true) disableHandoff(single)

@@ -21,7 +21,8 @@ const FIRST_LETTER = 'P'.charCodeAt(0)
 export function getFenceKey(key: string): string {
   if (hasHashTag(key)) return key + MARKER
   const unadjusted = `${key}${MARKER}:${encodeSuffix(0)}`
-  return unadjusted.slice(0, -SUFFIX_LENGTH) + encodeSuffix(findSuffix(slotOf(unadjusted) ^ slotOf(key)))
+  const slotDelta = slotOf(unadjusted) ^ slotOf(key)
+  return unadjusted.slice(0, -SUFFIX_LENGTH) + encodeSuffix(findSuffix(slotDelta))
 }
 
 /** Whether the key has a hash tag: a non-empty substring between the first `{` and the next `}`, which alone determines the slot. */
@@ -50,6 +51,7 @@ function buildSuffixTable(): Uint32Array {
   const table = new Uint32Array(SLOT_COUNT)
   const deltas = new Uint16Array(1 << (SUFFIX_LENGTH * BITS_PER_LETTER))
   for (let number = 1; number < deltas.length; number++) {
+    // Splits off the lowest set bit. Only a single bit needs a CRC: any other delta combines those of two smaller numbers.
     const rest = number & (number - 1)
     const bit = number ^ rest
     const delta = rest === 0 ? slotOf(encodeSuffix(bit, 0)) : (deltas[rest] as number) ^ (deltas[bit] as number)

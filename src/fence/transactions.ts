@@ -142,9 +142,11 @@ export function toTransactionAdapter(value: unknown): TransactionAdapter {
     const isObject = (typeof value === 'object' && value !== null) || typeof value === 'function'
     const library = isObject ? LIBRARIES.find(({ matches }) => matches(value as Candidate)) : undefined
     if (library === undefined) throw new LockOptionError('transaction', value, `must be a transaction of ${LIBRARY_NAMES}`)
+
     const createNotInTransactionError = () =>
       new LockOptionError('transaction', value, `must be an open transaction. Pass ${library.expectedArgument}`)
     if (!library.isTransaction(value as Candidate)) throw createNotInTransactionError()
+
     const run = async (statement: SqlStatement) => {
       const result = await library.run(value as Candidate, statement)
       return statement.isWrite ? [] : getRows(result)
@@ -155,7 +157,9 @@ export function toTransactionAdapter(value: unknown): TransactionAdapter {
 
 /** Some libraries return an array of rows, others an object with `rows`. mysql2 returns the rows and their column definitions. */
 function getRows(result: unknown): readonly SqlRow[] {
-  if (Array.isArray(result) && result[1]?.[0]?.columnType !== undefined) return getRows(result[0])
+  const hasColumnDefinitions = Array.isArray(result) && result[1]?.[0]?.columnType !== undefined
+  if (hasColumnDefinitions) return getRows(result[0])
+
   const rows = Array.isArray(result) ? result : (result as { rows?: unknown } | undefined)?.rows
   if (!Array.isArray(rows)) throw new TypeError('The transaction did not return the result rows that guard() needs')
   return rows.map((row) => Object.values(row))
