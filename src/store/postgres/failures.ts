@@ -23,6 +23,8 @@ interface PostgresErrorClass extends ErrorClass {
 
 /** The code of postgres.js 4 for a server that declines TLS. */
 export const SSL_NOT_SUPPORTED = 'SSL_NOT_SUPPORTED'
+export const INSUFFICIENT_PRIVILEGE = '42501'
+export const UNDEFINED_TABLE = '42P01'
 const READ_ONLY = '25006'
 const LIMIT_EXCEEDED = '54000'
 
@@ -37,32 +39,81 @@ export const ERROR_CLASSES: readonly PostgresErrorClass[] = [
   },
   { codes: ['EACCES'], isPermanent: true, text: 'access was denied. Check the permissions of the socket and the certificate files' },
   // PgBouncer reports all of its own errors as protocol violations. Other proxies report theirs as internal errors.
-  { codes: ['08P01', 'XX000'], scope: 'pooler' },
-  { codes: ['3D000', '57P04'], isPermanent: true, text: 'the database does not exist. Create it, or correct its name' },
+  {
+    codes: [
+      '08P01', // protocol_violation
+      'XX000', // internal_error
+    ],
+    scope: 'pooler',
+  },
+  {
+    codes: [
+      '3D000', // invalid_catalog_name
+      '57P04', // database_dropped
+    ],
+    isPermanent: true,
+    text: 'the database does not exist. Create it, or correct its name',
+  },
   // A shutdown, a startup or a session timeout. 26000: a pooler has switched to a server connection without the prepared statement.
-  { codes: ['08*', '57P*', '25P03', '25P04', '26000'], scope: 'connection' },
+  {
+    codes: [
+      '08*', // connection_exception
+      '57P*', // admin_shutdown, cannot_connect_now and others
+      '25P03', // idle_in_transaction_session_timeout
+      '25P04', // transaction_timeout
+      '26000', // invalid_sql_statement_name
+    ],
+    scope: 'connection',
+  },
   // The address may point to a new primary by now.
   {
     codes: [READ_ONLY],
     scope: 'connection',
     text: 'the server is read-only. If it is a standby, connect to the primary. Otherwise, check default_transaction_read_only',
   },
-  { codes: ['40001', '40P01'], scope: 'conflict' },
   {
-    codes: ['53300'],
+    codes: [
+      '40001', // serialization_failure
+      '40P01', // deadlock_detected
+    ],
+    scope: 'conflict',
+  },
+  {
+    codes: ['53300'], // too_many_connections
     text: 'the server has no free connections. Increase max_connections, or use a connection pooler',
   },
-  { codes: ['53*', '58*'], text: 'the server lacks a resource. Check its disk, its memory and its log' },
-  { codes: ['57014'], text: 'the server canceled a statement. Check statement_timeout' },
   {
-    codes: ['55P03'],
+    codes: [
+      '53*', // insufficient_resources
+      '58*', // system_error
+    ],
+    text: 'the server lacks a resource. Check its disk, its memory and its log',
+  },
+  {
+    codes: ['57014'], // query_canceled
+    text: 'the server canceled a statement. Check statement_timeout',
+  },
+  {
+    codes: ['55P03'], // lock_not_available
     text: 'a statement waited for a lock until lock_timeout. Check the synchronous standbys, and sessions that lock the table or its rows',
   },
   // The database does not accept connections during maintenance, or is in use by another command.
-  { codes: ['55000', '55006'] },
-  { codes: ['28*'], isPermanent: true, text: 'authentication failed. Check the user name, the password, sslmode and pg_hba.conf' },
   {
-    codes: ['22P05', '22021'],
+    codes: [
+      '55000', // object_not_in_prerequisite_state
+      '55006', // object_in_use
+    ],
+  },
+  {
+    codes: ['28*'], // invalid_authorization_specification
+    isPermanent: true,
+    text: 'authentication failed. Check the user name, the password, sslmode and pg_hba.conf',
+  },
+  {
+    codes: [
+      '22P05', // untranslatable_character
+      '22021', // character_not_in_repertoire
+    ],
     isPermanent: true,
     scope: 'value',
     text: "the database's encoding cannot represent the lock's name, metadata or result. Use other characters, or a UTF8 database",
@@ -74,22 +125,38 @@ export const ERROR_CLASSES: readonly PostgresErrorClass[] = [
     text: "a limit of the server was exceeded. If the lock's name or data is too long, use a shorter one",
   },
   {
-    codes: ['22023', '42704'],
+    codes: [
+      '22023', // invalid_parameter_value
+      '42704', // undefined_object
+    ],
     isPermanent: true,
     text: 'the server does not accept a connection setting. Check the connection parameters',
   },
-  { codes: ['22*', '23*'], isPermanent: true, scope: 'value', text: "the server rejected a value. Check the lock's name and the table" },
-  { codes: ['3F000'], isPermanent: true, needsSetup: true, text: 'the schema does not exist' },
-  { codes: ['42501'], isPermanent: true, needsSetup: true, text: 'the role lacks the required privileges' },
-  // Every new connection creates the table.
-  { codes: ['42P01'], isPermanent: true, scope: 'connection', needsSetup: true, text: 'the lock table does not exist' },
   {
-    codes: ['42P05'],
+    codes: [
+      '22*', // data_exception
+      '23*', // integrity_constraint_violation
+    ],
+    isPermanent: true,
+    scope: 'value',
+    text: "the server rejected a value. Check the lock's name and the table",
+  },
+  {
+    codes: ['3F000'], // invalid_schema_name
+    isPermanent: true,
+    needsSetup: true,
+    text: 'the schema does not exist',
+  },
+  { codes: [INSUFFICIENT_PRIVILEGE], isPermanent: true, needsSetup: true, text: 'the role lacks the required privileges' },
+  // Every new connection creates the table.
+  { codes: [UNDEFINED_TABLE], isPermanent: true, scope: 'connection', needsSetup: true, text: 'the lock table does not exist' },
+  {
+    codes: ['42P05'], // duplicate_prepared_statement
     isPermanent: true,
     text: 'a connection pooler does not support prepared statements. Set prepare: false in postgres.js',
   },
   {
-    codes: ['42*'],
+    codes: ['42*'], // syntax_error_or_access_rule_violation
     isPermanent: true,
     text: 'the lock table has an unexpected definition and may belong to another application. Set postgres.table to another name',
   },
@@ -140,7 +207,7 @@ export function isUnavailableFeature(error: unknown): boolean {
 
 /** Whether the session's role or settings forbid the statement, which then had no effect. */
 export function isRestrictionError(error: unknown): error is StoreFailure {
-  return error instanceof StoreFailure && (error.replyCode === READ_ONLY || error.replyCode === '42501')
+  return error instanceof StoreFailure && (error.replyCode === READ_ONLY || error.replyCode === INSUFFICIENT_PRIVILEGE)
 }
 
 /** A full NOTIFY queue has no code of its own. The statement had no effect. */

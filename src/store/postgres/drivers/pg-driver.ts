@@ -73,34 +73,38 @@ export function createPgDriver(getPool: () => PgPool, source: 'client' | 'url' =
     const [events, signal] = args
     const pool = getPool()
     const client = createClient(pool, driver.address)
-    if (client.host !== undefined) driver.address = `${isIPv6(client.host) ? `[${client.host}]` : client.host}:${client.port}`
+    if (client.host !== undefined) driver.address = formatAddress(client.host, client.port)
     driver.database = client.database
-    // For older versions of `pg`. A pool has no option that asks for this check, so it accepts what the application's connections do.
+
+    // Older versions of `pg` must be told which name to check in the server's certificate. A pool has no option that asks for this check,
+    // so with a pool, the store accepts the certificates that the application's connections do.
     if (source === 'url') setTlsIdentity(client.connection?.stream, client.host, tlsName)
-    client.on('error', events.onClosed)
-    client.on('end', () => events.onClosed(new Error('the connection was closed')))
-    client.on('notification', ({ channel, payload = '' }: { channel: string; payload?: string }) => events.onNotification(channel, payload))
-    for (const request of PASSWORD_REQUESTS) client.connection?.on?.(request, () => events.onPasswordRequest?.())
-    client.connection?.on?.('authenticationOk', () => events.onAuthenticated?.())
+    forwardEvents(client, events)
     signal.addEventListener('abort', () => {
       client.end().catch(() => undefined)
       client.connection?.stream?.destroy()
     })
+
     const isBroken = watchStream(client)
     try {
       await logIn(client, driver.address, isBroken)
     } catch (error) {
-      const name = source === 'url' && tlsName === undefined ? findLoopbackIdentity(error, client.host) : undefined
+      // If the certificate is for another name of the loopback address, one more attempt expects that name.
+      const mayTryOtherName = source === 'url' && tlsName === undefined
+      const name = mayTryOtherName ? findLoopbackIdentity(error, client.host) : undefined
       if (name === undefined || signal.aborted) throw error
       client.connection?.stream?.destroy()
       return attempt(withHooks, name, ...args)
     }
+
     if (withHooks) await runHooks(pool, client, driver.address, isBroken)
     const { rows } = await client.query({ text: BACKEND_PID_SQL, values: [] })
     client.connection?.stream?.unref?.()
+    // A pooler reports a pid of its own at startup, which differs from that of the server's backend.
     const isDirect = rows[0]?.pid === `${client.processID}`
     return { isDirect, query: createQueryFunction(client, isDirect) }
   }
+
   const createConnect = (withHooks: boolean) =>
     withConnectTimeout(attempt.bind(undefined, withHooks, undefined), () => getTimeoutMs(getPool().options) || defaultTimeoutMs)
   const driver = {
@@ -111,6 +115,18 @@ export function createPgDriver(getPool: () => PgPool, source: 'client' | 'url' =
     getConnectWithoutHooks: () => (hasHooks(getPool()) ? createConnect(false) : undefined),
   }
   return driver
+}
+
+function formatAddress(host: string, port: number | undefined): string {
+  return isIPv6(host) ? `[${host}]:${port}` : `${host}:${port}`
+}
+
+function forwardEvents(client: PgClient, events: Parameters<ConnectAttempt>[0]): void {
+  client.on('error', events.onClosed)
+  client.on('end', () => events.onClosed(new Error('the connection was closed')))
+  client.on('notification', ({ channel, payload = '' }: { channel: string; payload?: string }) => events.onNotification(channel, payload))
+  for (const request of PASSWORD_REQUESTS) client.connection?.on?.(request, () => events.onPasswordRequest?.())
+  client.connection?.on?.('authenticationOk', () => events.onAuthenticated?.())
 }
 
 /** Returns 0 or NaN if none is set. `connect_timeout` is the parameter of libpq, which `pg` itself ignores. */
@@ -172,8 +188,9 @@ async function runHooks(pool: PgPool, client: PgClient, address: string, isBroke
     pool.emit?.('connect', client)
     // Applications that track the pool's clients expect one event for the other.
     client.on('end', () => pool.emit?.('remove', client))
-    if (options.verify)
+    if (options.verify) {
       await new Promise<void>((resolve, reject) => options.verify?.(client, (error) => (error ? reject(error) : resolve())))
+    }
   } catch (error) {
     const { severity, message = String(error) } = Object(error) as { severity?: string; message?: string }
     // The hook is not at fault if the connection was lost.

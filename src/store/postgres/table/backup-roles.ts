@@ -6,13 +6,24 @@ import { getColumn } from './lock-table.js'
 /** The login roles that can read every other table, or that would by default privileges if there is none yet. `$1` is the lock table. */
 const BLOCKED_ROLES_SQL = `WITH tables AS (
     SELECT c.oid, relnamespace, nspname, relname, ARRAY[nspname::text, relname::text] = parse_ident($1::text) AS has_locks
-    FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace WHERE relkind IN ('r', 'p') AND nspname !~ '^(pg_|information_schema$)')
-  SELECT string_agg(quote_ident(rolname), ', ' ORDER BY rolname) AS roles, quote_ident(nspname) AS schema, format('%I.%I', nspname, relname) AS name
+    FROM pg_class AS c
+    JOIN pg_namespace AS n ON n.oid = relnamespace
+    WHERE relkind IN ('r', 'p')
+      AND nspname !~ '^(pg_|information_schema$)')
+  SELECT string_agg(quote_ident(rolname), ', ' ORDER BY rolname) AS roles,
+    quote_ident(nspname) AS schema,
+    format('%I.%I', nspname, relname) AS name
   FROM pg_roles AS r, tables AS t
-  WHERE has_locks AND rolcanlogin AND has_database_privilege(r.oid, current_database(), 'CONNECT') AND NOT ${canRead('t')}
+  WHERE has_locks
+    AND rolcanlogin
+    AND has_database_privilege(r.oid, current_database(), 'CONNECT')
+    AND NOT ${canRead('t')}
     AND NOT EXISTS (SELECT FROM tables AS other WHERE NOT has_locks AND NOT ${canRead('other')})
-    AND (EXISTS (SELECT FROM tables WHERE NOT has_locks) OR EXISTS (SELECT FROM pg_default_acl, aclexplode(defaclacl)
-      WHERE defaclobjtype = 'r' AND privilege_type = 'SELECT' AND CASE grantee WHEN 0 THEN true ELSE pg_has_role(r.oid, grantee, 'USAGE') END))
+    AND (EXISTS (SELECT FROM tables WHERE NOT has_locks)
+      OR EXISTS (SELECT FROM pg_default_acl, aclexplode(defaclacl)
+        WHERE defaclobjtype = 'r'
+          AND privilege_type = 'SELECT'
+          AND CASE grantee WHEN 0 THEN true ELSE pg_has_role(r.oid, grantee, 'USAGE') END))
   GROUP BY nspname, relname`
 
 function canRead(table: string): string {

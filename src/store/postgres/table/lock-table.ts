@@ -69,13 +69,16 @@ export class LockTable {
     this.reserveSql = buildReserveSql(qualifiedName, mayWrite, 'NULL')
     this.reserveAndCheckSql = buildReserveSql(qualifiedName, mayWrite, CHECK_KEYS_SQL)
     this.writeSql = buildWriteStatements(qualifiedName, mayWrite)
+
     const guardRow = `SELECT name FROM ${qualifiedName} WHERE part = 1 AND name = g`
     this.isGuardedSql = `SELECT g AS name FROM json_array_elements_text($1::text::json) AS g
       WHERE ${isUnchanged} AND EXISTS (${guardRow} OFFSET 0) AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED)`
+
     const timeRow = `SELECT NULL AS name, ${NOW}::text AS state, NULL AS queue, NULL AS omitted WHERE ${isUnchanged}`
     this.lookUpSql = `${timeRow} AND CASE WHEN $2::text = 'any' THEN true ELSE ${REQUIRE_PRIMARY_SQL} END UNION ALL
       SELECT name, ${buildDocumentSql(`bytes > ${SHARE_BYTES_SQL}`)}
       FROM json_array_elements($1::text::json) AS g, LATERAL (${buildListSql(qualifiedName, 'g->>1')} AND name = g->>0 OFFSET 0) AS s`
+
     const page = `${buildListSql(qualifiedName, '$1::text')}
       AND name >= $3::text AND starts_with(name, $2::text) ORDER BY name LIMIT ${LIST_PAGE_SIZE + 1}`
     this.listPageSql = `${timeRow} UNION ALL (SELECT name, ${buildDocumentSql(`earlier_bytes > ${MAX_REPLY_BYTES}`)}
@@ -92,12 +95,21 @@ export class LockTable {
   buildPruneSql(fromPage: number, pages: number): string {
     const { qualifiedName } = this
     const guardRow = `SELECT FROM ${qualifiedName} WHERE name = s.name AND part = 1`
+    const hasExpired = `part = 0 AND ends_ms < (SELECT ${NOW} - ${RETENTION_MS})`
+    const isGuardRowFreeOrMissing = `EXISTS (${guardRow} FOR UPDATE SKIP LOCKED) OR NOT EXISTS (${guardRow} OFFSET 0)`
+    const prunableNames = `SELECT name FROM ${qualifiedName} AS s
+      WHERE ctid >= '(${fromPage},0)'
+        AND ctid < '(${fromPage + pages},0)'
+        AND CASE WHEN ${hasExpired} THEN ${isGuardRowFreeOrMissing} END
+      FOR UPDATE SKIP LOCKED`
+
     return `WITH gone AS (
-      DELETE FROM ${qualifiedName} WHERE part = 0 AND name = ANY (ARRAY(SELECT name FROM ${qualifiedName} AS s WHERE ctid >= '(${fromPage},0)' AND ctid < '(${fromPage + pages},0)'
-        AND CASE WHEN part = 0 AND ends_ms < (SELECT ${NOW} - ${RETENTION_MS})
-          THEN EXISTS (${guardRow} FOR UPDATE SKIP LOCKED) OR NOT EXISTS (${guardRow} OFFSET 0) END
-        FOR UPDATE SKIP LOCKED)) RETURNING name),
-      guards AS (DELETE FROM ${qualifiedName} WHERE part = 1 AND name = ANY (ARRAY(SELECT name FROM gone)))
+        DELETE FROM ${qualifiedName}
+        WHERE part = 0 AND name = ANY (ARRAY(${prunableNames}))
+        RETURNING name),
+      guards AS (
+        DELETE FROM ${qualifiedName}
+        WHERE part = 1 AND name = ANY (ARRAY(SELECT name FROM gone)))
       SELECT count(*)::text AS count FROM gone`
   }
 }

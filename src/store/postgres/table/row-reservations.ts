@@ -28,7 +28,11 @@ export function buildReserveSql(table: string, isUnchanged: string, checkKeys: s
   const [untilMs, yieldsBeforeMs, owner] = [1, 2, 3].map(
     (position) => `nullif(split_part(split_part(split_part(state, '${MARKER}', 2), ']', 1), ',', ${position}), '')::bigint`,
   )
-  const mayReplace = `g.owner = ${owner} OR "rankMs" < ${yieldsBeforeMs} OR ${untilMs} - ${NOW} NOT BETWEEN 0 AND ${RESERVATION_HORIZON_MS}`
+  const isOwn = `g.owner = ${owner}`
+  const mustYield = `"rankMs" < ${yieldsBeforeMs}`
+  const isOutOfDate = `${untilMs} - ${NOW} NOT BETWEEN 0 AND ${RESERVATION_HORIZON_MS}`
+  // Whether the stored reservation may be replaced. NULL if the row has none.
+  const mayReplace = `${isOwn} OR ${mustYield} OR ${isOutOfDate}`
   return `WITH given AS MATERIALIZED (
     SELECT * FROM json_to_recordset($1::text::json)
       AS g (name text, "holdersOnly" boolean, owner bigint, "rankMs" bigint, "yieldsBeforeMs" bigint, "durationMs" int)

@@ -3,6 +3,7 @@
 import { toKey } from '../../engine/documents/keys.js'
 import { StoreFailure } from '../../store.js'
 import type { DriverConnection } from '../drivers/driver-connection.js'
+import { INSUFFICIENT_PRIVILEGE } from '../failures.js'
 import { getColumn } from './lock-table.js'
 import { quoteIdentifier, quoteLiteral } from './quote.js'
 import { qualify, type TableLocation } from './table-definition.js'
@@ -47,7 +48,7 @@ export async function checkPolicies(connection: DriverConnection, location: Tabl
     'refused',
     `row-level security can hide rows of the lock table ${table} from role ${role}. ${remedy}`,
     undefined,
-    '42501',
+    INSUFFICIENT_PRIVILEGE,
   )
 }
 

@@ -120,11 +120,22 @@ function toRecord(write: RowWrite, isQueueSeparate: boolean): object {
  */
 function buildBatchSql(table: string, isUnchanged: string): string {
   const guardRow = `SELECT FROM ${table} WHERE name = g.name AND part = 1`
+  const isInTime = `${NOW} < until_ms AND (free_ms IS NULL OR free_ms <= ${NOW})`
+  const hasExpectedVersion = 's.number = g.number'
+  const hasExpired = 's.ends_ms < free_ms'
+  const isMissingAsExpected = 's.number IS NULL AND is_new'
+  // Without a stored row, both comparisons are NULL.
+  const isRowAsExpected = `coalesce(${hasExpectedVersion} OR ${hasExpired}, ${isMissingAsExpected})`
+  const changesHolder = 'token IS NOT NULL'
+  // Locks the guard row if it is free. A row that is skipped although it exists is locked by a transaction.
+  const isGuardRowLocked = `NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED) AND EXISTS (${guardRow} OFFSET 0)`
+
+  // `g` is a given write, and `s` its stored row. `is_guarded` is NULL for a late or outdated write, which is neither applied nor reported.
   return `WITH given AS MATERIALIZED (
     SELECT g.name, coalesce(s.number, g.number) AS number, state, g.ends_ms, token, messages,
       CASE WHEN is_separate THEN $3::text ELSE queue END AS queue,
-      CASE WHEN ${NOW} < until_ms AND (free_ms IS NULL OR free_ms <= ${NOW}) AND coalesce(s.number = g.number OR s.ends_ms < free_ms, s.number IS NULL AND is_new)
-        THEN token IS NOT NULL AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED) AND EXISTS (${guardRow} OFFSET 0) END AS is_guarded
+      CASE WHEN ${isInTime} AND ${isRowAsExpected}
+        THEN ${changesHolder} AND ${isGuardRowLocked} END AS is_guarded
     FROM json_to_recordset($1::text::json)
       AS g (name text, number bigint, state text, queue text, is_separate boolean, ends_ms float8, until_ms float8,
         is_new boolean, free_ms float8, token bigint, messages json)
@@ -151,10 +162,14 @@ function buildBatchSql(table: string, isUnchanged: string): string {
  * commit wait for the disk. The second sees concurrent writes.
  */
 function buildGrantSql(table: string, isUnchanged: string): string {
+  const values = '$1::text, 0, $9::text::bigint, $3::text, $4::text, $5::text::float8'
+  const isFree = `${HAS_EXPIRED} AND ${buildIsUnguardedSql(table)}`
+  const isFreeOrMissing = `(SELECT ${isFree} FROM ${table} AS t WHERE name = $1::text AND part = 0) IS NOT FALSE`
+
   return `WITH put AS (
-    INSERT INTO ${table} AS t (name, part, number, state, queue, ends_ms) SELECT $1::text, 0, $9::text::bigint, $3::text, $4::text, $5::text::float8
+    INSERT INTO ${table} AS t (name, part, number, state, queue, ends_ms) SELECT ${values}
     WHERE ${isUnchanged} AND ${IS_GRANT_IN_TIME}
-      AND (SELECT ${HAS_EXPIRED} AND ${buildIsUnguardedSql(table)} FROM ${table} AS t WHERE name = $1::text AND part = 0) IS NOT FALSE
+      AND ${isFreeOrMissing}
     ON CONFLICT (name, part) DO UPDATE SET ${GRANT_ASSIGNMENTS} WHERE ${HAS_EXPIRED}
     RETURNING t.number)
   INSERT INTO ${table} (name, part, number) SELECT $1::text, 1, $8::text::bigint FROM put

@@ -28,7 +28,12 @@ export const TWO_TABLES = {
 }
 
 /** SQLSTATEs which mean that the table was created concurrently without the advisory lock, by a migration or an older version. */
-const CONCURRENT_CREATE_CODES = new Set(['23505', '42P06', '42P07', '42710'])
+const CONCURRENT_CREATE_CODES = new Set([
+  '23505', // unique_violation
+  '42P06', // duplicate_schema
+  '42P07', // duplicate_table
+  '42710', // duplicate_object
+])
 
 /**
  * Returns a row if creating the schema would redirect an application's new tables to it. The default `search_path` starts with the schema
@@ -128,8 +133,9 @@ export class TableSetup {
   }
 
   private async checkAltered(connection: DriverConnection, table: string): Promise<void> {
-    if (await isUnlogged(connection, table))
+    if (await isUnlogged(connection, table)) {
       this.warnings.warnOnce('UNLOGGED', `The lock table ${table} is unlogged. ${UNLOGGED.risk} ${UNLOGGED.remedy.slice(0, -1)}`)
+    }
     await probeTable(connection, table, this.prefix)
   }
 
@@ -141,8 +147,9 @@ export class TableSetup {
 
   private reportTwoTables(hasTwoTables: boolean): void {
     const { what, risk, remedy } = TWO_TABLES
-    if (hasTwoTables && !this.hadTwoTables)
+    if (hasTwoTables && !this.hadTwoTables) {
       this.warnings.warn('TWO_TABLES', `In the PostgreSQL database, ${what}. ${risk} ${remedy.slice(0, -1)}`)
+    }
     this.hadTwoTables = hasTwoTables
   }
 }
