@@ -66,10 +66,12 @@ export class GuardRows implements GuardBackend {
     const { hasNowait, isMultiPrimary, version } = await this.connection.getFeatures()
     if (!hasNowait) throw new StoreFailure('refused', `${this.connection.label}: ${GUARD_REQUIREMENT}, and the server is ${version}`)
     const { definition } = this.rows
-    if (definition?.lacksTransactions)
+    if (definition?.lacksTransactions) {
       throw this.rows.createFailure(
         `has the engine ${definition.engine}, but guard() needs row locks. Convert it with ALTER TABLE … ENGINE=InnoDB`,
       )
+    }
+
     const expiresAtMs = Math.max(...requests.map((request) => request.expiresAtMs))
     // The same order in all processes prevents deadlocks.
     const keys = [...new Set(requests.flatMap(({ key }) => [key, toCommitKey(key)]))].sort()
@@ -88,19 +90,25 @@ export class GuardRows implements GuardBackend {
     const existing = await this.select('version', keys)
     if (existing.size === 0) throw new StoreFailure('unreachable', `${this.connection.label}: another session has locked the table`)
     const missing = keys.filter((key) => !existing.has(key))
-    if (missing.length === keys.length)
+    if (missing.length === keys.length) {
       throw this.rows.createFailure('treats different names as equal. Change its column name to VARBINARY(3072)')
+    }
     if (missing.length > 0) await this.create(missing, expiresAtMs)
   }
 
   private async revokeAll(requests: readonly GuardRequest[]): Promise<boolean[]> {
     const getState = (probes: Probes, { key, mark }: GuardRequest) => {
+      // No transaction has locked a missing row, so it counts as revoked.
       const probe = probes.get(key) ?? mark
-      return probe === 'locked' ? probe : probe < mark ? 'behind' : 'revoked'
+      if (probe === 'locked') return 'locked'
+      return probe < mark ? 'behind' : 'revoked'
     }
+
     const before = await this.probe(getKeys(requests))
-    if (await this.raise(requests.filter((request) => getState(before, request) === 'behind')))
-      return requests.map((request) => getState(before, request) !== 'locked')
+    const areAllRaised = await this.raise(requests.filter((request) => getState(before, request) === 'behind'))
+    if (areAllRaised) return requests.map((request) => getState(before, request) !== 'locked')
+
+    // A transaction may have locked a row since the probe. The update does not tell which rows it has written.
     const after = await this.probe(getKeys(requests))
     return requests.map((request) => getState(after, request) === 'revoked')
   }
@@ -108,7 +116,7 @@ export class GuardRows implements GuardBackend {
   /** Resolves to whether all rows were written. */
   private async raise(requests: readonly GuardRequest[]): Promise<boolean> {
     if (requests.length === 0) return true
-    // The first request for a name counts.
+    // If several requests have the same name, the statement uses the first, which must have the largest mark.
     const sorted = [...requests].sort((a, b) => b.mark - a.mark)
     const version = `GREATEST(version, ${selectByName(sorted, ({ mark }) => mark)})`
     const assignments = `version = ${version}, expires_at = ${selectByName(sorted, ({ expiresAtMs }) => expiresAtMs)}`
@@ -122,11 +130,17 @@ export class GuardRows implements GuardBackend {
   /** `NOWAIT` tells a locked row from a missing one in a single statement, but not which of several rows is locked. */
   private async probe(requested: readonly string[]): Promise<Probes> {
     const keys = [...new Set(requested)]
-    if (keys.length < 2 || !(await this.connection.getFeatures()).hasSkipLocked)
+    if (keys.length < 2 || !(await this.connection.getFeatures()).hasSkipLocked) {
       return new Map((await Promise.all(keys.map((key) => this.probeOne(key)))).flatMap((probes) => [...probes]))
+    }
+
     const probes = new Map<string, number | 'locked'>(await this.select('version', keys, 'FOR UPDATE SKIP LOCKED'))
     const skipped = keys.filter((key) => !probes.has(key))
-    if (skipped.length > 0) for (const key of (await this.select('version', skipped)).keys()) probes.set(key, 'locked')
+    if (skipped.length === 0) return probes
+
+    // A skipped row is either locked or missing. A plain read finds those that exist.
+    const existing = await this.select('version', skipped)
+    for (const key of existing.keys()) probes.set(key, 'locked')
     return probes
   }
 

@@ -33,20 +33,25 @@ export function parseFeatures(rows: readonly (readonly unknown[])[]): ServerFeat
   const isAtLeast = (mariadbMinor: number) => !(major < 8 || (isMariadb && major === 10 && minor < mariadbMinor))
   const isGalera = variables.get('wsrep_on') === 'ON'
   const isGroup = variables.get('group_replication_single_primary_mode') === 'OFF'
-  const galera = { enable: 'wsrep_sync_wait = 1', restore: `wsrep_sync_wait = ${variables.get('wsrep_sync_wait') ?? 0}` }
-  // MySQL has this variable since 8.0.14.
-  const level = variables.get('group_replication_consistency')
-  const group = { enable: "group_replication_consistency = 'BEFORE'", restore: `group_replication_consistency = '${level}'` }
   return {
     version,
     isSupported: isAtLeast(11),
     hasNowait: isAtLeast(3),
     hasSkipLocked: isAtLeast(6),
     isMultiPrimary: isGalera || isGroup,
-    consistency: isGalera ? galera : isGroup && level !== undefined ? group : undefined,
+    consistency: getConsistency(variables, isGalera, isGroup),
     hasUserLimit: Number(variables.get('max_user_connections')) > 0,
     hasSetStatement: isMariadb,
     logsStatements: variables.get('binlog_format') === 'STATEMENT',
     maxPacketBytes: Number(variables.get('max_allowed_packet')) || Number.POSITIVE_INFINITY,
   }
+}
+
+function getConsistency(variables: ReadonlyMap<string, string>, isGalera: boolean, isGroup: boolean): ServerFeatures['consistency'] {
+  if (isGalera) return { enable: 'wsrep_sync_wait = 1', restore: `wsrep_sync_wait = ${variables.get('wsrep_sync_wait') ?? 0}` }
+
+  // MySQL has this variable since 8.0.14.
+  const level = variables.get('group_replication_consistency')
+  if (!isGroup || level === undefined) return undefined
+  return { enable: "group_replication_consistency = 'BEFORE'", restore: `group_replication_consistency = '${level}'` }
 }

@@ -43,6 +43,7 @@ export function buildDefinitionSql(table: string): string {
     .map((part) => `_utf8 x'${Buffer.from(part.replaceAll('``', '`')).toString('hex')}'`)
   const fromView = (view: string) => `FROM information_schema.${view} WHERE table_schema = ${database} AND table_name = ${name}`
   const isAmong = (condition: string) => `column_name IN (SELECT column_name ${fromView('columns')} AND ${condition})`
+
   const numbers = NUMBER_COLUMNS.map((column) => `'${column}'`)
   const followsName = "(column_name = 'name' OR COALESCE(generation_expression REGEXP '^[^`]*(`name`[^`]*)+$', 0))"
   // A default that is a literal, or the end of the current row's period in a system-versioned table.
@@ -50,16 +51,18 @@ export function buildDefinitionSql(table: string): string {
     AND column_default NOT REGEXP '[(@\`]|^NULL$|^CURRENT_', 0) OR COALESCE(generation_expression = 'ROW END', 0)`
   const varies = `column_name IS NULL OR ${isAmong(`NOT (${followsName} OR ${isConstant})`)}`
   const keysWith = (condition: string) => `SELECT index_name ${fromView('statistics')} AND non_unique = 0 AND (${condition})`
+  const hasUniqueName = `EXISTS (${keysWith(isAmong(followsName))} AND index_name NOT IN (${keysWith(varies)}))`
   // If the server lists no index, only the column tells whether there is a key.
   const knowsKeys = `EXISTS (SELECT 1 ${fromView('statistics')})
     OR EXISTS (SELECT 1 ${fromView('columns')} AND column_name = 'name' AND column_key NOT IN ('PRI', 'UNI'))`
+
   const length = 'COALESCE(character_maximum_length, numeric_precision - COALESCE(numeric_scale, 0))'
   const column = `CONCAT_WS(' ', LOWER(column_name), data_type, COALESCE(character_set_name, 'binary'), ${length})`
   const columns = ['name', 'value', ...NUMBER_COLUMNS].map((each) => `MAX(CASE WHEN column_name = '${each}' THEN ${column} END)`)
   const engine = `(SELECT MAX(engine) ${fromView('tables')})`
   return `${engine},
     (SELECT MAX(transactions) FROM information_schema.engines WHERE engine = ${engine}),
-    CASE WHEN EXISTS (${keysWith(isAmong(followsName))} AND index_name NOT IN (${keysWith(varies)})) THEN 1 WHEN ${knowsKeys} THEN 0 END,
+    CASE WHEN ${hasUniqueName} THEN 1 WHEN ${knowsKeys} THEN 0 END,
     (SELECT CONCAT_WS(',', ${columns}) ${fromView('columns')})`
 }
 
@@ -77,8 +80,9 @@ export function parseDefinition(values: readonly unknown[]): TableDefinition | u
 /** Returns why the table could grant a lock twice, with the remedy, as the predicate of a sentence. */
 export function findDefect(definition: TableDefinition, isMultiPrimary: boolean): string | undefined {
   const { engine, lacksTransactions, lacksUniqueName, columns } = definition
-  if (lacksTransactions && (isMultiPrimary || !TABLE_LOCKING_ENGINES.includes(engine)))
+  if (lacksTransactions && (isMultiPrimary || !TABLE_LOCKING_ENGINES.includes(engine))) {
     return `has the engine ${engine}, which can lose locks. Convert it with ALTER TABLE … ENGINE=InnoDB`
+  }
   if (lacksUniqueName) return `has no unique key on the column name alone, so a lock could have several holders. ${RECREATE}`
   const column = columns.find((each) => !(NUMBER_COLUMNS.includes(each.name) ? holdsNumbers(each) : holdsText(each)))
   return column && `has a column ${column.name} of type ${column.type}, which would change the values of locks. ${RECREATE}`
@@ -102,11 +106,16 @@ function holdsText({ type, charset }: Column): boolean {
 }
 
 function fits({ type, charset, length }: Column, text: string): boolean {
-  const unsupported = ['binary', 'utf8mb4'].includes(charset)
-    ? undefined
-    : charset.startsWith('utf8')
-      ? /[\u{10000}-\u{10ffff}]/u
-      : /\P{ASCII}/u
-  if (unsupported?.test(text)) return false
-  return Buffer.byteLength(text) <= length || (type.endsWith('char') && [...text].length <= length)
+  if (!canEncode(charset, text)) return false
+  if (Buffer.byteLength(text) <= length) return true
+
+  const isLengthInCharacters = type.endsWith('char')
+  return isLengthInCharacters && [...text].length <= length
+}
+
+function canEncode(charset: string, text: string): boolean {
+  if (charset === 'binary' || charset === 'utf8mb4') return true
+  // `utf8` and `utf8mb3` have at most three bytes per character.
+  if (charset.startsWith('utf8')) return !/[\u{10000}-\u{10ffff}]/u.test(text)
+  return !/\P{ASCII}/u.test(text)
 }

@@ -65,14 +65,24 @@ function toLocation({ host, port, database, parameters }: DatabaseUrl, warnings:
   const unsupported: string[] = []
   for (const [name, value] of parameters) {
     const named = getLocationPart(name)
-    const part = named === 'host' && value.startsWith('/') ? 'socket' : named
+    const isSocketPath = named === 'host' && value.startsWith('/')
+    const part = isSocketPath ? 'socket' : named
     if (part === undefined || value === '') continue
-    if (part === 'indirect') unsupported.push(name)
-    else if (location[part] === '') location[part] = value
-    else if (!isSameLocation(part, location[part], value)) throw createConflictError('url', part)
+
+    if (part === 'indirect') {
+      unsupported.push(name)
+    } else if (location[part] === '') {
+      location[part] = value
+    } else if (!isSameLocation(part, location[part], value)) {
+      throw createConflictError('url', part)
+    }
   }
-  for (const name of unsupported) reportUnsupportedLocation('url', name, location.host !== '' || location.socket !== '', warnings)
-  if (!/^\d*$/.test(location.port) || Number(location.port) > 65_535) reject('must have a port from 1 to 65535')
+
+  const hasServer = location.host !== '' || location.socket !== ''
+  for (const name of unsupported) reportUnsupportedLocation('url', name, hasServer, warnings)
+
+  const isPortValid = /^\d*$/.test(location.port) && Number(location.port) <= 65_535
+  if (!isPortValid) reject('must have a port from 1 to 65535')
   return {
     host: location.host || 'localhost',
     port: Number(location.port || 3306),
@@ -88,17 +98,24 @@ function toSslOption(parameters: readonly (readonly [string, string])[]): object
   let ssl: object | undefined
   for (const [name, value] of parameters.filter(([candidate]) => /ssl|tls/.test(candidate))) {
     const file = files[name]
-    const own = name === 'ssl' ? parseJson(value) : undefined
+    const driverOption = name === 'ssl' ? parseJson(value) : undefined
     const mode = MODE_PARAMETERS.includes(name) ? MODES.get(simplify(value)) : undefined
-    if (file !== undefined) ssl = { ...ssl, [file]: readCertificate(name, value) }
-    else if (mode !== undefined) ssl = mode ? { ...ssl, ...mode } : ssl
-    else if (typeof own === 'object') ssl = { ...ssl, ...own }
-    // The name of one of the driver's profiles.
-    else if (typeof own === 'string' && own !== '') return own
-    else
+
+    if (file !== undefined) {
+      ssl = { ...ssl, [file]: readCertificate(name, value) }
+    } else if (mode !== undefined) {
+      // A mode that disables TLS does not undo another parameter that enables it.
+      if (mode !== false) ssl = { ...ssl, ...mode }
+    } else if (typeof driverOption === 'object') {
+      ssl = { ...ssl, ...driverOption }
+    } else if (typeof driverOption === 'string' && driverOption !== '') {
+      // The name of one of the driver's profiles.
+      return driverOption
+    } else {
       reject(
         'has an unsupported TLS parameter or value. Use ssl-mode=REQUIRED, VERIFY_CA or VERIFY_IDENTITY, or pass a mysql2 pool as client',
       )
+    }
   }
   return ssl
 }
