@@ -368,7 +368,7 @@ export const FAULTS = {
     {
       name: 'Redis keeps listing the request of a killed attempt',
       file: 'src/store/redis/protocol/replies.ts',
-      code: ' || nowMs - seenMs > waiterLifeMs',
+      code: ' || hasStoppedPolling',
       replacement: '',
       foundBy: { file: 'test/unit/store/redis/protocol/replies.test.ts', title: 'omits a waiter that the script would drop' },
     },
@@ -850,8 +850,8 @@ export const FAULTS = {
     {
       name: 'PostgreSQL reports a full disk as a permanent error',
       file: 'src/store/postgres/failures.ts',
-      code: "['53*', '58*']",
-      replacement: "['58*']",
+      code: "'53*', ",
+      replacement: '',
       foundBy: { file: 'test/unit/store/postgres/failures.test.ts', title: '53100 is unreachable' },
     },
     {
@@ -864,15 +864,15 @@ export const FAULTS = {
     {
       name: 'MySQL reports a full table or disk as a permanent error',
       file: 'src/store/mysql/failures.ts',
-      code: 'codes: [1118, 1197]',
-      replacement: 'codes: [1114, 1118, 1197]',
+      code: '1118, ',
+      replacement: '1114, 1118, ',
       foundBy: { file: 'test/stores/mysql/operation.ci.test.ts', title: 'mariadb.*full disk or table' },
     },
     {
       name: 'MongoDB reports a full disk as a permanent error',
       file: 'src/store/mongodb/failures.ts',
-      code: '[10_334, ',
-      replacement: '[10_334, 14_031, ',
+      code: '10_334, ',
+      replacement: '10_334, 14_031, ',
       foundBy: { file: 'test/stores/mongodb/errors.ci.test.ts', title: 'error 14031 is an outage' },
     },
   ],
@@ -1202,7 +1202,7 @@ export const FAULTS = {
     {
       name: 'release --holder releases every holder',
       file: 'src/cli/commands/release.ts',
-      code: 'forceRelease(name, selector === undefined ? undefined : held[0])',
+      code: 'forceRelease(name, selectedHolder)',
       replacement: 'forceRelease(name)',
       foundBy: { file: 'test/cli/list-and-release.ci.test.ts', title: 'releases one of several holders' },
     },
