@@ -281,7 +281,7 @@ export class AcquireCoordinator {
     switch (result.kind) {
       case 'granted': {
         const { sharedGrant, fencingToken, grantedAtMs, hasCapacity } = result
-        if (queue?.takeReturnedGrant()) this.giveToFirstWaiter(slot, queue)
+        if (queue?.keepsLocalOrder) this.giveToFirstWaiter(slot, queue)
         return this.complete(slot, () => slot.pending.grant(sharedGrant, fencingToken, grantedAtMs), hasCapacity)
       }
       case 'busy':

@@ -76,6 +76,22 @@ test('nested requests do not overtake the backlog of a semaphore whose permits r
   expect(started).toEqual(indexes)
 })
 
+test('a nested request does not overtake when the job after an old grant takes no time', async () => {
+  const started: number[] = []
+  const jobs: Promise<unknown>[] = []
+  for (const [index, jobMs] of [6_000, 0, 300, 300].entries()) {
+    const job = async () => {
+      started.push(index)
+      await new Promise<void>((resolve) => void clock.after(jobMs, resolve))
+    }
+    jobs.push((index % 2 === 1 ? nested : plain)(job, index))
+    await clock.advance(0)
+  }
+  await clock.advance(ROUNDS * JOB_MS)
+  await Promise.all(jobs)
+  expect(started).toEqual([0, 1, 2, 3])
+})
+
 test('a backlog that keeps its place ahead of a nested request does not keep it ahead of another process', async () => {
   // Each job outlasts the age limit of its grant.
   const longJobMs = 3 * JOB_MS

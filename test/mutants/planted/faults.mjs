@@ -1037,7 +1037,7 @@ export const FAULTS = {
     {
       name: 'a nested request overtakes the backlog when an old grant ends',
       file: 'src/acquire/acquire-coordinator.ts',
-      code: 'if (queue?.takeReturnedGrant()) this.giveToFirstWaiter(slot, queue)',
+      code: 'if (queue?.keepsLocalOrder) this.giveToFirstWaiter(slot, queue)',
       replacement: '',
       foundBy: { file: 'test/testing/backlog.test.ts', title: 'whose last request is nested' },
     },
