@@ -90,6 +90,20 @@ describe('close() with drainMs', () => {
     expect(errors).toEqual(style === 'lead()' ? [] : ['LOCK_CLOSED'])
   })
 
+  test("rejects the restore() of an owner's lock, which the step could no longer release", async () => {
+    const { clock, store, delay, other } = setUp()
+    await other.acquire('owned', OWNED)
+    delay('renew')
+    const locksmith = createLocksmith({ store })
+    const outcome = locksmith.restore({ name: 'owned', owner: OWNED.owner }).catch(({ code }) => code)
+    await clock.advance(DELAY_MS / 2)
+    void locksmith.close({ drainMs: 3_600_000 })
+    await clock.advance(2 * DELAY_MS)
+    expect(await outcome).toBe('LOCK_CLOSED')
+    expect((await other.query()).held).toMatchObject([{ owner: OWNED.owner }])
+    await other.close()
+  })
+
   test('rejects a new restore(), and ends when the last lock is transferred', async () => {
     const { clock, other: locksmith } = setUp()
     await locksmith.acquire('owned', OWNED)
