@@ -143,6 +143,7 @@ function adaptSql(value: object, lock: HeldLock): Transaction {
 
         // At REPEATABLE READ, a locking read returns the newest row without an error, while the application sees its snapshot.
         const current = await select(key, mustWrite ? 'FOR UPDATE' : 'LOCK IN SHARE MODE')
+        // `prepare()` has made sure that the row exists. If the transaction does not find it, it has not locked it, and is not guarded.
         if (current === undefined || !(await isVisible(current))) return false
         if (mustWrite) await update(table, key, 'version + 1')
         return true

@@ -125,12 +125,15 @@ export class Limiter {
     let turn: Turn | undefined
     let running: T | Promise<T>
     try {
+      // A call that has to wait for two quotas takes a turn first. Otherwise, all calls that have the first quota would be ahead of any
+      // priority, and their permits would expire while they wait for the second.
       const mayWaitForTwoQuotas = permits.quotas.length > 1 && !call.isSingleAttempt
       if (this.turns !== undefined && mayWaitForTwoQuotas) {
         const taken = await this.turns.tryWithoutTurn(permits)
         if (taken === undefined) {
           turn = await this.turns.takeTurn(permits)
         } else {
+          // The call could have stopped waiting while the requests were in flight, so they collected their permits in a separate object.
           permits = taken
         }
       }
@@ -171,6 +174,7 @@ export class Limiter {
       await this.correct(call, permits, value)
       return { value }
     } finally {
+      // The call has ended, so no refund will follow. Telling the store only saves space: the weight counts either way.
       permits.keepWeight()
     }
   }

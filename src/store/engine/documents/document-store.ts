@@ -373,6 +373,8 @@ export class DocumentStore implements LockStore {
     const messages: SessionMessage[] = []
     const codecs = getListCodecs(name, document)
     const state = decodeLock(name, document, interval?.latestMs ?? nowMs, codecs)
+    // If a server's clock was set back after its sample, `nowMs` is ahead, and the update could shorten even the entries that it keeps.
+    // `isClockCritical()` needs their end times from before the operations to tell whether any is at risk.
     const endTimesMs = interval === undefined ? [] : getEndTimesMs(state)
     if (minTokenMs > nowMs) state.lastToken = Math.max(state.lastToken, toTokenTimeUs(minTokenMs))
     const running = state.holders.filter(({ expiresAtMs }) => expiresAtMs > nowMs)

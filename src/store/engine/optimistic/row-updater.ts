@@ -261,6 +261,7 @@ export class RowUpdater {
 
   /** Plans a grant as if the row did not exist. The write has no effect if the name turns out to be in use. */
   private planFreeGrant(entry: BatchEntry, cached: CachedRow | undefined, nowMs: number): PlannedWrite | undefined {
+    // If the estimate lags too far and the name's rows have been deleted, the new token could be smaller than their last one.
     if (!this.serverClock.isPrecise) return undefined
     const plan = this.plan(entry, MISSING_ROW, { ...this.serverClock.now(), earliestMs: nowMs })
     // A single operation that grants a free lock is an acquisition. Unlike others, it may be applied again if its write is in doubt.
