@@ -15,7 +15,7 @@ import {
   summarizeProcesses,
 } from '../locks/limiter-summary.js'
 import { addWaitingRuns, isTurn } from '../locks/run-summary.js'
-import { getWaitHint, getWaitReason, toSlotsName, WAIT_HINTS } from '../locks/wait-reason.js'
+import { getWaitHint, getWaitReason, toSlotsName, UNUSED_LOCK_HINT, WAIT_HINTS } from '../locks/wait-reason.js'
 import { forEachYielding, mapYielding } from '../util/async/yielding.js'
 import type { BaseReply, LimiterDetails, ListReply, LockListRow, NameReply } from './reply.js'
 
@@ -156,9 +156,8 @@ function getHint(lock: LockGroup, limiter: LimiterGroup | undefined, canGuard: b
   if (limiter !== undefined && getWaitReason(limiter, canGuard) === 'slots')
     return [...WAIT_HINTS.slots, `If the calls hang, force-release the lock ${toSlotsName(limiter.name)}.`]
 
-  // Requests that have timed out leave no waiter, so a blocked lock can look unused.
   const seemsUnused = limiter === undefined && lock.held.length + lock.pending.length === 0
-  return seemsUnused && canGuard ? WAIT_HINTS.transaction : getWaitHint(lock, canGuard)
+  return seemsUnused && canGuard ? UNUSED_LOCK_HINT : getWaitHint(lock, canGuard)
 }
 
 function getLimiterDetails(group: LimiterGroup): LimiterDetails {

@@ -92,6 +92,21 @@ export function summarizeLimiter(entries: LimiterEntries, known?: KnownLimits): 
   }
 }
 
+/** Whether a call with a slot could start now. Calls that wait for a slot lengthen `retryAfterMs` even then, so they are left out. */
+export function hasFreeQuota({ held, pending }: LimiterEntries, known?: KnownLimits): boolean {
+  return summarizeLimiter({ held, pending: pending.filter((info) => !isSlot(info)) }, known).retryAfterMs === 0
+}
+
+/**
+ * Returns the time since a call last got a slot or quota, or 0 if no entry shows it. The age of a slot alone would not tell how long its
+ * call has run, because it includes local handoffs and the wait for quota.
+ */
+export function getSinceLastStartMs(held: readonly LockInfo[]): number {
+  const grants = held.filter((info) => isSlot(info) || (isQuota(info) && !isPause(info)))
+  if (grants.length === 0) return 0
+  return grants.reduce((newestMs, { heldMs = 0 }) => Math.min(newestMs, heldMs), Number.POSITIVE_INFINITY)
+}
+
 /** Returns one group for each lock. Yields to the event loop, because a store can have very many. */
 export async function groupByName({ held, pending }: LimiterEntries): Promise<LockGroup[]> {
   const groups: Groups = new Map()
@@ -219,6 +234,7 @@ function splitByKind(entries: LimiterEntries): Record<LimiterLockKind, LimiterEn
 /** Much faster than `flat()` for long arrays. */
 const concat = (lists: readonly (readonly LockInfo[])[]): LockInfo[] => ([] as LockInfo[]).concat(...lists)
 const hasLimiter = ({ rateLimiter }: LockInfo): boolean => rateLimiter !== undefined
+const isSlot = ({ name }: LockInfo): boolean => parseLimiterLockName(name)?.kind === 'concurrency'
 const isPause = ({ owner }: LockInfo): boolean => owner === PAUSE_OWNER
 const getExpiryMs = ({ expiresInMs = 0 }: LockInfo): number => expiresInMs
 const getLimit = ({ held, pending }: LimiterEntries): number | undefined =>

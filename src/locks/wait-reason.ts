@@ -1,12 +1,11 @@
 /** Infers why requests wait from the result of a query, for the command line and the dashboard. The store records no reason. */
 
-import { countRequests, getLimiterName, isLimiter, type LockGroup } from './limiter-summary.js'
+import { MIN_STALLED_MS } from '../util/time/lease-timing.js'
+import { countRequests, getLimiterName, getSinceLastStartMs, hasFreeQuota, isLimiter, type LockGroup } from './limiter-summary.js'
 import type { LockInfo } from './lock-info.js'
 
 /** A lock that is changing hands can briefly have waiters but no holder. */
 const MIN_BLOCKED_MS = 1_000
-/** Local handoffs add up to five seconds to a holder's age, so a shorter time would not show that the queue has stopped. */
-const MIN_STALLED_MS = 10_000
 
 type WaitReason = 'transaction' | 'readers' | 'order' | 'holder' | 'slots'
 
@@ -25,13 +24,19 @@ export const WAIT_HINTS: Readonly<Record<WaitReason, readonly string[]>> = {
   slots: ['All slots are taken by calls that are slow, hang or have crashed.', 'A reset does not free them.'],
 }
 
+/** For a lock without holders or waiters. It is almost always free, but requests that have timed out leave no waiter. */
+export const UNUSED_LOCK_HINT: readonly string[] = [
+  'If requests for it still time out, check the name and the prefix. Then look for',
+  'an open transaction that called guard(): see docs/errors.md#an-open-transaction.',
+]
+
 /**
  * Returns undefined if the queue is moving, or if the entries already show the reason: an owner, used quota or a pause.
  *
  * @param canGuard whether the store supports `guard()`
  */
 export function getWaitReason(group: LockGroup, canGuard: boolean): WaitReason | undefined {
-  if (isLimiter(group)) return isOutOfSlots(group) && getSlots(group).every(isOld) ? 'slots' : undefined
+  if (isLimiter(group)) return hasStalledSlots(group, MIN_STALLED_MS) && hasFreeQuota(group) ? 'slots' : undefined
 
   const { held, pending } = group
   const [first] = pending
@@ -60,15 +65,16 @@ export function getWaitHint(group: LockGroup, canGuard: boolean): readonly strin
 export const toSlotsName = (limiterName: string): string => `${limiterName}:concurrency`
 
 /** Counts a limiter's concurrency slots, without those of the calls that wait for quota. */
-export function countRunningCalls(group: LockGroup): number {
+function countRunningCalls(group: LockGroup): number {
   const waitingForQuota = group.pending.filter(({ name }) => name !== toSlotsName(group.name))
   return Math.max(0, getSlots(group).length - countRequests(waitingForQuota))
 }
 
-/** Whether running calls have all concurrency slots of a limiter, so that more quota would start no call. */
-export function isOutOfSlots(group: LockGroup): boolean {
+/** Whether the same running calls have had all concurrency slots of a limiter for at least `minMs`. */
+export function hasStalledSlots(group: LockGroup, minMs: number): boolean {
   const concurrency = group.limiter?.concurrency
-  return concurrency !== undefined && countRunningCalls(group) >= concurrency
+  const isOutOfSlots = concurrency !== undefined && countRunningCalls(group) >= concurrency
+  return isOutOfSlots && getSinceLastStartMs(group.held) >= minMs
 }
 
 /** Returns a function that tells whether a request could hold the lock together with these holders. */

@@ -6,7 +6,7 @@
 import { type HeldLock, isLockError, LockOptionError, type Locksmith, type LockTimeoutError } from '../api.js'
 import { MAX_PERMITS } from '../checks.js'
 import type { LimiterLock, LimiterServices } from '../limiter-contract.js'
-import { type LimiterEntries, type LimiterSummary, summarizeLimiter } from '../locks/limiter-summary.js'
+import { getSinceLastStartMs, hasFreeQuota, type LimiterEntries, type LimiterSummary, summarizeLimiter } from '../locks/limiter-summary.js'
 import { withTimeout } from '../util/async/timeout.js'
 import { Call } from './call.js'
 import { CallPermits } from './call-permits.js'
@@ -249,10 +249,9 @@ export class Limiter {
     // The locksmith's timeout for a slot can say more than this error, such as a deadlock. Of other timeouts, only the cause is kept.
     const cause = key === this.slots?.lockName ? original : original?.cause
 
-    // Calls that wait for a slot lengthen `retryAfterMs` even if the quota has room, so they are left out to find out whether it has.
-    const pending = entries?.pending.filter(({ name }) => name !== this.slots?.semaphore.name) ?? []
-    const hasQuota = summarizeLimiter({ held: entries?.held ?? [], pending }, { ...this.options, weight }).retryAfterMs === 0
-    return createTimeoutError(this.name, this.options, { waitMs, weight, key, holders, summary, hasQuota, cause })
+    const hasQuota = entries === undefined || hasFreeQuota(entries, { ...this.options, weight })
+    const sinceLastStartMs = getSinceLastStartMs([...holders, ...(entries?.held ?? [])])
+    return createTimeoutError(this.name, this.options, { waitMs, weight, key, holders, summary, hasQuota, sinceLastStartMs, cause })
   }
 }
 

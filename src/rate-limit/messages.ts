@@ -3,6 +3,7 @@
 import { isLockError, LockClosedError, type LockInfo, LockTimeoutError, LockUnavailableError } from '../api.js'
 import { parseLimiterLockName } from '../limiter-contract.js'
 import type { LimiterSummary } from '../locks/limiter-summary.js'
+import { MIN_STALLED_MS } from '../util/time/lease-timing.js'
 import type { RateLimiterOptions } from './options.js'
 
 /** A holder that acquired its lock this soon after the wait began may have raced the waiting call, so it does not show that calls end. */
@@ -20,6 +21,8 @@ interface Timeout {
   readonly summary: LimiterSummary | undefined
   /** With a concurrency slot, the call could have started, as far as is known. */
   readonly hasQuota: boolean
+  /** The time since another call got a slot or quota. */
+  readonly sinceLastStartMs: number
   readonly cause?: unknown
 }
 
@@ -28,7 +31,8 @@ export function createTimeoutError(name: string, limits: RateLimiterOptions, tim
   const retry = summary?.retryAfterMs ? `Retry in ${formatDuration(summary.retryAfterMs)}` : 'Retry later'
   const within = waitMs === undefined ? 'in time' : `within ${waitMs} ms`
   const doubt = summary === undefined ? ', or it is paused, or the store was too slow' : ''
-  const mayHang = summary !== undefined && lacksSlot(timeout) && !hasMoved(timeout)
+  const isStalled = timeout.sinceLastStartMs >= MIN_STALLED_MS && !hasMoved(timeout)
+  const mayHang = summary !== undefined && lacksSlot(timeout) && isStalled
   const hint = mayHang ? `. A call that hangs keeps its slot until the lock ${JSON.stringify(key)} is force-released` : ''
   const message = `Failed to ${describeCall(name)} ${within}: ${describeLimit(limits, timeout)}${doubt}. ${retry}, or increase waitMs${hint}`
   return new LockTimeoutError(message, { key, holders, ...(cause !== undefined && { cause }) })
@@ -39,8 +43,9 @@ const lacksSlot = ({ key = '', hasQuota }: Timeout): boolean => hasQuota && pars
 const lacksTurn = ({ key = '', hasQuota, summary }: Timeout): boolean =>
   hasQuota && summary !== undefined && parseLimiterLockName(key)?.kind === 'queue'
 
-/** Whether another call has acquired the busy lock during the wait. */
-const hasMoved = ({ holders, waitMs = 0 }: Timeout): boolean => holders.some(({ heldMs = 0 }) => heldMs + CONCURRENT_GRANT_MS < waitMs)
+/** Whether another call has started during the wait. Of a short wait, the second half counts. */
+const hasMoved = ({ sinceLastStartMs, waitMs = 0 }: Timeout): boolean =>
+  sinceLastStartMs + Math.min(CONCURRENT_GRANT_MS, waitMs / 2) < waitMs
 
 function describeLimit({ windowMs, maxCalls, maxWeight, concurrency }: RateLimiterOptions, timeout: Timeout): string {
   const { weight, summary } = timeout

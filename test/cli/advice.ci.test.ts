@@ -222,8 +222,13 @@ const ADVICE: readonly Advice[] = [
       title: `${command}: free the slots of calls that hang`,
       sources: [['cli/commands/list.ts', 'free their slots']],
       async follow(context) {
-        const limiter = createRateLimiter(createLocksmith({ onWarning() {} }), NAME, { windowMs: 3_600_000, maxCalls: 5, concurrency: 1 })
+        const locksmith = createLocksmith({ onWarning() {} })
+        const limiter = createRateLimiter(locksmith, NAME, { windowMs: 3_600_000, maxCalls: 5, concurrency: 1 })
         await new Promise((started) => void limiter.using(() => new Promise(() => started(undefined))))
+        await until(async () => (await locksmith.query({ name: `${NAME}:calls` })).held.every(({ heldMs = 0 }) => heldMs >= 2_000), {
+          timeoutMs: 20_000,
+          intervalMs: 100,
+        })
         await confirm(context, await getAdvice(`halocksmith ${command.replace('STORE', STORE)}`))
         expect(await limiter.tryUsing(() => {})).toMatchObject({ ran: true })
       },

@@ -152,6 +152,17 @@ function requestCall(limits: object): Request {
   return (locksmith, options) => createLimiter(locksmith, limits).using(options, noop)
 }
 
+/** Resolves when a call that never ends has started. */
+function startEndlessCall(locksmith: Locksmith, limits: object): Promise<void> {
+  return new Promise((started) => {
+    const call = createLimiter(locksmith, limits).using(() => {
+      started()
+      return hang()
+    })
+    call.catch(noop)
+  })
+}
+
 /** Keeps short jobs of two locksmiths queued. Resolves to a function that stops them. */
 async function startJobs({ holder, other }: Scene, options: AcquireOptions): Promise<() => Promise<unknown>> {
   let isEnding = false
@@ -347,7 +358,14 @@ const ROWS: readonly Row[] = [
           async remedy() {
             expect(await scene.run('halocksmith ls')).toContain('none (open transaction?)')
             expect(await scene.run(`halocksmith release ${NAME}`)).toMatch(GUARD)
-            if (store === 'postgres') expect(await scene.run(`halocksmith run --no-wait ${NAME} -- true`)).toMatch(GUARD)
+            if (store === 'postgres') {
+              const busy = /is busy\. Retry later\. If .* lists no holder, an open transaction/
+              expect(await scene.run(`halocksmith run --no-wait ${NAME} -- true`)).toMatch(busy)
+              expect(await scene.run(`halocksmith hold --no-wait --pid ${process.pid} ${NAME}`)).toMatch(busy)
+              expect(await scene.run('halocksmith top')).toContain('none (open transaction?)')
+              for (const command of ['show', 'release'])
+                expect(await scene.run(`halocksmith ${command} unused`)).toContain('\nIf requests for it still time out')
+            }
             await TRANSACTIONS[store].end()
           },
         }
@@ -379,13 +397,7 @@ const ROWS: readonly Row[] = [
       ...SLOTS,
       store,
       async produce(scene) {
-        await new Promise<void>((started) => {
-          const call = createLimiter(scene.holder, { concurrency: 1 }).using(() => {
-            started()
-            return hang()
-          })
-          call.catch(noop)
-        })
+        await startEndlessCall(scene.holder, { concurrency: 1 })
         return { request: requestCall({ concurrency: 1 }), remedy: ({ shown }) => scene.follow(shown) }
       },
       doctor: /halocksmith release .*report:concurrency/,
@@ -422,6 +434,56 @@ const ROWS: readonly Row[] = [
     timeout: /: it is paused/,
     show: /paused for/,
     dashboard: { rateLimiter: { pausedMs: expect.toSatisfy((ms) => ms > 0) } },
+  },
+  ...[
+    { reason: "A limiter's quota", maxCalls: 1, isPaused: false, timeout: /1 of 1 calls are used.*increase waitMs$/ },
+    { reason: "A limiter's pause", maxCalls: 100, isPaused: true, timeout: /it is paused.*increase waitMs$/ },
+  ].map(
+    ({ reason, maxCalls, isPaused, timeout }): Row => ({
+      reason,
+      variant: 'a running call has the only slot',
+      async produce(scene) {
+        const limits = { maxCalls, concurrency: 1 }
+        await startEndlessCall(scene.holder, limits)
+        if (isPaused) await createLimiter(scene.holder, limits).pause(HOUR_MS)
+        return {
+          request: requestCall(limits),
+          async remedy() {
+            const advice = await scene.run(`halocksmith release ${NAME}`)
+            expect(advice).toMatch(/^.*To reset the rate limiter.*\n$/)
+            const afterReset = await scene.follow(advice)
+            expect(afterReset).toMatch(/all slots for \d.*Only if they hang/)
+            await scene.follow(afterReset)
+          },
+        }
+      },
+      timeout,
+      show: /^report: (?!.*hang)/s,
+      dashboard: { rateLimiter: { slots: 1 } },
+    }),
+  ),
+  {
+    reason: 'A backlog',
+    variant: 'of a limiter',
+    moves: true,
+    async produce(scene) {
+      let callMs = 200
+      const limiter = createLimiter(scene.holder, { windowMs: 5_000, maxCalls: 10_000, concurrency: 1 })
+      const calls = Promise.all(Array.from({ length: 1_500 }, () => limiter.using(() => delay(callMs))))
+      calls.catch(noop)
+      return {
+        request: (_, options) => limiter.using(options, noop),
+        async remedy() {
+          for (const command of ['release', 'reset'])
+            expect(await scene.run(`halocksmith ${command} ${NAME}`)).not.toMatch(/hang|:concurrency/)
+          callMs = 0
+          await calls
+        },
+      }
+    },
+    timeout: /other calls were ahead.*increase waitMs$/,
+    show: /^report: (?!.*hang)/s,
+    dashboard: { rateLimiter: { concurrency: 1 } },
   },
   {
     reason: 'A higher priority',

@@ -441,6 +441,23 @@ describe('messages', () => {
     expect(await getMessage(nested())).toBe(`${PREFIX} within 500 ms: it is paused. Retry in 10 s, or increase waitMs`)
   })
 
+  test('a short timeout behind short calls does not suggest that they hang', async () => {
+    const { using } = create({ maxCalls: 100, concurrency: 1 })
+    for (let i = 0; i < 15; i++) void using(() => new Promise<void>((resolve) => clock.after(50, resolve)))
+    expect(await getMessage(using({ waitMs: 500 }, now))).toMatch(/other calls were ahead\. Retry later, or increase waitMs$/)
+  })
+
+  test('a timeout does not count the wait for quota as the time for which a call hangs', async () => {
+    const { using, pause } = create({ maxCalls: 100, concurrency: 1 })
+    await pause(20_000)
+    void using(() => new Promise<void>((resolve) => clock.after(15_000, resolve)))
+    await clock.advance(22_000)
+    expect(await getMessage(using({ waitMs: 500 }, now))).toMatch(/no call has ended in time\. Retry later, or increase waitMs$/)
+    await clock.advance(9_000)
+    expect(await getMessage(using({ waitMs: 500 }, now))).toContain('A call that hangs')
+    await clock.advance(5_000)
+  })
+
   test('a timeout for a slot names the quota if the call that has the slot waits for it', async () => {
     const { using } = create({ maxWeight: 10, concurrency: 1 })
     await using({ weight: 8 }, now)

@@ -5,6 +5,7 @@ import { OTHER_PROCESSES } from '../../limiter-contract.js'
 import {
   countRequests,
   getLimiterName,
+  getSinceLastStartMs,
   isLimiter,
   type LimiterGroup,
   type LimiterSummary,
@@ -13,7 +14,7 @@ import {
   summarizeProcesses,
 } from '../../locks/limiter-summary.js'
 import type { LockInfo } from '../../locks/lock-info.js'
-import { getWaitHint, getWaitReason, toSlotsName, WAIT_HINTS } from '../../locks/wait-reason.js'
+import { getWaitHint, getWaitReason, toSlotsName, UNUSED_LOCK_HINT } from '../../locks/wait-reason.js'
 import { getResultTtlMs, type Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { escapeControls } from '../../util/quote.js'
@@ -125,10 +126,9 @@ export async function showCommand(
   const isSkipped = skippedForMs > 0 && !isTurnName(name)
   const location = isSkipped ? '' : ` in ${formatStore(locksmith)}`
   const lines = [sections.join('\n\n') || `${escapeControls(name)} has no holders or waiters${location}`]
-  // Requests that have timed out leave no waiter, so a blocked lock can look unused.
   const seemsUnused = groups.length === 0 && !isSkipped
-  if (seemsUnused && canGuard) lines.push(...WAIT_HINTS.transaction)
-  if (limiter !== undefined && getWaitReason(limiter, canGuard) === 'slots') lines.push(adviseFreeingSlots(name, options))
+  if (seemsUnused && canGuard) lines.push(...UNUSED_LOCK_HINT)
+  if (limiter !== undefined && getWaitReason(limiter, canGuard) === 'slots') lines.push(adviseFreeingSlots(limiter, options))
   const parent = getLimiterName(snapshot)
   if (parent !== undefined)
     lines.push(`This lock is part of a rate limiter. To see its state: ${formatCommand('show', toStoreFlags(options), parent)}`)
@@ -136,8 +136,9 @@ export async function showCommand(
   return { code: EXIT.success, output: lines.join('\n') }
 }
 
-export function adviseFreeingSlots(limiterName: string, options: LocksmithOptions): string {
-  return `If the limiter's calls hang, free their slots: ${formatCommand('release', toStoreFlags(options), toSlotsName(limiterName))}`
+export function adviseFreeingSlots({ name, held }: LockGroup, options: LocksmithOptions): string {
+  const evidence = `The limiter's calls have had all slots for ${formatDuration(getSinceLastStartMs(held))}`
+  return `${evidence}. Only if they hang, free their slots: ${formatCommand('release', toStoreFlags(options), toSlotsName(name))}`
 }
 
 /** Never includes the cached result, which may be a secret. */

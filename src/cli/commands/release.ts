@@ -3,10 +3,10 @@
 import { createInterface } from 'node:readline'
 import { supportsGuard } from '../../labels.js'
 import { PAUSE_OWNER } from '../../limiter-contract.js'
-import { isQuota, type LockGroup, queryLimiter, resetLimiter } from '../../locks/limiter-summary.js'
+import { hasFreeQuota, isQuota, type LockGroup, queryLimiter, resetLimiter } from '../../locks/limiter-summary.js'
 import type { LockInfo } from '../../locks/lock-info.js'
 import { withWaitingRuns } from '../../locks/run-summary.js'
-import { countRunningCalls, getWaitReason, isOutOfSlots, WAIT_HINTS } from '../../locks/wait-reason.js'
+import { getWaitReason, hasStalledSlots, UNUSED_LOCK_HINT, WAIT_HINTS } from '../../locks/wait-reason.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { escapeControls } from '../../util/quote.js'
@@ -29,6 +29,8 @@ import {
 } from './list.js'
 import { describeMissingStore, queryOrReport, reportMissingStore } from './missing-store.js'
 
+/** A user who releases or resets a limiter already suspects it, so its slots are mentioned sooner than in `show`. */
+const MIN_SLOT_AGE_MS = 2_000
 const OWNER_RISK = "An owner's lock is meant to outlive its process. The workflow may still be running and writing."
 const RESET_RISK = "Waiting calls start at once, and may exceed the provider's limit."
 
@@ -117,18 +119,17 @@ const hasOwner = (held: readonly LockInfo[]): boolean => held.some(({ owner }) =
 async function describeFreeLock(locksmith: Locksmith, name: string, options: LocksmithOptions): Promise<string> {
   const limiter = describeMissingStore(options) === undefined ? await queryLimiter(locksmith, name) : undefined
   const summary = `${escapeControls(name)} is not held in ${formatStore(locksmith)}`
-  if (limiter === undefined) return [summary, ...(supportsGuard(locksmith) ? WAIT_HINTS.transaction : [])].join('\n')
-  if (isOutOfSlots(limiter)) return `${summary}. The rate limiter of that name has no free slot.\n${adviseFreeingSlots(name, options)}`
+  if (limiter === undefined) return [summary, ...(supportsGuard(locksmith) ? UNUSED_LOCK_HINT : [])].join('\n')
 
-  const lines = [`${summary}. To reset the rate limiter of that name: ${formatCommand('reset', toStoreFlags(options), name)}`]
-  if (countRunningCalls(limiter) > 0) lines.push(adviseFreeingSlots(name, options))
-  return lines.join('\n')
+  const lacksOnlySlots = hasStalledSlots(limiter, MIN_SLOT_AGE_MS) && hasFreeQuota(limiter)
+  if (lacksOnlySlots) return `${summary}. The rate limiter of that name has no free slot.\n${adviseFreeingSlots(limiter, options)}`
+  return `${summary}. To reset the rate limiter of that name: ${formatCommand('reset', toStoreFlags(options), name)}`
 }
 
 /** Returns the end of a message about freed quota, which starts no call while all concurrency slots are taken. */
 function describeTakenSlots(limiter: LockGroup | undefined, options: LocksmithOptions): string {
-  if (limiter === undefined || !isOutOfSlots(limiter)) return ''
-  return `\nAll slots are still taken. ${adviseFreeingSlots(limiter.name, options)}`
+  if (limiter === undefined || !hasStalledSlots(limiter, MIN_SLOT_AGE_MS)) return ''
+  return `\n${adviseFreeingSlots(limiter, options)}`
 }
 
 /** The holders of a quota change with every call, and protect no work, so one confirmation also covers later ones. */

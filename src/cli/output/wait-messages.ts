@@ -5,6 +5,7 @@ import { onLockEvent } from '../../events.js'
 import { supportsGuard } from '../../labels.js'
 import type { LockInfo } from '../../locks/lock-info.js'
 import { WAIT_HINTS } from '../../locks/wait-reason.js'
+import { UNKNOWN_HOLDER_HINT } from '../../locksmith/diagnostics/holder-lookup.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
 import { formatDuration, formatPastTime } from '../args/duration.js'
 import type { LockArgs } from '../args/run-args.js'
@@ -22,7 +23,8 @@ export function createBusyResult(
   if (waitMs !== 0 && holders.length === 0) return { code: conflictExitCode, message }
   const summary = waitMs === 0 ? `${lock} is busy` : `${lock} was busy for ${waitMs} ms`
   if (holders.length > 0) return { code: conflictExitCode, message: `${summary}: ${describeHolders(holders)}` }
-  return { code: conflictExitCode, message: supportsGuard(locksmith) ? `${summary}. ${WAIT_HINTS.transaction.join(' ')}` : summary }
+  // The error also has no holders if the store listed them too late, or if the lock has just been released.
+  return { code: conflictExitCode, message: supportsGuard(locksmith) ? `${summary}. Retry later. ${UNKNOWN_HOLDER_HINT}` : summary }
 }
 
 /** Prints the lock's holder if stderr is a terminal, and always if the holder is an enclosing `halocksmith run`: a probable deadlock. */

@@ -9,6 +9,8 @@
 export const DRIFT = 0.01
 const BASE_MARGIN_MS = 10
 const MAX_MARGIN_MS = 1_000
+/** Local handoffs add up to five seconds to a holder's age, so a shorter time would not show that the queue has stopped. */
+export const MIN_STALLED_MS = 10_000
 
 export function safetyMarginMs(leaseMs: number): number {
   return Math.min(MAX_MARGIN_MS, BASE_MARGIN_MS + leaseMs * DRIFT)

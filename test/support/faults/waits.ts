@@ -16,14 +16,14 @@ const WITHOUT_TIMERS: Clock = { now: () => systemClock.now(), after: () => ({ ca
  */
 export function startWaitsAtFirstReply(): void {
   const { arm } = WaitTimeouts.prototype
-  const { getHolders } = HolderLookup.prototype
+  const { getHoldersOr } = HolderLookup.prototype
   const spies = [
     vi.spyOn(WaitTimeouts.prototype, 'arm').mockImplementation(function (this: WaitTimeouts, pending, ...rest) {
       if (pending.queue?.hasAnswered === true || pending.queue?.lastError !== undefined) arm.call(this, pending, ...rest)
       else pending.timeoutTimer = systemClock.after(POLL_MS, () => this.arm(pending, ...rest))
     }),
-    vi.spyOn(HolderLookup.prototype, 'getHolders').mockImplementation(function (this: HolderLookup, name) {
-      return getHolders.call(Object.create(this, { clock: { value: WITHOUT_TIMERS } }), name)
+    vi.spyOn(HolderLookup.prototype, 'getHoldersOr').mockImplementation(function (this: HolderLookup, ...args) {
+      return getHoldersOr.call(Object.create(this, { clock: { value: WITHOUT_TIMERS } }), ...args)
     }),
   ]
   onTestFinished(() => {

@@ -77,7 +77,7 @@ async function findBlockedWaiters(snapshot: QueryResult, canGuard: boolean, opti
       const [risk = '', remedy = ''] = WAIT_HINTS.transaction
       findings.push(unchecked(`why requests wait for lock ${name}, which has no holder`, risk, remedy))
     } else if (reason === 'slots') {
-      const remedy = adviseFreeingSlots(group.name, options)
+      const remedy = adviseFreeingSlots(group, options)
       findings.push(unchecked(`whether the calls of rate limiter ${name} hang`, WAIT_HINTS.slots.join(' '), remedy))
     }
   }

@@ -92,6 +92,21 @@ test('sends no second request while one that timed out is still pending', async 
   expect(query).toHaveBeenCalledTimes(1)
 })
 
+test.each([
+  [
+    'no reply',
+    new Promise<never>(() => {}),
+    /too slow\. Retry later or increase waitMs\. If .*"show" lists no holder, an open transaction/,
+  ],
+  ['no holder', Promise.resolve({ held: [] }), /too slow\. It may be blocked by an open transaction/],
+])('advises on a timeout on a store with guard(), after a lookup with %s', async (_, reply, expected) => {
+  const clock = new FakeClock()
+  const lookup = new HolderLookup(() => reply, clock, { label: undefined, host: 'host', pid: 1 }, { guardRow: vi.fn() })
+  const error = lookup.createTimeoutError({ mode: 'exclusive', permits: 1, limit: 1 }, 'a', { waitMs: 1_000 })
+  await clock.advance(1_000)
+  expect((await error).message).toMatch(expected)
+})
+
 test('a single attempt of the v2 API does not query the holders, because its error does not name them', async () => {
   const { store, holder } = createFixture()
   await using _held = await holder.acquire('a')
