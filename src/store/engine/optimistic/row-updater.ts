@@ -309,7 +309,7 @@ export class RowUpdater {
     const isNearDeadline = (plan.firstLeaseEndMs ?? plan.writeDeadlineMs) - this.serverClock.now().latestMs < CLOCK_LAG_TOLERANCE_MS
     if (isNearDeadline) return undefined
 
-    // If the write succeeds, the row is stable enough for another one without a read. Polls report later changes.
+    // Only record stores get here, and their polls report later changes of the row. If this write succeeds, the next needs no read either.
     return { ...plan, base: { ...cached, isContended: false } }
   }
 

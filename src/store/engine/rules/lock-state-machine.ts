@@ -158,10 +158,10 @@ export class LockStateMachine {
       }
     }
 
-    // A single attempt never learns its ticket. With the previous last ticket, the state is unchanged and need not be written.
+    // A try-acquire never learns its ticket. With the previous last ticket, the state is unchanged and need not be written.
     this.dequeue(id)
     this.state.lastTicket = lastTicket
-    // While this single attempt was in the queue, it may have blocked the waiters behind it.
+    // While this request was in the queue, it may have blocked the waiters behind it.
     this.grantWaiters(nowMs)
     return { status: 'busy' }
   }
