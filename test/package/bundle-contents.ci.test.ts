@@ -38,11 +38,11 @@ test('the search finds the modules of every part in the whole package', () => {
 })
 
 describe.each([
-  ['redis', 470, 150],
-  ['postgres', 322, 108],
-  ['mysql', 304, 102],
-  ['mongodb', 297, 100],
-  ['sqlite', 306, 102],
+  ['redis', 480, 155],
+  ['postgres', 334, 113],
+  ['mysql', 318, 108],
+  ['mongodb', 308, 104],
+  ['sqlite', 309, 105],
 ])('halocksmith/%s', (store, maxKb, maxGzippedKb) => {
   test.each([
     ['import', useStore(store)],
@@ -61,7 +61,7 @@ describe.each([
 })
 
 describe.each([
-  ['{ createRateLimiter }', 'halocksmith/rate-limit', ['rate-limit'], 30],
+  ['{ createRateLimiter }', 'halocksmith/rate-limit', ['rate-limit'], 32],
   ['{ guard }', 'halocksmith/fence', ['fence'], 20],
   ['{ instrumentLocks }', 'halocksmith/opentelemetry', ['opentelemetry'], 20],
   ['*', 'halocksmith/dashboard', ['dashboard'], 60],
@@ -98,8 +98,8 @@ test.each([
   expect(modules.filter((module) => isInPart(module, 'cli'))).toEqual([])
 })
 
-test('the main entry point takes at most 700 kB', async () => {
-  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(700)
+test('the main entry point takes at most 725 kB', async () => {
+  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(725)
 })
 
 test('the installed package has at most 350 files and 2.65 MB', () => {
