@@ -1,15 +1,18 @@
 // Needs Chromium.
 
+import pg from 'pg'
 import type { Page } from 'playwright-core'
 import { describe, expect, test } from 'vitest'
 import { createDashboard } from '../../src/dashboard/index.js'
-import type { Locksmith } from '../../src/index.js'
+import { guard } from '../../src/fence/index.js'
+import { createLocksmith, type Locksmith } from '../../src/index.js'
 import { createRateLimiter } from '../../src/rate-limit/index.js'
 import { findLowContrastText, useBrowser } from '../support/dashboard/browser.js'
 import { exampleReply } from '../support/dashboard/example.js'
 import { proxyTo, useHttpServer } from '../support/dashboard/http.js'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { useLocksmiths, waitForWaiters, waitUntilFree } from '../support/locksmiths.js'
+import { usePostgres } from '../support/servers/postgres.js'
 import { useRedis } from '../support/servers/redis.js'
 import { eventually } from '../support/util/until.js'
 
@@ -93,7 +96,44 @@ test('names the owner of a lock before its process, and lists waiting runs inste
   await (await last).release()
 })
 
+describe('on a store with guard()', () => {
+  const postgres = usePostgres()
+
+  test('points to an open transaction before and after a forced release', async ({ onTestFinished }) => {
+    const connect = () => createLocksmith({ url: postgres.url, onWarning() {} })
+    const [holder, waiter, client] = [connect(), connect(), new pg.Client(postgres.url)]
+    onTestFinished(async () => void (await Promise.all([client.end(), holder.close(), waiter.close()])))
+    const page = await open(`${await serve(createDashboard(waiter, { allowRelease: true }))}/${linkTo('stock')}`)
+    await waitForText(page, 'If requests for it still time out')
+
+    const lock = await holder.acquire('stock')
+    await client.connect()
+    await client.query('BEGIN')
+    await guard(lock, client)
+    await page.getByRole('button', { name: 'Force release' }).click()
+    expect(await page.locator('#wait-hint').isVisible()).toBe(false)
+    expect(await page.locator('#warning').innerText()).toContain('guard() still blocks the lock until it ends')
+    const waiting = waiter.using('stock', ({ fencingToken }) => fencingToken)
+    await page.locator('#confirm-release').click()
+    await waitForText(page, 'blocks a lock without being listed')
+    expect(await findLowContrastText(page)).toEqual([])
+    await page.getByRole('link', { name: 'All locks' }).click()
+    await waitForText(page, 'an open transaction may block it')
+
+    await client.query('ROLLBACK')
+    expect(await waiting).toBeGreaterThan(lock.fencingToken)
+  })
+})
+
 describe('a rate limiter', () => {
+  test('names the lock of its slots while a call hangs', async () => {
+    const { locksmith, url } = await serveLocks()
+    const page = await open(url + linkTo('llm'))
+    const { using } = createRateLimiter(locksmith, 'llm', { windowMs: 1_000, maxCalls: 5, concurrency: 1 })
+    await using(() => waitForText(page, 'If the calls hang, force-release the lock llm:concurrency.'))
+    await page.locator('#wait-hint').waitFor({ state: 'hidden' })
+  })
+
   /** Uses up the quota, and leaves one call waiting. */
   async function exhaust(locksmith: Locksmith): Promise<{ waiting: Promise<string> }> {
     const { using } = createRateLimiter(locksmith, 'llm', { windowMs: 600_000, maxCalls: 5 })
