@@ -42,7 +42,10 @@ export function parseMysqlUrl(text: string, warnings: Warnings): ConnectionConfi
   const normalized = normalizeDatabaseUrl('url', text, FORM)
   const url = splitDatabaseUrl(normalized)
   const { parameters } = url
-  const ssl = toSslOption([...parameters].map(([name, value]) => [simplify(name), value]))
+  const ssl = toSslOption(
+    [...parameters].map(([name, value]) => [simplify(name), value]),
+    warnings,
+  )
   checkSeparators('url', normalized, Object(ssl).verifyIdentity === true)
   const pick = (names: readonly string[], parse: (value: string) => unknown) =>
     Object.fromEntries([...parameters].filter(([name]) => names.includes(name)).map(([name, value]) => [name, parse(value)]))
@@ -91,12 +94,13 @@ function toLocation({ host, port, database, parameters }: DatabaseUrl, warnings:
   }
 }
 
-function toSslOption(parameters: readonly (readonly [string, string])[]): object | string | undefined {
+function toSslOption(parameters: readonly (readonly [string, string])[], warnings: Warnings): object | string | undefined {
   const hasKey = parameters.some(([name]) => name === 'sslkey')
   // For Prisma, `sslcert` is the server's certificate.
   const files: Record<string, string> = { sslca: 'ca', sslrootcert: 'ca', sslcert: hasKey ? 'cert' : 'ca', sslkey: 'key' }
+  const tlsParameters = parameters.filter(([name]) => /ssl|tls/.test(name))
   let ssl: object | undefined
-  for (const [name, value] of parameters.filter(([candidate]) => /ssl|tls/.test(candidate))) {
+  for (const [name, value] of tlsParameters) {
     const file = files[name]
     const driverOption = name === 'ssl' ? parseJson(value) : undefined
     const mode = MODE_PARAMETERS.includes(name) ? MODES.get(simplify(value)) : undefined
@@ -109,7 +113,10 @@ function toSslOption(parameters: readonly (readonly [string, string])[]): object
     } else if (typeof driverOption === 'object') {
       ssl = { ...ssl, ...driverOption }
     } else if (typeof driverOption === 'string' && driverOption !== '') {
-      // The name of one of the driver's profiles.
+      // The name of one of the driver's profiles, which cannot be combined with other settings.
+      if (tlsParameters.length > 1) {
+        warnings.warnOnce('NO_EFFECT', "The URL's other TLS parameters have no effect, because ssl names a profile. Replace it with ssl-ca")
+      }
       return driverOption
     } else {
       reject(

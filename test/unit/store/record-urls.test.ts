@@ -1,5 +1,5 @@
 import { inspect } from 'node:util'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
 import { ALL_STORES } from '../../../src/store/all-stores.js'
 import { parseMysqlUrl } from '../../../src/store/mysql/url.js'
@@ -39,4 +39,16 @@ test.each([
 
 test.each(['ssl-mode=PREFERRED', 'useSSL=true', 'ssl_mode=required&ssl=false', 'tls=skip-verify', 'ssl={}'])('%s enables TLS', (query) => {
   expect(parseMysqlUrl(`mysql://db/shop?${query}`, processWarnings)).toHaveProperty('ssl', expect.any(Object))
+})
+
+test('warns if a TLS profile of mysql2 overrides other TLS parameters', () => {
+  const warnOnce = vi.spyOn(processWarnings, 'warnOnce').mockImplementation(() => {})
+  onTestFinished(() => warnOnce.mockRestore())
+  const url = 'mysql://app@db/shop?ssl=Amazon%20RDS'
+
+  parseMysqlUrl(url, processWarnings)
+  expect(warnOnce).not.toHaveBeenCalled()
+
+  expect(parseMysqlUrl(`${url}&ssl-mode=VERIFY_IDENTITY`, processWarnings)).toMatchObject({ ssl: 'Amazon RDS' })
+  expect(warnOnce).toHaveBeenCalledWith('NO_EFFECT', expect.stringContaining('other TLS parameters'))
 })
