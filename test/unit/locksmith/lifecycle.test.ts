@@ -50,7 +50,6 @@ describe('close() with drainMs', () => {
     ['a semaphore', (locksmith, run) => locksmith.semaphore('a', 2).using(short, run)],
     ['several names', (locksmith, run) => locksmith.using(['a', 'b'], run)],
     ["an owner's names", (locksmith, run) => locksmith.acquire(['a', 'b'], OWNED).then(run)],
-    ['an idempotent request', (locksmith, run) => locksmith.acquire('a', IDEMPOTENT).then(run)],
     ['restore()', (locksmith, run, serialized) => locksmith.restore(serialized).then(runAndRelease(run))],
   ]
 
@@ -102,6 +101,14 @@ describe('close() with drainMs', () => {
     expect(await outcome).toBe('LOCK_CLOSED')
     expect((await other.query()).held).toMatchObject([{ owner: OWNED.owner }])
     await other.close()
+  })
+
+  test('rejects an idempotent request, which a retry can repeat', async () => {
+    const { clock, locksmith, run, errors } = await beginCall((caller, start) => caller.acquire('a', IDEMPOTENT).then(start))
+    void locksmith.close({ drainMs: 3_600_000 })
+    await clock.advance(10 * DELAY_MS)
+    expect(run).not.toHaveBeenCalled()
+    expect(errors).toEqual(['LOCK_CLOSED'])
   })
 
   test('rejects a new restore(), and ends when the last lock is transferred', async () => {
