@@ -21,11 +21,16 @@ let queueCount = 0
 // The first run installs the package.
 beforeAll(() => locatePackage('bullmq'), 600_000)
 
+interface CheckoutOptions {
+  readonly runChanges?: Record<string, string>
+  readonly beforeWorker?: (database: string) => Promise<void>
+}
+
 /** Creates the table, starts the run `run-42`, and then the worker. */
-async function startCheckout(workerChanges: Record<string, string> = {}) {
+async function startCheckout(workerChanges: Record<string, string> = {}, options: CheckoutOptions = {}) {
   const cwd = createTempDir()
   const queue = { "'checkout'": `'checkout-${++queueCount}'` }
-  const runChanges = { ...queue, 'randomUUID())': "'run-42')", '5_000': '50' }
+  const runChanges = { ...queue, 'randomUUID())': "'run-42')", '5_000': '50', ...options.runChanges }
   const files = {
     'steps.mjs': getGuideExample('workflows', 'A checkout'),
     'worker.mjs': getGuideExample('workflow-engines', HEADING, { ...queue, ...workerChanges }),
@@ -41,6 +46,7 @@ async function startCheckout(workerChanges: Record<string, string> = {}) {
   const run = createShell(startProgram, { cwd, env })
   const [createTable = '', startRun = ''] = getGuideBlock('workflow-engines', HEADING, 'sh').split(/(?<!\\)\n/)
   await run(`${createTable} && ${startRun}`)
+  await options.beforeWorker?.(name)
   const worker = startProgram(process.execPath, ['worker.mjs'], { cwd, env })
   return {
     run,
@@ -59,6 +65,28 @@ test('a run pays for the cart and releases it, and the worker exits after SIGTER
   expect(await getHolders()).toEqual([])
   worker.signal('SIGTERM')
   expect(await worker.exited).toEqual({ code: 0, stderr: '' })
+})
+
+test('the worker survives a restart of PostgreSQL during a guarded transaction, and the run finishes', async () => {
+  const { server } = postgres
+  const blockWrites = async (database: string) => {
+    const session = await server.connect({ database })
+    await session.query('BEGIN; LOCK TABLE carts')
+  }
+  // The attempts must outlast the restart, however slow the machine is.
+  const options = { runChanges: { 'attempts: 3': 'attempts: 1000' }, beforeWorker: blockWrites }
+  const { worker, untilCompleted, getCarts, getHolders } = await startCheckout({}, options)
+  const findBlockedWrites = () => server.query("SELECT 1 FROM pg_stat_activity WHERE query LIKE 'UPDATE carts%'")
+  await until(async () => (await findBlockedWrites()).length > 0, { timeoutMs: 40_000 })
+
+  await server.stop()
+  await server.start()
+
+  await untilCompleted('release')
+  expect(await getCarts()).toEqual([{ id: 7, reserved_by: 'run-42', paid_by: 'run-42' }])
+  expect(await getHolders()).toEqual([])
+  worker.signal('SIGTERM')
+  expect(await worker.exited).toMatchObject({ code: 0 })
 })
 
 test.for([
