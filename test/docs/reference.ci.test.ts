@@ -94,17 +94,17 @@ describe('upgrading.md', () => {
     expect(await locksmith.tryAcquire('report')).toBeNull()
     await oldProcess.release()
   })
+})
 
-  describe('on PostgreSQL', () => {
-    const postgres = usePostgres()
+describe('internals/early-builds.md', () => {
+  const postgres = usePostgres()
 
-    test('the statement moves the lock table with its locks', async () => {
-      const database = await postgres.createDatabase()
-      const lock = await open(database.url()).acquire('report')
-      await database.query(findBlock('upgrading', 'ALTER TABLE'))
-      await using olderProcess = createLocksmith({ url: database.url(), postgres: { table: 'public.halocksmith' } })
-      expect(await olderProcess.tryAcquire('report')).toBeNull()
-      expect(await lock.release()).toEqual({ released: true })
-    })
+  test('the statement moves the lock table with its locks', async () => {
+    const database = await postgres.createDatabase()
+    const lock = await open(database.url()).acquire('report')
+    await database.query(findBlock('internals/early-builds', 'ALTER TABLE'))
+    await using olderProcess = createLocksmith({ url: database.url(), postgres: { table: 'public.halocksmith' } })
+    expect(await olderProcess.tryAcquire('report')).toBeNull()
+    expect(await lock.release()).toEqual({ released: true })
   })
 })

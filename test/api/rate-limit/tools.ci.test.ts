@@ -1,12 +1,12 @@
 /** Rate limiters in the command line and the dashboard. */
 
-import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'
 import { createDashboard } from '../../../src/dashboard/index.js'
 import type { Locksmith } from '../../../src/index.js'
 import { createRateLimiter } from '../../../src/rate-limit/index.js'
 import { send, useHttpServer } from '../../support/dashboard/http.js'
+import { getGuideBlock } from '../../support/guides.js'
 import { waitForWaiters } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
 import { usePrograms } from '../../support/processes/programs.js'
@@ -64,8 +64,8 @@ describeEachStore(
       )
     })
 
-    test.each(SINCE_3_3)("after a rollback to $commit, the changelog's command frees the expired calls, and no others", async (release) => {
-      const [, command = ''] = /`halocksmith (run [^`]*NAME:calls[^`]*)`/.exec(readFileSync(`${root}/CHANGELOG.md`, 'utf8')) ?? []
+    test.each(SINCE_3_3)("after a rollback to $commit, the manual's command frees the expired calls, and no others", async (release) => {
+      const [, command = ''] = /^halocksmith (.*)/.exec(getGuideBlock('upgrading', 'Rolling back with a rate limiter', 'sh')) ?? []
       const limits = { ...LIMITS, maxCalls: 2 }
       const [locksmith, observer] = [store.create(), store.create()]
       await createRateLimiter(locksmith, 'api', limits).using(() => {})
