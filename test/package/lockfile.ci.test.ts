@@ -37,7 +37,7 @@ describe.each(LOCKFILE_PACKAGES)('$specifier', ({ name, specifier, app }) => {
   test.for(RUNTIMES)("runs the page's first example without another package on %s", async (runtime) => {
     const project = await createProject(app)
     expect(readdirSync(join(project, 'node_modules')).filter((entry) => !entry.startsWith('.'))).toEqual([name])
-    writeFileSync(join(project, 'first.mjs'), getFirstExample(read('docs/lockfile.md')).replace(/halocksmith[/-]lockfile/, specifier))
+    writeFileSync(join(project, 'first.mjs'), getFirstExample(read('docs/lockfile.md')).replace('halocksmith/lockfile', specifier))
     expect(await run(project, ...getRuntimeCommand(runtime, true), 'first.mjs')).toBe('Only one process at a time writes this file.\n')
   })
 })

@@ -163,7 +163,9 @@ test.for(MANAGERS)('%s installs both packages by name, and their first examples 
   await runManager(manager, project, 'add', ...PACKAGES)
   const [readme = '', lockfile = ''] = ['README.md', 'docs/lockfile.md'].map((page) => getBlocks(page, 'js')[0])
   expect(await runProgram(manager, project, readme)).toBe('Only one process at a time runs this.\n')
-  expect(await runProgram(manager, project, lockfile)).toBe('Only one process at a time writes this file.\n')
+  for (const program of [lockfile, lockfile.replace('halocksmith/lockfile', 'halocksmith-lockfile')]) {
+    expect(await runProgram(manager, project, program)).toBe('Only one process at a time writes this file.\n')
+  }
 })
 
 describe('the override of proper-lockfile', () => {
