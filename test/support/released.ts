@@ -38,27 +38,40 @@ const V3_3_0 = load('ab22b93')
 const V3_4_0 = load('236b8e8')
 /** Added a rate limiter's pools with their shares and receipts, and the tombstone that cancels the yields on a quorum. */
 const V3_5_0 = load('2b22b0f')
+/** Added no format. */
+const V3_5_1 = load('544b9f6')
 
 /** The versions whose processes may share locks with the current version. */
-export const RELEASES: readonly ReleasedVersion[] = [FIRST_RELEASE, SECOND, THIRD_RELEASE, FOURTH, V3_1_0, V3_2_0, V3_3_0, V3_4_0, V3_5_0]
+export const RELEASES: readonly ReleasedVersion[] = [
+  FIRST_RELEASE,
+  SECOND,
+  THIRD_RELEASE,
+  FOURTH,
+  V3_1_0,
+  V3_2_0,
+  V3_3_0,
+  V3_4_0,
+  V3_5_0,
+  V3_5_1,
+]
 /** The versions that reject a semaphore request while other processes use a different limit. */
 export const WITH_FIXED_LIMITS = [FIRST_RELEASE, SECOND]
 /** The versions whose `once` reads results as plain JSON. */
 export const WITH_PLAIN_RESULTS = [SECOND]
 /** The versions that have the SQLite and PostgreSQL stores. */
-export const ON_ALL_STORES = [THIRD_RELEASE, FOURTH, V3_1_0, V3_2_0, V3_3_0, V3_4_0, V3_5_0]
+export const ON_ALL_STORES = [THIRD_RELEASE, FOURTH, V3_1_0, V3_2_0, V3_3_0, V3_4_0, V3_5_0, V3_5_1]
 /** The versions that have the formats that 3.1.0 added. */
-export const SINCE_3_1 = [V3_1_0, V3_2_0, V3_3_0, V3_4_0, V3_5_0]
+export const SINCE_3_1 = [V3_1_0, V3_2_0, V3_3_0, V3_4_0, V3_5_0, V3_5_1]
 /** The versions that have locks with an owner, and the rate limiter. */
-export const SINCE_3_3 = [V3_3_0, V3_4_0, V3_5_0]
+export const SINCE_3_3 = [V3_3_0, V3_4_0, V3_5_0, V3_5_1]
 /** The versions that have the formats that 3.4.0 added. */
-export const SINCE_3_4 = [V3_4_0, V3_5_0]
+export const SINCE_3_4 = [V3_4_0, V3_5_0, V3_5_1]
 /** The versions that have the formats that 3.5.0 added. */
-export const SINCE_3_5 = [V3_5_0]
+export const SINCE_3_5 = [V3_5_0, V3_5_1]
 /** The versions that exchange a document with their backend as a state and a queue, as the current one does. */
-export const WITH_SPLIT_DOCUMENTS = [V3_2_0, V3_3_0, V3_4_0, V3_5_0]
+export const WITH_SPLIT_DOCUMENTS = [V3_2_0, V3_3_0, V3_4_0, V3_5_0, V3_5_1]
 /** The versions that store and send exactly what their predecessor does. */
-const WITHOUT_NEW_FORMAT: readonly ReleasedVersion[] = []
+const WITHOUT_NEW_FORMAT: readonly ReleasedVersion[] = [V3_5_1]
 
 /**
  * Selects the versions for a slow suite. With `HALOCKSMITH_FEWER_VERSIONS`, which `.ci/run` sets, releases without a new format are left out.

@@ -57,6 +57,7 @@ const CITED_BY_RELEASES = [
   'fencing.md',
   'fencing.md#privileges',
   'internals/databases.md#write-deadlines',
+  'internals/decisions.md',
   'mongodb.md',
   'mysql.md',
   'mysql.md#altered-tables',
