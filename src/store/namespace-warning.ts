@@ -17,5 +17,5 @@ export function warnAboutNamespace(kind: 'prefix' | 'table' | 'collection' | 'da
   if (mistake === undefined) return
 
   const effect = `Its locks do not exclude programs that use the intended ${kind}`
-  warnings.warnOnce('NAMESPACE', `The ${kind} ${formatValue(name)} ${mistake}. ${effect}. Correct it in all processes together`)
+  warnings.adviseOnce('NAMESPACE', `The ${kind} ${formatValue(name)} ${mistake}. ${effect}. Correct it in all processes together`)
 }

@@ -27,6 +27,15 @@ test('doctor reports the warning as a finding', async () => {
   expect(out.match(WARNING)).toHaveLength(1)
 })
 
+test.each([
+  ['a prefix in quotes', 'locks', '"shop:"', 'namespace'],
+  ['a line break in the path', 'app\r/locks', 'shop:', 'directory_name'],
+])('doctor reports %s as a note, which does not affect its exit code', async (_, path, prefix, anchor) => {
+  const { out } = await call('doctor', '--json', '--url', `file:${createTempDir()}/${path}`, '--prefix', prefix)
+  const findings = JSON.parse(out).filter(({ remedy }: { remedy?: string }) => remedy === `See docs/errors.md#${anchor}.`)
+  expect(findings).toMatchObject([{ level: 'note', unchecked: true }])
+})
+
 test('completion prints no warning', async () => {
   expect(await start(['__names', 'fish'], { input: 'halocksmith\0show\0\0' }).exited).toMatchObject({ code: 0, err: '' })
 })

@@ -57,7 +57,7 @@ const errors = Object.values<unknown>(main)
 
 /** Codes passed to `warn`, codes from the client adapters, and the errors that `using` emits as warnings when it cannot throw them. */
 const warnings = [
-  ...captureInSources(/\b(?:warn|warnOnce|warning|onWarning)\(\s*'([A-Z_]+)'/g),
+  ...captureInSources(/\b(?:warn|warnOnce|adviseOnce|warning|onWarning)\(\s*'([A-Z_]+)'/g),
   ...captureInSources(/\{ code: '([A-Z_]+)'/g, 'src/store/redis/clients/'),
   ...['LOCK_LOST', 'LOCK_UNAVAILABLE'],
 ]

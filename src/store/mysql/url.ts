@@ -115,7 +115,10 @@ function toSslOption(parameters: readonly (readonly [string, string])[], warning
     } else if (typeof driverOption === 'string' && driverOption !== '') {
       // The name of one of the driver's profiles, which cannot be combined with other settings.
       if (tlsParameters.length > 1) {
-        warnings.warnOnce('NO_EFFECT', "The URL's other TLS parameters have no effect, because ssl names a profile. Replace it with ssl-ca")
+        warnings.adviseOnce(
+          'NO_EFFECT',
+          "The URL's other TLS parameters have no effect, because ssl names a profile. Replace it with ssl-ca",
+        )
       }
       return driverOption
     } else {

@@ -30,10 +30,12 @@ export function parseFileUrl(url: unknown, warnings: Warnings, platform: Platfor
   try {
     const dir = resolvePath(expanded, platform)
     const mistake = findMistake(path)
+    const effect = `Locks are in ${JSON.stringify(dir)}, and do not exclude programs that use the intended directory`
     // Only a warning: 3.2.0 and earlier use this directory, and running processes may hold locks in it.
     if (mistake !== undefined) {
-      const effect = `Locks are in ${JSON.stringify(dir)}, and do not exclude programs that use the intended directory`
       warnings.warnOnce('DIRECTORY_NAME', `The URL ${JSON.stringify(text)} ${mistake}. ${effect}. Write the path in full`)
+    } else if (/[\r\n]/.test(path)) {
+      warnings.adviseOnce('DIRECTORY_NAME', `The URL ${JSON.stringify(text)} contains a line break. ${effect}. Write the path in full`)
     }
     return dir
   } catch (cause) {
@@ -47,7 +49,6 @@ function findMistake(path: string): string | undefined {
   const [variable] = /\$[{(]?[a-z_]\w*[})]?|%(?![\da-f]{2}%)[a-z_]\w*%/i.exec(path) ?? []
   if (variable !== undefined) return `contains ${variable}, which is not expanded`
   if (/^[\s'"`]|\s$/.test(path)) return 'has white space or quotes around its path'
-  if (/[\r\n]/.test(path)) return 'contains a line break'
   if (/^(undefined|null)(?=$|[/\\])/.test(path)) return 'seems to be built from an unset variable'
   if (HOME_PREFIX.test(path)) return isAbsolute(homedir()) ? undefined : 'starts with ~, but HOME is not an absolute path'
   return path.startsWith('~') ? 'starts with ~ and a user name, which is not expanded' : undefined

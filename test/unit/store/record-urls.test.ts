@@ -42,13 +42,13 @@ test.each(['ssl-mode=PREFERRED', 'useSSL=true', 'ssl_mode=required&ssl=false', '
 })
 
 test('warns if a TLS profile of mysql2 overrides other TLS parameters', () => {
-  const warnOnce = vi.spyOn(processWarnings, 'warnOnce').mockImplementation(() => {})
-  onTestFinished(() => warnOnce.mockRestore())
+  const adviseOnce = vi.spyOn(processWarnings, 'adviseOnce').mockImplementation(() => {})
+  onTestFinished(() => adviseOnce.mockRestore())
   const url = 'mysql://app@db/shop?ssl=Amazon%20RDS'
 
   parseMysqlUrl(url, processWarnings)
-  expect(warnOnce).not.toHaveBeenCalled()
+  expect(adviseOnce).not.toHaveBeenCalled()
 
   expect(parseMysqlUrl(`${url}&ssl-mode=VERIFY_IDENTITY`, processWarnings)).toMatchObject({ ssl: 'Amazon RDS' })
-  expect(warnOnce).toHaveBeenCalledWith('NO_EFFECT', expect.stringContaining('other TLS parameters'))
+  expect(adviseOnce).toHaveBeenCalledWith('NO_EFFECT', expect.stringContaining('other TLS parameters'))
 })
