@@ -6,7 +6,7 @@ export class Lifecycle {
   /** `close()` no longer waits for holders, so no further one starts. */
   isDrained = false
   /**
-   * One promise for each running `restore()` and idempotent request. Such a call can have its lock in the store without a lease that
+   * One promise for each running `restore()` of a transferred lock. Such a call has its lock in the store without a lease that
    * `close()` would wait for. The promises never reject.
    */
   readonly takeovers = new Set<Promise<void>>()
@@ -14,6 +14,14 @@ export class Lifecycle {
 
   get hasOperations(): boolean {
     return this.operationCount > 0
+  }
+
+  /**
+   * Whether a call that has its lock must be rejected instead of started. A drain does not wait for the lock of an owner, so its step would
+   * begin on a closed locksmith, and could not release the lock.
+   */
+  isTooLateToStart(owner: string | undefined): boolean {
+    return owner === undefined ? this.isDrained : this.isClosed
   }
 
   /** Keeps a garbage-collected locksmith open until {@link endOperation}. Wrapping a promise instead would change the order of callbacks. */

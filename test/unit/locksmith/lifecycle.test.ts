@@ -49,7 +49,6 @@ describe('close() with drainMs', () => {
     ['lead()', (locksmith, run) => locksmith.lead('a', short, run)],
     ['a semaphore', (locksmith, run) => locksmith.semaphore('a', 2).using(short, run)],
     ['several names', (locksmith, run) => locksmith.using(['a', 'b'], run)],
-    ["an owner's names", (locksmith, run) => locksmith.acquire(['a', 'b'], OWNED).then(run)],
     ['restore()', (locksmith, run, serialized) => locksmith.restore(serialized).then(runAndRelease(run))],
   ]
 
@@ -67,7 +66,7 @@ describe('close() with drainMs', () => {
     call(locksmith, run, serialized).catch(({ code }) => errors.push(code))
     while (renew.mock.calls.length === 0) await clock.advance(DELAY_MS / 2)
     expect(run).not.toHaveBeenCalled()
-    return { clock, locksmith, run, errors }
+    return { clock, store, locksmith, run, errors }
   }
 
   test.each(calls)('starts a holder that has its lock, and then ends: %s', async (_, call) => {
@@ -87,6 +86,39 @@ describe('close() with drainMs', () => {
     await closing
     expect(run).not.toHaveBeenCalled()
     expect(errors).toEqual(style === 'lead()' ? [] : ['LOCK_CLOSED'])
+  })
+
+  describe.each([1, 3_600_000])('of %i', (drainMs) => {
+    test.each<[string, Call]>([
+      ['one name', (locksmith, run) => locksmith.acquire('a', { ...OWNED, ...short }).then(run)],
+      ['several names', (locksmith, run) => locksmith.acquire(['a', 'b'], OWNED).then(run)],
+    ])("rejects an owner's request for %s, which the step could no longer release", async (_, call) => {
+      const { clock, store, locksmith, run, errors } = await beginCall(call)
+      const closing = locksmith.close({ drainMs })
+      await clock.advance(10 * DELAY_MS)
+      await closing
+      expect(run).not.toHaveBeenCalled()
+      expect(errors).toEqual(['LOCK_CLOSED'])
+      expect((await store.query({ name: 'a' })).held).toEqual([])
+    })
+  })
+
+  test("neither awaits nor renews an owner's lock that restore() is looking up", async () => {
+    const { clock, store, delay, other } = setUp()
+    await other.acquire('owned', OWNED)
+    await other.close()
+    delay('query')
+    const renew = vi.spyOn(store, 'renew')
+    const locksmith = createLocksmith({ store })
+    const outcome = locksmith.restore({ name: 'owned', owner: OWNED.owner }).catch(({ code }) => code)
+    const onClosed = vi.fn()
+    void locksmith.close({ drainMs: 3_600_000 }).then(onClosed)
+    await clock.advance(DELAY_MS / 2)
+    expect(onClosed).toHaveBeenCalled()
+
+    await clock.advance(DELAY_MS)
+    expect(await outcome).toBe('LOCK_CLOSED')
+    expect(renew).not.toHaveBeenCalled()
   })
 
   test("rejects the restore() of an owner's lock, which the step could no longer release", async () => {
