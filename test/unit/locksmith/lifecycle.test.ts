@@ -143,7 +143,7 @@ describe('close() with drainMs', () => {
     expect(errors).toEqual(['LOCK_CLOSED'])
   })
 
-  test('rejects a new restore(), and ends when the last lock is transferred', async () => {
+  test('rejects a new restore(), and waits for the block of a holder that transfers its lock', async () => {
     const { clock, other: locksmith } = setUp()
     await locksmith.acquire('owned', OWNED)
     const lock = await locksmith.acquire('a')
@@ -151,6 +151,10 @@ describe('close() with drainMs', () => {
     void locksmith.close({ drainMs: 3_600_000 }).then(onClosed)
     await expect(locksmith.restore({ name: 'owned', owner: OWNED.owner })).rejects.toMatchObject({ code: 'LOCK_CLOSED' })
     lock.serialize()
+    await clock.advance(DELAY_MS)
+    expect(onClosed).not.toHaveBeenCalled()
+
+    await lock[Symbol.asyncDispose]()
     await clock.advance(DELAY_MS)
     expect(onClosed).toHaveBeenCalled()
   })
