@@ -29,7 +29,7 @@ function createFixture(page = 'rate-limits') {
     const code = getGuideExample(page, heading, replacements).replace(/^import .*/gm, '')
     return new AsyncFunction(...Object.keys(scope), `${code}\nreturn ${result}`)(...Object.values(scope))
   }
-  return { clock, locksmith, log, run }
+  return { clock, locksmith, log, delay, run }
 }
 
 const countMostInWindow = (timesMs: readonly number[], windowMs: number): number =>
@@ -94,6 +94,63 @@ test.for([
   await Promise.all([searchAll(), clock.advance(DAY_MS + 2_000)])
   await Promise.all([searchAll(), clock.advance(10 * MINUTE_MS)])
   expect([countMostInWindow(startsMs, MINUTE_MS), countMostInWindow(startsMs, DAY_MS)]).toEqual([20, mostPerDay])
+})
+
+describe('A quota and a gap between calls', () => {
+  const CALL_COUNT = 300
+
+  /**
+   * Makes all calls at once, and returns what a provider sees that is slow in the first minute.
+   *
+   * @param stallMs how long the inner limiter starts no call at first, as when the store fails after the outer one has counted them
+   */
+  async function sendBacklog(replacements = {}, stallMs = 0) {
+    const { clock, delay, run } = createFixture('rate-limit-recipes')
+    type Recipe = { callShop(send: Send): Promise<unknown>; gap: ControllableRateLimiter }
+    const { callShop, gap } = await run<Recipe>('A quota and a gap between calls', '{ callShop, gap }', {}, replacements)
+    await gap.pause(stallMs)
+    const beganAtMs = clock.now()
+    const startsMs: number[] = []
+    let runningCount = 0
+    let mostRunning = 0
+    async function send(): Promise<void> {
+      const elapsedMs = clock.now() - beganAtMs
+      startsMs.push(elapsedMs)
+      mostRunning = Math.max(mostRunning, ++runningCount)
+      await delay(elapsedMs < MINUTE_MS ? 2_500 : 50)
+      runningCount--
+    }
+    const calls = Promise.all(Array.from({ length: CALL_COUNT }, () => callShop(send)))
+    await Promise.all([calls, clock.advance(20 * MINUTE_MS)])
+
+    const lastHundredMs = startsMs.at(-1)! - startsMs.at(-101)!
+    return {
+      mostPerMinute: countMostInWindow(startsMs, MINUTE_MS),
+      mostPerGap: countMostInWindow(startsMs, 250),
+      mostRunning,
+      callsPerMinute: (100 * MINUTE_MS) / lastHundredMs,
+    }
+  }
+
+  test.for([1, 20])('keeps all three limits at nearly the full rate, with a concurrency of %i', async (concurrency) => {
+    const seen = await sendBacklog({ 'concurrency: 1': `concurrency: ${concurrency}` })
+    expect(seen).toMatchObject({ mostPerMinute: 100, mostPerGap: 1 })
+    expect(seen.mostRunning).toBeLessThanOrEqual(concurrency)
+    expect(seen.callsPerMinute).toBeGreaterThan(95)
+  })
+
+  test('would exceed the quota with concurrency on the inner limiter', async () => {
+    const seen = await sendBacklog({ 'concurrency: 1,': '', 'maxCalls: 1 }': 'maxCalls: 1, concurrency: 1 }' })
+    expect(seen.mostPerMinute).toBeGreaterThan(150)
+  })
+
+  test.for([
+    [100, 110],
+    [90, 100],
+  ])('after a stall, a maxCalls of %i and a concurrency of 10 start %i calls in a minute', async ([maxCalls, mostPerMinute]) => {
+    const replacements = { 'concurrency: 1': 'concurrency: 10', 'maxCalls: 100': `maxCalls: ${maxCalls}` }
+    expect(await sendBacklog(replacements, 2 * MINUTE_MS)).toMatchObject({ mostPerMinute })
+  })
 })
 
 test('A quota that resets at midnight: refuses until midnight', async () => {

@@ -10,7 +10,7 @@ import type { RateLimiterOptions } from '../../../src/rate-limit/index.js'
 import { until } from '../util/until.js'
 
 const WINDOW_MS = 3_600_000
-/** docs/rate-limits.md, "Margin": calls that start within a hundredth of the window can expire together. */
+/** docs/internals/edge-cases.md, "Margin": calls that start within a hundredth of the window can expire together. */
 const STEP_MS = WINDOW_MS / 100
 /** Each call here is the first of its limiter. A `TestStore`, where calls take no time, has no such margin. */
 const FIRST_MARGIN_MS = 256
