@@ -79,11 +79,28 @@ describe('the crontab', () => {
     expect(await hung.exited).toMatchObject({ out: 'started\n', err: expect.stringMatching(/^timeout: .*report\.sh/) })
   })
 
+  test('runs the job manually after a successful tick, and again at the next tick', async () => {
+    expect(await startTick('echo ran').exited).toMatchObject({ code: 0, out: 'ran\n' })
+    await run(getGuideBlock('cli', 'Cron job on several hosts', 'sh'))
+    expect(await startTick('echo ran').exited).toMatchObject({ code: 0, out: 'ran\n' })
+  })
+
   test('ends a tick behind a stuck run with a message that names the job', async () => {
     await start(['run', 'nightly', '-c', 'echo started; exec sleep 100']).waitForOutput(/started/)
     const tick = startTick('echo ran', { '--wait 2h': '--wait 2s' })
     expect(await tick.exited).toMatchObject({ code: 1, out: '', err: expect.stringContaining('"nightly"') })
   })
+})
+
+test('run, unlike hold, keeps the lock for the command of a killed script whose stdin is /dev/null', async () => {
+  const home = createTempDir()
+  writeFileSync(join(home, 'deploy.sh'), `#!/bin/sh\nsh -c 'echo "ready $PPID $$"; exec sleep 100'\necho finished\n`, { mode: 0o755 })
+  const running = shell(`cd '${home}'\nexec < /dev/null\n${getGuideBlock('cli', '`halocksmith hold`', 'sh', 1)}`)
+  const [scriptPid, commandPid] = (await running.waitForOutput(/ready (\d+ \d+)/)).split(' ').map(Number) as [number, number]
+  process.kill(scriptPid, 'SIGKILL')
+  expect(await call('run', '--wait', '1s', 'deploy', '--', 'true')).toMatchObject({ code: 1 })
+  process.kill(commandPid, 'SIGKILL')
+  expect(await call('run', 'deploy', '--', 'true')).toMatchObject({ code: 0 })
 })
 
 describe('exit codes', () => {

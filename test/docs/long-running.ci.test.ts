@@ -1,4 +1,4 @@
-// Tries the recipes for jobs with a run that hangs, and stops the long-running examples with SIGTERM.
+// Runs the recipes for jobs, also with a run that hangs, and stops the long-running examples with SIGTERM.
 
 import { beforeAll, describe, expect, test } from 'vitest'
 import { locatePackage } from '../package/project.js'
@@ -10,7 +10,7 @@ import { useRedis } from '../support/servers/redis.js'
 import { reservePort } from '../support/servers/server-setup.js'
 import { eventually, until } from '../support/util/until.js'
 import { read } from '../tidy/project-files.js'
-import { writeExampleProject } from './example-project.js'
+import { copyPackage, writeExampleProject } from './example-project.js'
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
@@ -47,6 +47,32 @@ function terminate(program: Program): Program['exited'] {
   return program.exited
 }
 
+test('node-cron: sends the report with no other package installed', async () => {
+  const cwd = createTempDir()
+  const code = getGuideExample('scheduled-jobs', 'Scheduling with node-cron', { '0 3 * * *': '* * * * * *' })
+  writeExampleProject(cwd, { 'main.mjs': code }, { halocksmith: copyPackage(cwd), 'node-cron': await locatePackage('node-cron') })
+  const program = startProgram(process.execPath, ['main.mjs'], { cwd, env: { DATABASE_URL: redis.url } })
+  await untilPrinted(program, 'report sent')
+  expect(await terminate(program)).toMatchObject({ code: 0 })
+})
+
+test('queue workers: with one permit, a later job passes a delayed one', async () => {
+  const addJobs = `import { Queue } from 'bullmq'
+    const queue = new Queue('order', { connection: { url: process.env.REDIS_URL } })
+    const add = (name) => queue.add(name, { customerId: 'ann' })
+    await Promise.all([add('earlier'), add('earlier')])\n`
+  const worker = getGuideExample('queue-workers', 'A limit per customer', {
+    "'exports'": "'order'",
+    '`, 2)': '`, 1)',
+    '1_000': '600_000',
+    'await delay(500,': 'console.log(job.name); while ((await queue.getDelayedCount()) === 0) await delay(20,',
+    'worker.on(': "worker.once('completed', () => add('later')).on(",
+  })
+  const program = start(addJobs + worker)
+  await untilPrinted(program, 'later')
+  expect(program.lines).toEqual(['earlier', 'later'])
+})
+
 describe('a run that hangs', () => {
   test.for([
     ['scheduled-jobs', 'A nightly job', 'running the nightly job'],
@@ -60,17 +86,15 @@ describe('a run that hangs', () => {
     expect(await other.exited).toMatchObject({ code: 0 })
   })
 
-  test('node-cron: the same instance runs at a later tick, adds each job once, and exits after SIGTERM', async () => {
+  test('node-cron: the same instance runs at a later tick, and exits after SIGTERM', async () => {
     const code = getGuideExample('scheduled-jobs', 'Scheduling with node-cron', {
       '0 3 * * *': '* * * * * *',
       '86_400_000': '1_000',
-      // The first request adds its jobs, but gets no reply.
-      'queue.addBulk(jobs)': 'queue.addBulk(jobs).then(() => (runCount++ === 0 ? new Promise(() => {}) : printJobCount()))',
-      'let lastRun': 'let lastRun, runCount = 0\nconst printJobCount = async () => console.log(`${await queue.count()} jobs`)',
+      'delay(500,': 'delay(runCount++ === 0 ? 600_000 : 0,',
+      'let lastRun': 'let lastRun, runCount = 0',
     })
-    // The test may run at midnight.
-    const program = start(shortenHold(code).replace('new Date()', 'new Date(0)'))
-    expect(await untilPrinted(program, ' jobs')).toBe('2 jobs')
+    const program = start(shortenHold(code))
+    await untilPrinted(program, 'report sent')
     expect(await terminate(program)).toEqual({ code: 0, stderr: expect.stringContaining('LOCK_LOST') })
   })
 

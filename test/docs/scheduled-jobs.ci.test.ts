@@ -1,9 +1,9 @@
-// Runs the job in local time of docs/scheduled-jobs.md with Croner, on two instances and with fake timers.
+// Checks "Local time and late retries" of docs/scheduled-jobs.md. Its job runs with Croner, on two instances and with fake timers.
 
 import { createRequire } from 'node:module'
 import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { createLocksmith } from '../../src/index.js'
-import { TestStore } from '../../src/testing/index.js'
+import { FakeClock, TestStore } from '../../src/testing/index.js'
 import { locatePackage } from '../package/project.js'
 import { getGuideExample } from '../support/guides.js'
 
@@ -40,6 +40,20 @@ test.for([
   await vi.advanceTimersByTimeAsync(3 * DAY_MS)
   expect(sendReport.mock.calls.flat()).toEqual(dates)
   expect(logError).not.toHaveBeenCalled()
+})
+
+test.for([
+  [2, 'runs'],
+  [3, 'is skipped'],
+] as const)('with everyMs, after a call that is %i hours late, the job of the next day %s', async ([lateHours, outcome]) => {
+  const clock = new FakeClock()
+  const locksmith = createLocksmith({ store: new TestStore({ clock }) })
+  onTestFinished(async () => void (await Promise.all([locksmith.close(), clock.advance(5_000)])))
+  const nextJob = vi.fn()
+  await locksmith.once('report', { everyMs: DAY_MS }, () => {})
+  await clock.advance(DAY_MS - lateHours * 3_600_000)
+  await locksmith.once('report', { everyMs: DAY_MS }, nextJob)
+  expect(nextJob).toHaveBeenCalledTimes(outcome === 'runs' ? 1 : 0)
 })
 
 test('a late retry does not affect the next run', async () => {

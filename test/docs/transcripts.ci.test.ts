@@ -2,12 +2,14 @@
 
 import { once } from 'node:events'
 import { join } from 'node:path'
-import { onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../src/index.js'
 import { createTempDir } from '../support/file/temp-dir.js'
+import { getGuideBlock, getGuideExample } from '../support/guides.js'
 import { usePrograms } from '../support/processes/programs.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
+import { writeExampleProject } from './example-project.js'
 import { createShell, expectTranscript } from './transcripts.js'
 
 const redis = useRedis()
@@ -37,6 +39,16 @@ test('show says until when a job is skipped after a manual run', async () => {
   // The default store is another one, so only --url finds the job. The advice names the variable if the URL has a password.
   const env = { HALOCKSMITH_URL: 'file:other', DATABASE_URL: `redis://default:secret@127.0.0.1:${redis.port}` }
   await expectTranscript(createShell(startProgram, { cwd: createTempDir(), env }), 'scheduled-jobs', 'Manual runs')
+})
+
+test('the commands for a manual run start the job after a successful night, and so does the next night', async () => {
+  const cwd = createTempDir()
+  writeExampleProject(cwd, { 'nightly.mjs': getGuideExample('scheduled-jobs', 'A nightly job') })
+  const run = createShell(startProgram, { cwd, env: { HALOCKSMITH_URL: 'file:other', DATABASE_URL: redis.url } })
+  const manualRun = getGuideBlock('scheduled-jobs', 'Manual runs', 'sh').trimEnd().split('\n')
+  const output: string[] = []
+  for (const command of ['node nightly.mjs', ...manualRun, 'node nightly.mjs']) output.push(...(await run(command)))
+  expect(output.filter((line) => line === 'running the nightly job')).toHaveLength(3)
 })
 
 test('ls counts the permits and the waiters of a full semaphore', async () => {

@@ -88,8 +88,8 @@ export const DISTURBANCES: Readonly<Record<string, Disturbance>> = {
   async 'manual-run'({ fleets, getExample }) {
     const fleet = fleets.find(({ recipe }) => recipe.name === 'crontab')
     if (fleet === undefined) return
-    const replacements = { '--every 24h': '--prefix crontab: --every 24h', 'forget ': 'forget --prefix crontab: ' }
-    const commands = getExample('cli', 'Cron job on several hosts', replacements, 'sh')
+    const example = getExample('cli', 'Cron job on several hosts', {}, 'sh')
+    const commands = example.replace(/^halocksmith \w+/gm, '$& --prefix crontab:')
     // From nine tenths of the interval on, the result of the last tick has expired.
     await delay(CRON_INTERVAL_MS - ((Date.now() + 0.07 * CRON_INTERVAL_MS) % CRON_INTERVAL_MS))
     const { id, exited } = await fleet.spawn(commands)

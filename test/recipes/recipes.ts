@@ -80,6 +80,35 @@ function createHttpRecipe(name: string, heading: string, pinned: string): Recipe
   }
 }
 
+/** Returns the example for node-cron, with a job that fills the queue of the workers. */
+function createScheduler(getExample: GetExample): string {
+  const getScheduler = (replacements: Record<string, string>) =>
+    getExample('scheduled-jobs', 'Scheduling with node-cron', {
+      '86_400_000': `${INTERVAL_MS}`,
+      '0 3 * * *': `*/${INTERVAL_MS / 1_000} * * * * *`,
+      'console.error(error)': 'fleet.recordError(error)',
+      ...replacements,
+    })
+  const work = "await fleet.work('cron:exports', { locksmith })"
+  const customers = "['ann', 'ann', 'ann', 'ann', 'bob']"
+
+  // In the manuals up to 3.5.1, the example fills the queue itself. Its job IDs contain the date, which all runs of a fleet share.
+  if (getScheduler({}).includes('bullmq')) {
+    return getScheduler({ 'const jobs =': `${work}\n  const jobs =`, "['ann', 'bob']": customers }).replace(/opts: \{ jobId.*/, '')
+  }
+  return getScheduler({
+    'const shutdown =': `import { Queue } from 'bullmq'
+      const queue = new Queue('exports', { connection: { url: process.env.REDIS_URL } })
+      const shutdown =`,
+    'cron:report': 'cron:exports',
+    'await delay(500, undefined, { signal })': work,
+    "console.log('report sent')": `const jobs = ${customers}.map((customerId) => ({ name: 'export', data: { customerId } }))
+      await Promise.race([queue.addBulk(jobs), once(signal, 'abort')])
+      signal.throwIfAborted()`,
+    'locksmith.close()': 'Promise.all([queue.close(), locksmith.close()])',
+  })
+}
+
 export const RECIPES: readonly Recipe[] = [
   {
     name: 'scheduled',
@@ -294,14 +323,7 @@ export const RECIPES: readonly Recipe[] = [
           fleet.record('failed', { note: job.id, text: error.message })
         })`,
       }),
-      'scheduler.mjs': getExample('scheduled-jobs', 'Scheduling with node-cron', {
-        'const jobs =': "await fleet.work('cron:exports', { locksmith })\n  const jobs =",
-        "['ann', 'bob']": "['ann', 'ann', 'ann', 'ann', 'bob']",
-        '86_400_000': `${INTERVAL_MS}`,
-        '0 3 * * *': `*/${INTERVAL_MS / 1_000} * * * * *`,
-        'console.error(error)': 'fleet.recordError(error)',
-        // All runs of a fleet have the same date, so BullMQ numbers the jobs instead.
-      }).replace(/opts: \{ jobId.*/, ''),
+      'scheduler.mjs': createScheduler(getExample),
     }),
     check(checks) {
       checks.neverMoreThan(({ name }) => (name === 'cron:exports' ? 1 : 2))
