@@ -1,39 +1,12 @@
 // Runs the short recipes of docs/rate-limits.md and docs/rate-limit-recipes.md as they are written there, on a fake clock.
 
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
-import { createLocksmith } from '../../src/index.js'
+import { describe, expect, test, vi } from 'vitest'
 import { type ControllableRateLimiter, createRateLimiter } from '../../src/rate-limit/index.js'
-import { FakeClock, TestStore } from '../../src/testing/index.js'
 import { getGuideExample } from '../support/guides.js'
+import { countMostInWindow, createFixture, type Send } from './rate-limit-fixture.js'
 
 const MINUTE_MS = 60_000
 const DAY_MS = 86_400_000
-const AsyncFunction = (async () => {}).constructor as FunctionConstructor
-
-type Send = () => unknown
-
-function createFixture(page = 'rate-limits') {
-  const clock = new FakeClock()
-  const locksmith = createLocksmith({ store: new TestStore({ clock }), onWarning: ({ message }) => warnings.push(message) })
-  const warnings: string[] = []
-  const log = vi.fn()
-  onTestFinished(async () => {
-    await Promise.all([locksmith.close(), clock.advance(5_000)])
-    expect(warnings).toEqual([])
-  })
-  const delay = (delayMs: number) => new Promise<void>((resolve) => clock.after(delayMs, resolve))
-
-  /** Runs the example under a heading, and resolves to the value of the expression `result`. */
-  function run<T>(heading: string, result: string, variables = {}, replacements = {}): Promise<T> {
-    const scope = { locksmith, createRateLimiter, delay, console: { log }, ...variables }
-    const code = getGuideExample(page, heading, replacements).replace(/^import .*/gm, '')
-    return new AsyncFunction(...Object.keys(scope), `${code}\nreturn ${result}`)(...Object.values(scope))
-  }
-  return { clock, locksmith, log, delay, run }
-}
-
-const countMostInWindow = (timesMs: readonly number[], windowMs: number): number =>
-  Math.max(...timesMs.map((startMs) => timesMs.filter((atMs) => atMs >= startMs && atMs < startMs + windowMs).length))
 
 test.for([
   ['3', 3_000],
@@ -94,63 +67,6 @@ test.for([
   await Promise.all([searchAll(), clock.advance(DAY_MS + 2_000)])
   await Promise.all([searchAll(), clock.advance(10 * MINUTE_MS)])
   expect([countMostInWindow(startsMs, MINUTE_MS), countMostInWindow(startsMs, DAY_MS)]).toEqual([20, mostPerDay])
-})
-
-describe('A quota and a gap between calls', () => {
-  const CALL_COUNT = 300
-
-  /**
-   * Makes all calls at once, and returns what a provider sees that is slow in the first minute.
-   *
-   * @param stallMs how long the inner limiter starts no call at first, as when the store fails after the outer one has counted them
-   */
-  async function sendBacklog(replacements = {}, stallMs = 0) {
-    const { clock, delay, run } = createFixture('rate-limit-recipes')
-    type Recipe = { callShop(send: Send): Promise<unknown>; gap: ControllableRateLimiter }
-    const { callShop, gap } = await run<Recipe>('A quota and a gap between calls', '{ callShop, gap }', {}, replacements)
-    await gap.pause(stallMs)
-    const beganAtMs = clock.now()
-    const startsMs: number[] = []
-    let runningCount = 0
-    let mostRunning = 0
-    async function send(): Promise<void> {
-      const elapsedMs = clock.now() - beganAtMs
-      startsMs.push(elapsedMs)
-      mostRunning = Math.max(mostRunning, ++runningCount)
-      await delay(elapsedMs < MINUTE_MS ? 2_500 : 50)
-      runningCount--
-    }
-    const calls = Promise.all(Array.from({ length: CALL_COUNT }, () => callShop(send)))
-    await Promise.all([calls, clock.advance(20 * MINUTE_MS)])
-
-    const lastHundredMs = startsMs.at(-1)! - startsMs.at(-101)!
-    return {
-      mostPerMinute: countMostInWindow(startsMs, MINUTE_MS),
-      mostPerGap: countMostInWindow(startsMs, 250),
-      mostRunning,
-      callsPerMinute: (100 * MINUTE_MS) / lastHundredMs,
-    }
-  }
-
-  test.for([1, 20])('keeps all three limits at nearly the full rate, with a concurrency of %i', async (concurrency) => {
-    const seen = await sendBacklog({ 'concurrency: 1': `concurrency: ${concurrency}` })
-    expect(seen).toMatchObject({ mostPerMinute: 100, mostPerGap: 1 })
-    expect(seen.mostRunning).toBeLessThanOrEqual(concurrency)
-    expect(seen.callsPerMinute).toBeGreaterThan(95)
-  })
-
-  test('would exceed the quota with concurrency on the inner limiter', async () => {
-    const seen = await sendBacklog({ 'concurrency: 1,': '', 'maxCalls: 1 }': 'maxCalls: 1, concurrency: 1 }' })
-    expect(seen.mostPerMinute).toBeGreaterThan(150)
-  })
-
-  test.for([
-    [100, 110],
-    [90, 100],
-  ])('after a stall, a maxCalls of %i and a concurrency of 10 start %i calls in a minute', async ([maxCalls, mostPerMinute]) => {
-    const replacements = { 'concurrency: 1': 'concurrency: 10', 'maxCalls: 100': `maxCalls: ${maxCalls}` }
-    expect(await sendBacklog(replacements, 2 * MINUTE_MS)).toMatchObject({ mostPerMinute })
-  })
 })
 
 test('A quota that resets at midnight: refuses until midnight', async () => {
