@@ -12,6 +12,8 @@ export interface Library {
   /** An expression for the object that is most easily mistaken for a transaction. */
   readonly root: string
   readonly close: string
+  /** After a failed rollback, the library never releases the connection, so `close` does not settle. The page says so. */
+  readonly leaksLostConnection?: true
   /** Returns the expression that runs the table's `guard()` line in a transaction, if the line does not begin one itself. */
   readonly wrap?: (line: string) => string
   /** Belongs to orms.ci.test.ts. orms.matrix.test.ts repeats its scenarios with the other libraries. */
@@ -84,6 +86,7 @@ const MIKRO_ORM: Library = {
   query: 'tx.execute(text)',
   root: 'orm.em',
   close: 'orm.close()',
+  leaksLostConnection: true,
 }
 
 export const LIBRARIES: Record<string, Library> = {

@@ -1,6 +1,7 @@
 import { cp, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { beforeAll, expect, inject, test } from 'vitest'
+import { restartGracefully, runThroughRestarts } from '../../docs/restart-service.js'
 import { getGuideExample, getGuideSection } from '../../support/guides.js'
 import type { TestPostgres } from '../../support/servers/postgres.js'
 import { createProject } from '../project.js'
@@ -18,6 +19,9 @@ const ROWS = new Map(
 )
 /** The documented grants and policy. */
 const STATEMENTS = Array.from(getGuideSection('fencing', 'Privileges').matchAll(/^```sql\n([\s\S]*?)^```/gm), ([, code]) => code)
+
+/** The documented listeners of `pool`. */
+const [LISTENERS] = /^const logError.*\n(pool\.on.*\n)+/m.exec(getGuideExample('postgres', 'Existing clients'))!
 
 let databaseCount = 0
 
@@ -39,6 +43,13 @@ function createModule(name: string, { row = name, connect, query, root, close, w
     export const query = async (tx, text) => ${query}
     export const root = ${root}
     export const close = () => ${close}`
+}
+
+/** Returns the code that the section "Lost connections" tells the user of a library to add. */
+function getListeners(name: string): string {
+  const rows = getGuideSection('orms', 'Lost connections').matchAll(/^\| (.*) \| Add .*/gm)
+  const needsListeners = [...rows].some(([, names = '']) => names.split(', ').includes(name.replace(/, with .*/, '')))
+  return needsListeners ? LISTENERS.replaceAll('pool.', 'options.client.') : ''
 }
 
 const inEachForm = (tickets: number[]) =>
@@ -81,6 +92,30 @@ export function testLibraries(tier: 'ci' | 'matrix'): void {
   })
 
   if (tier === 'ci') return
+
+  test.for(libraries)('%s survives restarts of the server', async ([name, library]) => {
+    await postgres.run('DROP SCHEMA IF EXISTS halocksmith CASCADE', 'DROP TABLE IF EXISTS sales', 'CREATE TABLE sales (id integer)')
+    const outcomes = await runThroughRestarts({
+      dir: await createProject(inject('app'), ['pg', ...library.packages]),
+      setup: `import { createLocksmith } from 'halocksmith'
+        import { guard } from 'halocksmith/fence'
+        ${createModule(name, library)}
+        ${getListeners(name)}
+        const locksmith = createLocksmith(options)`,
+      request: `await locksmith.using('sales', (lock) => transaction(async (tx) => {
+        await guard(lock, tx)
+        await interrupt()
+        await query(tx, 'INSERT INTO sales VALUES (1)')
+      }))`,
+      teardown: `await locksmith.close(); ${library.leaksLostConnection ? 'void' : 'await'} close()`,
+      env: { DATABASE_URL: postgres.url },
+      execPath: inject('runtimes')['Node.js 24'],
+      restartServer: () => restartGracefully(postgres.server, 'SIGINT'),
+    })
+    const interrupted = expect.stringMatching(/^rejected/)
+    expect(outcomes).toEqual({ first: 'resolved', afterIdleRestart: 'resolved', interrupted, last: 'resolved' })
+    expect(await postgres.run('SELECT count(*) FROM sales')).toEqual(['3'])
+  })
 
   test('the documented example commits its write', async () => {
     await postgres.run('CREATE TABLE stock (id integer, amount integer)', 'INSERT INTO stock VALUES (7, 10)')
