@@ -4,7 +4,8 @@
  */
 
 import { monotonicMs, setTimeout } from '../../util/time/native-timers.js'
-import { findMarkedProcesses, ignoresSignal, isAlive, sendSignal } from './proc.js'
+import { findMarkedProcesses } from './marked-processes.js'
+import { ignoresSignal, isAlive, sendSignal } from './proc.js'
 
 /** Signals that are commonly sent to interrupt a running command. */
 const INTERRUPTING_SIGNALS: readonly NodeJS.Signals[] = ['SIGTERM', 'SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGKILL']

@@ -1,7 +1,6 @@
 /** Inspects and signals other processes. Most information comes from `/proc`, and is unavailable without it, as on macOS and Windows. */
 
 import { spawnSync } from 'node:child_process'
-import { readdirSync } from 'node:fs'
 import { constants } from 'node:os'
 import { hasProcFileSystem } from '../../util/platform.js'
 import { readProcFile } from '../../util/process/proc-file.js'
@@ -18,7 +17,7 @@ export function readProcessFile(pid: number | 'self', file: string, encoding: Bu
 }
 
 /** Returns the fields of `/proc/PID/stat` after the name, which may contain any character: state, ppid, pgrp, session and so on. */
-const readProcStat = (pid: number | 'self'): readonly string[] => (readProcessFile(pid, 'stat').split(') ').pop() ?? '').split(' ')
+export const readProcStat = (pid: number | 'self'): readonly string[] => (readProcessFile(pid, 'stat').split(') ').pop() ?? '').split(' ')
 
 /** Returns the start time of a process, in clock ticks since boot. */
 export const getStartTime = (pid: number): string | undefined => readProcStat(pid)[19]
@@ -67,12 +66,4 @@ export function getProcessGroup(pid: number): number | undefined {
 export function ignoresSignal(pid: number, signal: NodeJS.Signals): boolean {
   const mask = /^SigIgn:\s*([\da-f]+)/m.exec(readProcessFile(pid, 'status'))?.[1] ?? '0'
   return ((BigInt(`0x${mask}`) >> BigInt(constants.signals[signal] - 1)) & 1n) === 1n
-}
-
-/** Returns the processes in this session whose environment contains `envMarker`. Finds none without `/proc`. */
-export function findMarkedProcesses(envMarker: string): number[] {
-  const [, , , session] = readProcStat('self')
-  if (session === undefined) return []
-  const pids = readdirSync('/proc').map(Number).filter(Number.isInteger)
-  return pids.filter((pid) => readProcessFile(pid, 'environ').includes(envMarker) && readProcStat(pid)[3] === session)
 }

@@ -52,6 +52,7 @@ alive() {
  * Signaling the process group would be simpler, but the caller of `halocksmith` is in that group too.
  *
  * It starts before the command. If this process is killed before it sends the pid, the watchdog searches `/proc` for the marker variable.
+ * A command that has just started may be in the middle of execve(2), when its environment is unreadable, so an empty search is repeated.
  *
  * The `sleep` that times the grace period inherits the ignored signals, so it has to be stopped with SIGKILL.
  *
@@ -62,7 +63,12 @@ const SCRIPT = `${SHELL_FUNCTIONS}
 trap "" PIPE
 ${TRAP_SIGNALS_SCRIPT}
 marked() {
-  for pid in $(grep -lF "$1" /proc/[0-9]*/environ 2>/dev/null); do
+  for attempt in 1 2 3 4 5; do
+    files=$(grep -lF "$1" /proc/[0-9]*/environ 2>/dev/null)
+    [ -z "$files" ] || break
+    sleep 0.1 2>/dev/null
+  done
+  for pid in $files; do
     pid=\${pid#/proc/}
     echo "\${pid%/environ}"
   done

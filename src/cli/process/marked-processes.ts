@@ -1,0 +1,53 @@
+/** Finds the descendants of a command by a variable in their environment. That still works after their parent has exited. */
+
+import { readdirSync } from 'node:fs'
+import { monotonicMs } from '../../util/time/native-timers.js'
+import { isAlive, readProcessFile, readProcStat } from './proc.js'
+
+/** Indexes in the result of {@link readProcStat}, named as in proc_pid_stat(5). */
+const SESSION_INDEX = 3
+const START_CODE_INDEX = 23
+const ENV_START_INDEX = 47
+const ENV_END_INDEX = 48
+
+/** How long one search waits for processes that are in the middle of execve(2). */
+const EXEC_TIMEOUT_MS = 1_000
+const EXEC_POLL_INTERVAL_MS = 1
+
+/** Returns the processes in this session whose environment contains `envMarker`. Finds none without `/proc`. */
+export function findMarkedProcesses(envMarker: string): number[] {
+  const session = readProcStat('self')[SESSION_INDEX]
+  if (session === undefined) return []
+
+  // A sandbox that imitates `/proc` may report no addresses. Every process would then seem to be in the middle of execve(2).
+  const canDetectExec = getEnvironmentBytes('self') !== undefined
+  const deadlineMs = monotonicMs() + (canDetectExec ? EXEC_TIMEOUT_MS : 0)
+
+  const pids = readdirSync('/proc').map(Number).filter(Number.isInteger)
+  return pids.filter((pid) => readProcStat(pid)[SESSION_INDEX] === session && hasMarker(pid, envMarker, deadlineMs))
+}
+
+/**
+ * While a process replaces its program with execve(2), a read of its environment is empty or ends early. If that counted as a missing
+ * marker, the lock would be released although the process keeps running. So the read is repeated until it is complete.
+ */
+function hasMarker(pid: number, envMarker: string, deadlineMs: number): boolean {
+  while (true) {
+    const environment = readProcessFile(pid, 'environ')
+    if (environment.includes(envMarker)) return true
+
+    const isComplete = environment.length === getEnvironmentBytes(pid)
+    if (isComplete || !isAlive(pid)) return false
+    if (monotonicMs() >= deadlineMs) return false
+
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, EXEC_POLL_INTERVAL_MS)
+  }
+}
+
+/** Returns the size of a process's environment, which is 0 if it belongs to another user, or undefined while it has no program. */
+function getEnvironmentBytes(pid: number | 'self'): number | undefined {
+  const stat = readProcStat(pid)
+  // execve(2) sets the address of the code after it has set up the environment.
+  const hasProgram = Number(stat[START_CODE_INDEX]) > 0
+  return hasProgram ? Number(stat[ENV_END_INDEX]) - Number(stat[ENV_START_INDEX]) : undefined
+}

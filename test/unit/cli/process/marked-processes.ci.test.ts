@@ -1,0 +1,31 @@
+import { spawn } from 'node:child_process'
+import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import { findMarkedProcesses } from '../../../../src/cli/process/marked-processes.js'
+
+/** Replaces its own program again and again, so that a search often meets it in the middle of execve(2). */
+const EXEC_LOOP = 'exec sh -c "$0" "$0"'
+
+async function startExecLoop(env: NodeJS.ProcessEnv): Promise<number> {
+  const child = spawn('sh', ['-c', EXEC_LOOP, EXEC_LOOP], { env: { PATH: process.env.PATH, ...env }, stdio: 'ignore' })
+  onTestFinished(() => void child.kill('SIGKILL'))
+  await once(child, 'spawn')
+  return child.pid as number
+}
+
+describe.runIf(process.platform === 'linux')('a process that replaces its program', () => {
+  test.each([
+    ['a small environment', ''],
+    ['an environment that takes several reads', 'x'.repeat(100_000)],
+  ])('is found by every search, with %s', async (_title, padding) => {
+    const marker = randomUUID()
+    const pid = await startExecLoop({ PADDING: padding, MARKER: marker })
+    for (let i = 0; i < 100; i++) expect(findMarkedProcesses(marker)).toEqual([pid])
+  })
+
+  test('is never found without the marker', async () => {
+    await startExecLoop({})
+    for (let i = 0; i < 100; i++) expect(findMarkedProcesses(randomUUID())).toEqual([])
+  })
+})
