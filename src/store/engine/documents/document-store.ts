@@ -101,8 +101,8 @@ export class DocumentStore implements LockStore {
     this.guardPoller = new GuardPoller(clock, (name, guardMark) => this.backend.isGuarded?.(name, guardMark), advanceQueue)
     this.detectsProcessExit = this.backend.exits !== undefined
     const { guardRow, load } = this.backend
-    this.guardRow =
-      guardRow && ((name) => guardRow(name, (id) => this.updateEntry(name, (lock, nowMs) => lock.markGuarded(id, nowMs), isFalse)))
+    const markGuarded = (name: string, id: string) => this.updateEntry(name, (lock, nowMs) => lock.markGuarded(id, nowMs), isFalse)
+    this.guardRow = guardRow && ((name) => guardRow(name, (id) => markGuarded(name, id)))
     this.load = load
     this.claimWindowMs = timings.claimWindowMs
     poolingStores.add(this)

@@ -32,11 +32,13 @@ export class EntryListCodec<Entry extends { readonly claim: { readonly id: strin
     const offsets = [1]
     let indexById: Map<string, number> | undefined
     let offset = 1
-    // `expected` is the index of the remembered entry that probably comes next. If the text matches it, nothing has to be parsed.
-    for (let expected = 0; source[offset - 1] !== ']'; offsets.push(offset)) {
+    // The index of the remembered entry that probably comes next. If the text matches it, nothing has to be parsed.
+    let expected = 0
+    while (source[offset - 1] !== ']') {
       let text = expected < this.entries.length ? this.getText(expected, expected + 1) : undefined
       if (text !== undefined && source.slice(offset, offset + text.length) === text) {
-        entries.push(this.entries[expected++] as Entry)
+        entries.push(this.entries[expected] as Entry)
+        expected += 1
       } else {
         text = readEntryText(source, offset)
         const entry = this.fromFields(JSON.parse(text))
@@ -48,6 +50,7 @@ export class EntryListCodec<Entry extends { readonly claim: { readonly id: strin
         if (rememberedIndex !== undefined) expected = rememberedIndex + 1
       }
       offset += text.length + 1
+      offsets.push(offset)
     }
     this.remember(source.slice(0, offset), entries, offsets)
     return entries

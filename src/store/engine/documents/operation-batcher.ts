@@ -69,6 +69,7 @@ export class OperationBatcher<Operation> {
     const collect: OperationBatch['collect'] = () => {
       const queue = this.queues.get(name) ?? []
       const isAlone = jobs[0]?.isAlone || queue[0]?.isAlone
+      // A job that needs an update of its own is taken only into an empty batch, and no job joins it later.
       const maxCount = isAlone ? 1 - jobs.length : MAX_BATCH_SIZE
       for (const job of queue.splice(0, maxCount)) {
         batch.size = jobs.push(job)

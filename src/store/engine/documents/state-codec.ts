@@ -80,6 +80,8 @@ export function getListCodecs(name: string, document: LockDocument | undefined):
   return codecs
 }
 
+const withoutTime = (state: string): string => state.slice(state.indexOf(' ') + 1)
+
 /** Serializes a state, prefixed with the time of the write. If the state has not changed, returns the `previous` document instead. */
 export function encodeState(state: SharedState, nowMs: number, previous?: LockDocument, codecs = createListCodecs()): LockDocument {
   const { holders, tombstones, cachedResult } = state
@@ -93,14 +95,14 @@ export function encodeState(state: SharedState, nowMs: number, previous?: LockDo
   const line = holders.length > 0 ? `${HELD_PREFIX}${codecs.holders.encode(packPools(holders))},${fields.slice(1)}` : fields
   const queue = state.queue.length > 0 ? codecs.queue.encode(state.queue) : null
 
-  const isUnchanged = previous?.state.slice(previous.state.indexOf(' ') + 1) === line && (previous.queue ?? null) === queue
+  const isUnchanged = previous !== undefined && withoutTime(previous.state) === line && (previous.queue ?? null) === queue
   return isUnchanged ? previous : { state: `${nowMs} ${line}`, queue }
 }
 
 /** @param latestMs the latest that the backend's time can be. A state from a later time shows that the clock was set back */
 export function decodeState(document: LockDocument | undefined, latestMs: number, codecs = createListCodecs()): SharedState {
   if (document === undefined) return createSharedState()
-  const line = document.state.slice(document.state.indexOf(' ') + 1)
+  const line = withoutTime(document.state)
   const isHeld = line.startsWith(HELD_PREFIX)
   const holders = isHeld ? unpackPools(codecs.holders.decode(line.slice(HELD_PREFIX.length))) : []
   const fields = isHeld ? `{${line.slice(HELD_PREFIX.length + codecs.holders.textLength + 1)}` : line

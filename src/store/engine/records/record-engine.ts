@@ -183,6 +183,7 @@ class RecordEngine implements DocumentBackend, RowStorage {
       // Between the reservation and this read, a more urgent update may have displaced it. The row is then omitted, as after a refusal,
       // because a write that is based on it would make that update lose its round.
       const holdsReservation = row.version === versions[index]
+      // The backend only counts its reservations, so this row is known to have had one only if all rows did.
       const hasReservationEnded = hasReservedAll && !readRow.isReserved
       const isMissing = row.version === 0
       if (isPlainRead || holdsReservation || hasReservationEnded || isMissing) rows.set(key, readRow)
