@@ -47,9 +47,12 @@ export class OutageReporter {
   private check(stepMs: number): void {
     // If the store has replied to other claims, these will soon get a reply too, or their requests will fail.
     const isSilent = !this.store.hasAnswered
-    const blockedQueues = this.getQueues().filter(
-      ({ waiters, hasAnswered, lastError }) => waiters.first !== undefined && (lastError !== undefined || (isSilent && !hasAnswered)),
-    )
+    const blockedQueues = this.getQueues().filter(({ waiters, hasAnswered, lastError }) => {
+      if (waiters.first === undefined) return false
+      const hasFailed = lastError !== undefined
+      const isUnanswered = isSilent && !hasAnswered
+      return hasFailed || isUnanswered
+    })
     if (blockedQueues.length === 0) {
       this.outageMs = 0
       return this.reportedCauses.clear()
