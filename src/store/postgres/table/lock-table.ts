@@ -71,18 +71,30 @@ export class LockTable {
     this.writeSql = buildWriteStatements(qualifiedName, mayWrite)
 
     const guardRow = `SELECT name FROM ${qualifiedName} WHERE part = 1 AND name = g`
-    this.isGuardedSql = `SELECT g AS name FROM json_array_elements_text($1::text::json) AS g
-      WHERE ${isUnchanged} AND EXISTS (${guardRow} OFFSET 0) AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED)`
+    this.isGuardedSql = `SELECT g AS name
+      FROM json_array_elements_text($1::text::json) AS g
+      WHERE ${isUnchanged}
+        AND EXISTS (${guardRow} OFFSET 0)
+        AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED)`
 
     const timeRow = `SELECT NULL AS name, ${NOW}::text AS state, NULL AS queue, NULL AS omitted WHERE ${isUnchanged}`
-    this.lookUpSql = `${timeRow} AND CASE WHEN $2::text = 'any' THEN true ELSE ${REQUIRE_PRIMARY_SQL} END UNION ALL
+    this.lookUpSql = `${timeRow}
+        AND CASE WHEN $2::text = 'any' THEN true ELSE ${REQUIRE_PRIMARY_SQL} END
+      UNION ALL
       SELECT name, ${buildDocumentSql(`bytes > ${SHARE_BYTES_SQL}`)}
-      FROM json_array_elements($1::text::json) AS g, LATERAL (${buildListSql(qualifiedName, 'g->>1')} AND name = g->>0 OFFSET 0) AS s`
+      FROM json_array_elements($1::text::json) AS g,
+        LATERAL (${buildListSql(qualifiedName, 'g->>1')} AND name = g->>0 OFFSET 0) AS s`
 
     const page = `${buildListSql(qualifiedName, '$1::text')}
-      AND name >= $3::text AND starts_with(name, $2::text) ORDER BY name LIMIT ${LIST_PAGE_SIZE + 1}`
-    this.listPageSql = `${timeRow} UNION ALL (SELECT name, ${buildDocumentSql(`earlier_bytes > ${MAX_REPLY_BYTES}`)}
-      FROM (SELECT *, sum(bytes) OVER (ORDER BY name) - bytes AS earlier_bytes FROM (${page}) AS p) AS s ORDER BY name)`
+        AND name >= $3::text
+        AND starts_with(name, $2::text)
+      ORDER BY name
+      LIMIT ${LIST_PAGE_SIZE + 1}`
+    this.listPageSql = `${timeRow}
+      UNION ALL
+      (SELECT name, ${buildDocumentSql(`earlier_bytes > ${MAX_REPLY_BYTES}`)}
+      FROM (SELECT *, sum(bytes) OVER (ORDER BY name) - bytes AS earlier_bytes FROM (${page}) AS p) AS s
+      ORDER BY name)`
     this.pageCountSql = `SELECT pg_relation_size(${quoteLiteral(qualifiedName)}) / 8192 || '' AS pages`
   }
 

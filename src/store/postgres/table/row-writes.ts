@@ -142,13 +142,19 @@ function buildBatchSql(table: string, isUnchanged: string): string {
     LEFT JOIN LATERAL (SELECT number, ends_ms FROM ${table} WHERE name = g.name AND part = 0 OFFSET 0) AS s ON true),
   put AS (
     INSERT INTO ${table} AS t (name, part, number, state, queue, ends_ms)
-    SELECT name, 0, number, state, queue, ends_ms FROM given WHERE is_guarded IS FALSE ORDER BY name
+    SELECT name, 0, number, state, queue, ends_ms
+    FROM given
+    WHERE is_guarded IS FALSE
+    ORDER BY name
     ON CONFLICT (name, part) DO UPDATE SET ${buildAssignments('excluded.state', 'excluded.queue', 'excluded.ends_ms')}
     WHERE t.number = excluded.number
     RETURNING t.name, t.number),
   done AS MATERIALIZED (SELECT name, token, messages FROM given WHERE (name IN (SELECT name FROM put)) IS TRUE),
   tokens AS (
-    INSERT INTO ${table} (name, part, number) SELECT name, 1, token FROM done WHERE token IS NOT NULL
+    INSERT INTO ${table} (name, part, number)
+    SELECT name, 1, token
+    FROM done
+    WHERE token IS NOT NULL
     ON CONFLICT (name, part) DO UPDATE SET number = excluded.number)
   SELECT array_to_json(ARRAY(SELECT ARRAY[name, number::text] FROM put))::text AS written,
     array_to_json(ARRAY(SELECT name FROM given WHERE is_guarded))::text AS guarded,
