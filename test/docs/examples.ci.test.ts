@@ -6,7 +6,7 @@
 //   ts external       is skipped, because it imports a package that is not a development dependency
 
 import { execFile } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { describe, expect, test } from 'vitest'
@@ -90,6 +90,16 @@ describe('with the SQLite store', () => {
       ${calls.map((call) => `await ${call}`).join('\n')}
       await locksmith.close()`
     expect(await run(program)).toBe('done\n'.repeat(calls.length))
+  })
+
+  test("the command in the README's table runs the script", async () => {
+    const cwd = createTempDir()
+    writeFileSync(`${cwd}/backup.sh`, '#!/bin/sh\necho done\n', { mode: 0o755 })
+    const [, command = ''] = /^\| .* \| `halocksmith ([^`]+)`/m.exec(readFileSync(`${root}/README.md`, 'utf8')) ?? []
+    const args = command.split(' ').map((arg) => (arg === 'file:/var/lock/app' ? `file:${cwd}/locks` : arg))
+    expect(args).toContain(`file:${cwd}/locks`)
+    const output = await promisify(execFile)(process.execPath, [`${root}/dist/cli/main.js`, ...args], { cwd, timeout: 50_000 })
+    expect(output).toEqual({ stdout: 'done\n', stderr: '' })
   })
 })
 
