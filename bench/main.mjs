@@ -31,6 +31,7 @@ const WORKLOADS = [
   'throughput',
   'one-process',
   'contention',
+  'one-caller',
   'handoff',
   'idle-waiters',
   'queue',

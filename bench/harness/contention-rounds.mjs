@@ -13,9 +13,9 @@ const CALIBRATION_MS = 20
  * Throws if mutual exclusion is violated.
  *
  * @param {import('../main.mjs').Bench} bench
- * @param {{ processes: number, claims: number, workMs: number, rounds: number, roundMs: number, warmUpMs: number }} params
+ * @param {{ processes: number, claims: number, workMs: number, maxWorkMs?: number, rounds: number, roundMs: number, warmUpMs: number }} params
  */
-export async function compareUnderContention(bench, { processes, claims, workMs, rounds, roundMs, warmUpMs }) {
+export async function compareUnderContention(bench, { processes, claims, workMs, maxWorkMs, rounds, roundMs, warmUpMs }) {
   const groups = []
   for (const contender of getBlockingContenders(bench)) {
     const workers = await bench.startWorkers(new Array(processes).fill(contender))
@@ -26,15 +26,17 @@ export async function compareUnderContention(bench, { processes, claims, workMs,
   }
   const results = await interleave(rounds, groups, ({ id, workers, meter }) =>
     metered(meter, async () => {
-      const processResults = await callAll(workers, 'contend', { name: `contended ${id}`, claims, workMs, durationMs: roundMs })
+      const processResults = await callAll(workers, 'contend', { name: `contended ${id}`, claims, workMs, maxWorkMs, durationMs: roundMs })
       const acquisitions = collectAcquisitions(processResults)
       checkExclusion(id, acquisitions)
       return summarize(processResults, acquisitions, claims)
     }),
   )
-  return compare(`${processes} × ${claims} claims on one lock, ${workMs} ms of work.`, groups, results, {
+  const work = maxWorkMs === undefined ? workMs : `${workMs} to ${maxWorkMs}`
+  return compare(`${processes} × ${claims} claims on one lock, ${work} ms of work.`, groups, results, {
     'cycles/s': (round) => round.cyclesPerSecond,
     'requests/cycle': (round) => round.requests / round.acquisitions,
+    'mean gap ms': (round) => round.meanGapMs,
     'Jain index': (round) => round.jain,
     'wait p50 ms': (round) => round.waitP50Ms,
     'max wait ms': (round) => round.longestWaitMs,

@@ -9,6 +9,7 @@ import { jainIndex, percentile } from './stats.mjs'
  * @property {string} name
  * @property {number} claims the number of concurrent claims in this process
  * @property {number} workMs how long each claim holds the lock; 0 releases it immediately
+ * @property {number | undefined} [maxWorkMs] makes each duration of work a random one between `workMs` and this
  * @property {number} durationMs no new requests start after this time; pending ones may still acquire the lock, but are not counted
  */
 
@@ -50,7 +51,7 @@ const GRACE_MS = 2_000
  * @param {Contention} contention
  * @returns {Promise<ProcessResult>}
  */
-export async function contend(locker, { name, claims, workMs, durationMs }) {
+export async function contend(locker, { name, claims, workMs, maxWorkMs = workMs, durationMs }) {
   const acquire = () => locker.acquire(name)
   /** @type {number[]} */
   const samples = []
@@ -77,7 +78,7 @@ export async function contend(locker, { name, claims, workMs, durationMs }) {
         waitingSinceMs[claim] = 0
         const acquiredAtMs = sharedNowMs()
         // After the round, skip the work to drain the queue.
-        if (workMs > 0 && acquiredAtMs < endMs) await delay(workMs)
+        if (workMs > 0 && acquiredAtMs < endMs) await delay(workMs + Math.random() * (maxWorkMs - workMs))
         samples.push(claim, requestedAtMs, acquiredAtMs, sharedNowMs(), held.fencingToken ?? 0)
       }
       await held.release().catch(recordError)
@@ -171,6 +172,7 @@ export function summarize(processResults, acquisitions, claims) {
   const waitsMs = counted.map(({ requestedAtMs, acquiredAtMs }) => acquiredAtMs - requestedAtMs)
   const lateRequestsAtMs = acquisitions.filter(({ acquiredAtMs }) => acquiredAtMs >= endMs).map(({ requestedAtMs }) => requestedAtMs)
   const unservedRequestsAtMs = processResults.flatMap(({ unserved }) => [...unserved].filter((_, i) => i % 2 === 1))
+  const gapsMs = counted.slice(1).map(({ acquiredAtMs }, i) => acquiredAtMs - (counted[i]?.releasedAtMs ?? 0))
   const claimants = processResults.length * claims
   const shares = countBy(counted, ({ claimant }) => claimant)
   return {
@@ -178,6 +180,8 @@ export function summarize(processResults, acquisitions, claims) {
     acquisitions: acquisitions.length,
     cycles: counted.length,
     cyclesPerSecond: counted.length / ((endMs - startedMs) / 1_000),
+    /** From a release to the next acquisition, by any claim. */
+    meanGapMs: gapsMs.reduce((sum, gapMs) => sum + gapMs, 0) / gapsMs.length,
     waitP50Ms: percentile(waitsMs, 0.5),
     /** Includes claims that were still waiting at the end of the round, with their wait up to then. */
     longestWaitMs: [...waitsMs, ...[...lateRequestsAtMs, ...unservedRequestsAtMs].map((requestedAtMs) => endMs - requestedAtMs)].reduce(
