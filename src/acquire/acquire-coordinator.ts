@@ -77,10 +77,13 @@ export class AcquireCoordinator {
       if (waitMs > 0 && waitMs < Number.POSITIVE_INFINITY) this.timeouts.arm(pending, waitMs)
       if (waitMs === 0) return this.tryAcquire(pending)
 
+      // A store that has never replied may have a wrong address. The reporter warns if it stays silent.
       if (!this.context.store.hasAnswered) this.outageReporter.watch()
       const queue = this.queues.add(pending)
+      // The only local claim on a name needs no queue object until a second one arrives, and sends its request at once.
       if (queue === undefined) return this.assignSlot(pending, true)
       this.admit(pending, queue)
+      // A claim with a queue slot learns from the store's reply whether it has to wait. One without is already behind a local claim.
       if (pending.slot === undefined) pending.reportWaiting()
     })
   }

@@ -60,6 +60,7 @@ export async function acquireAll(
   const { waitMs, signal } = options
   const { store, clock } = context
   const deadlineMs = clock.now() + waitMs
+  // A single attempt has no time to spend, so it need not read the clock.
   const remainingMs = () => (waitMs === 0 ? 0 : Math.max(0, Math.ceil(deadlineMs - clock.now())))
   // After the deadline, a name gets 1 ms instead of 0, because 0 means a single attempt, which has no deadline.
   const nextWaitMs = () => Math.max(Math.min(1, waitMs), remainingMs())
@@ -89,6 +90,7 @@ export async function acquireAll(
     if (steps.acquireRest !== undefined && deferred.length > 0) {
       const rest = await steps.acquireRest(deferred, nextWaitMs())
       if (rest === null) return rollBack().then(() => null)
+      // If all names were deferred, `rest` is the whole lock, and its own acquisition has made the checks below.
       if (parts.length === 0) return rest
       parts.push(...(getLockParts(rest) as LockPart[]))
     }

@@ -106,21 +106,29 @@ export class RecordWatcher {
     }
   }
 
-  /** @param isReserved a process is about to write, probably to join the queue */
+  /**
+   * Derives the notifications that a store with messages would have sent, from the difference between two polled states.
+   *
+   * @param isReserved a process is about to write, probably to join the queue
+   */
   private notify(before: SharedState, after: SharedState, isReserved: boolean): void {
     const send = (type: 'changed' | 'others wait', id: string) => this.deliver(getSessionId(id), encodeNotification({ type, id }))
     const holders = new Set(after.holders.map(({ claim }) => claim.id))
     const waiters = new Set(after.queue.map(({ claim }) => claim.id))
 
     for (const { claim, isRetained } of before.holders) {
+      // A retained entry is a released lock that still blocks others, as with `minHoldMs`. It has no holder to notify.
       const hasLostLock = !isRetained && !holders.has(claim.id)
       if (hasLostLock) send('changed', claim.id)
     }
 
+    // If a lease now ends earlier than the first waiter may expect, that waiter learns when to poll, however distant that time is.
     const leaseEnd = getLeaseEndNotification(before, after, this.context.getServerTimeMs(), Number.POSITIVE_INFINITY)
     if (leaseEnd !== undefined) this.deliver(getSessionId(leaseEnd.id), encodeNotification(leaseEnd))
 
+    // When `once()` caches a result, the claims that were waiting receive it. They have the tickets up to this one.
     const resultTicket = after.cachedResult?.maxTicket ?? 0
+    // A session whose waiter is alone in the queue may hand the lock off locally without a limit, until it learns that another one waits.
     const wasAlone = before.queue.length === 1
     for (const { claim, ticket } of before.queue) {
       const hasLeftQueue = !waiters.has(claim.id)
