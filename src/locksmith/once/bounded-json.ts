@@ -9,6 +9,10 @@ import { types } from 'node:util'
 const PLACEHOLDER = 0
 const PLACEHOLDER_BYTES = 1
 const SLICE_LENGTH = 65_536
+/** A part with at most this many values, characters and elements is cheap to write, even if the whole is too large. */
+const MAX_SMALL_PART_SIZE = 10_000
+/** For a Buffer up to this size, `toJSON()` costs less than avoiding it. */
+const MAX_SMALL_BUFFER_BYTES = 64
 
 /** The JSON, which is undefined for a function or a symbol, or else the size that the JSON would have. */
 export type BoundedJson = { readonly json: string | undefined } | { readonly oversizedBytes: number }
@@ -18,7 +22,9 @@ export function stringifyBounded(value: unknown, maxBytes: number): BoundedJson 
   const replacer = new MeasuringReplacer(maxBytes)
   let json: string | undefined
   try {
-    json = JSON.stringify(replacer.wrapBuffer(value), (_key, part: unknown) => replacer.replace(part))
+    json = JSON.stringify(replacer.wrapBuffer(value), function (this: unknown, key, part: unknown) {
+      return replacer.replace(part, Array.isArray(this) ? 0 : key.length)
+    })
   } catch (error) {
     // A deeply nested value may overflow the stack only because of the replacer.
     const mayBeStackOverflow = Object(error).name === 'RangeError'
@@ -45,7 +51,7 @@ export function* stringifyInSlices(text: string): Generator<string> {
 class MeasuringReplacer {
   /** How much longer the real JSON is than the one with placeholders. */
   omittedBytes = 0
-  /** A lower bound for the size of the JSON so far. */
+  /** Until a part has been omitted, a lower bound for the size of the JSON so far. */
   private minBytes = 0
   /** Each container has one copy, so that `JSON.stringify()` still detects a cycle. */
   private readonly copies = new WeakMap<object, object>()
@@ -56,31 +62,36 @@ class MeasuringReplacer {
     return this.minBytes > this.maxBytes
   }
 
-  replace(part: unknown): unknown {
+  replace(part: unknown, keyLength: number): unknown {
+    const isOmittedByJson = part === undefined || typeof part === 'function' || typeof part === 'symbol'
+    if (isOmittedByJson) return part
+    this.minBytes += keyLength + 1
+
     if (typeof part === 'string') {
       this.minBytes += part.length
       return this.isOverLimit ? this.omit(measureString(part)) : part
     }
     if (typeof part !== 'object' || part === null) return part
-    if (types.isTypedArray(part)) {
-      this.minBytes += part.length * '"0":0,'.length
-      return this.isOverLimit ? this.omit(measureTypedArray(part)) : part
-    }
-    return types.isBoxedPrimitive(part) ? part : this.wrapBuffersIn(part)
+    if (types.isTypedArray(part)) return this.fits(part.length * '"0":0'.length) ? part : this.omit(measureTypedArray(part))
+    if (types.isBoxedPrimitive(part)) return part
+
+    // A replacer is several times slower than plain `JSON.stringify()`. With many rows, it would block renewals for seconds.
+    if (this.isOverLimit && isSmall(part)) return this.omit(Buffer.byteLength(JSON.stringify(part)))
+    return this.wrapBuffersIn(part)
   }
 
   /** `JSON.stringify()` calls a Buffer's `toJSON()` before the replacer, and that method copies all bytes into an array. */
   wrapBuffer(part: unknown): unknown {
-    if (!isStandardBuffer(part)) return part
-    return {
-      toJSON: (): unknown => {
-        this.minBytes += part.length * '0,'.length
-        return this.isOverLimit ? this.omit(measureBuffer(part)) : part.toJSON()
-      },
-    }
+    if (!isLargeBuffer(part) || !hasStandardJson(part)) return part
+    return { toJSON: (): unknown => (this.fits(part.length * '0,'.length) ? part.toJSON() : this.omit(measureBuffer(part))) }
   }
 
-  /** Returns a shallow copy if the container may have a Buffer, because the caller's value must not be modified. */
+  /** Whether binary data of at least this size may be within the limit. If so, its elements are counted when they are written. */
+  private fits(minBytes: number): boolean {
+    return this.minBytes + minBytes <= this.maxBytes
+  }
+
+  /** Returns a shallow copy if the container may have a large Buffer, because the caller's value must not be modified. */
   private wrapBuffersIn(container: object): object {
     const existing = this.copies.get(container)
     if (existing !== undefined) return existing
@@ -95,6 +106,7 @@ class MeasuringReplacer {
   }
 
   private omit(bytes: number): number {
+    this.minBytes += bytes
     this.omittedBytes += bytes - PLACEHOLDER_BYTES
     return PLACEHOLDER
   }
@@ -102,19 +114,52 @@ class MeasuringReplacer {
 
 /** Calls no getter of an object, because a second call may return something else. */
 function mayHaveBuffer(container: object): boolean {
-  if (Array.isArray(container)) return container.some(Buffer.isBuffer)
+  if (Array.isArray(container)) return container.some(isLargeBuffer)
   return Object.keys(container).some((key) => {
     const property = Object.getOwnPropertyDescriptor(container, key)
-    return property?.get !== undefined || Buffer.isBuffer(property?.value)
+    return property?.get !== undefined || isLargeBuffer(property?.value)
   })
 }
 
 /** Some applications replace `Buffer.prototype.toJSON`, usually to write base64. */
-function isStandardBuffer(value: unknown): value is Buffer {
-  return Buffer.isBuffer(value) && Array.isArray(value.toJSON.call(Buffer.alloc(0))?.data)
+function hasStandardJson(buffer: Buffer): boolean {
+  return Array.isArray(buffer.toJSON.call(Buffer.alloc(0))?.data)
+}
+
+function isLargeBuffer(value: unknown): value is Buffer {
+  return Buffer.isBuffer(value) && value.length > MAX_SMALL_BUFFER_BYTES
+}
+
+const hasToJson = (value: object): boolean => typeof (value as { toJSON?: unknown }).toJSON === 'function'
+
+/** Whether a container is known to be cheap to write. One with a cycle exceeds any size, and `toJSON()` may return anything. */
+function isSmall(container: object): boolean {
+  // The container is itself the result of a `toJSON()`, so JSON would not call its method.
+  if (hasToJson(container)) return false
+
+  const pending: unknown[] = [container]
+  let size = 0
+  while (pending.length > 0 && size <= MAX_SMALL_PART_SIZE) {
+    const part = pending.pop()
+    if (typeof part === 'string') size += part.length
+    if (typeof part !== 'object' || part === null) continue
+
+    if (types.isTypedArray(part) || types.isStringObject(part)) {
+      size += part.length
+    } else if (!hasToJson(part)) {
+      const children = Array.isArray(part) ? part : Object.values(part)
+      size += children.length
+      if (size <= MAX_SMALL_PART_SIZE) pending.push(...children)
+    } else if (!types.isDate(part)) {
+      return false
+    }
+  }
+  return size <= MAX_SMALL_PART_SIZE
 }
 
 function measureString(text: string): number {
+  if (text.length <= SLICE_LENGTH) return Buffer.byteLength(JSON.stringify(text))
+
   let bytes = 0
   for (const slice of stringifyInSlices(text)) bytes += Buffer.byteLength(slice)
   return bytes

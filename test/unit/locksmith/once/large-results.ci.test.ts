@@ -22,6 +22,7 @@ describe('with a heap of 256 MB, a result of 40 MB reaches its caller with a war
     ['a Uint8Array', inContainers('new Uint8Array(bytes.buffer)')],
     ['other views', ['DataView', 'Int32Array', 'Float64Array', 'BigInt64Array'].map((type) => `new ${type}(bytes.buffer)`)],
     ['many small Buffers', inContainers('Array.from({ length: 40_000 }, (_, i) => bytes.subarray(i * 1_000, (i + 1) * 1_000))')],
+    ['many rows with a tiny Buffer', ['Array.from({ length: 720_000 }, (_, id) => ({ id, flag: bytes.subarray(id, id + 1) }))']],
     ['a Buffer beside a BigInt, or from toJSON()', ['{ bytes, id: 1n }', '{ toJSON: () => ({ bytes }) }']],
   ])('%s', { timeout: 180_000 }, async (_, expressions) => {
     const program = `
