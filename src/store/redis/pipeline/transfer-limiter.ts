@@ -29,6 +29,8 @@ const SPARE_SHARES = 2
 const FETCH_WINDOW_BYTES = 8_000_000
 /** A listing may grow by this factor before it is fetched, without being withheld again. */
 const GROWTH_FACTOR = 1.1
+/** Data that had outgrown its limit this often would be thousands of times its first size, so the replies must be malformed. */
+const MAX_FETCHES = 100
 /** A reply of this size may exceed the hard limit by itself. */
 const OVERSIZED_BYTES = 30_000_000
 
@@ -70,7 +72,11 @@ export class TransferLimiter {
     // A claim has been decided by now. If it were repeated, it could take the lock after a later `forget` or its own cancellation.
     const request = operation.kind === 'inspect' ? operation : READ_RESULT
     // This repeats only as long as the data keeps growing.
-    while (reply instanceof Withheld) reply = await this.fetch(key, { ...request, parse }, reply.sizeBytes)
+    for (let fetchCount = 0; reply instanceof Withheld; fetchCount++) {
+      if (fetchCount === MAX_FETCHES)
+        throw new StoreFailure('refused', `unexpected reply from Redis: the data of ${key} is always withheld`)
+      reply = await this.fetch(key, { ...request, parse }, reply.sizeBytes)
+    }
     return reply
   }
 

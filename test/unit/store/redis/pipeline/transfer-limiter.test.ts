@@ -56,6 +56,15 @@ test('withheld replies are fetched within the soft limit, and then free the budg
   expect(flush()).toBe(initialBytes)
 })
 
+test('a reply that is withheld again and again fails its read', async () => {
+  const { submitted, read, withholdAll } = setUp()
+  const [result] = read('a')
+  for (let i = 0; i < 1_000 && submitted.length > 0; i++) await withholdAll(1)
+
+  expect(submitted).toEqual([])
+  expect(await result).toMatchObject({ kind: 'refused', message: expect.stringContaining('unexpected reply from Redis') })
+})
+
 test('after a read went unanswered, replies are kept small for a while', async () => {
   let nowMs = 0
   const { submitted, read, flush } = setUp(() => nowMs)
