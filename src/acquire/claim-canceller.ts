@@ -28,8 +28,9 @@ export class ClaimCanceller {
 
   onReply(slot: QueueSlot, status: ClaimReply['status']): void {
     const isUnwantedGrant = this.abandoned.delete(slot) && status === 'granted'
-    // A `busy` reply ends the slot, but an earlier request that got no reply can still arrive and take the lock.
-    const mayBeGrantedLate = slot.inDoubt && status === 'busy'
+    // These replies end the slot, but an earlier request that got no reply can still arrive and take the lock.
+    const endsWithoutGrant = status === 'busy' || status === 'known' || status === 'conflict'
+    const mayBeGrantedLate = slot.inDoubt && endsWithoutGrant
     if (isUnwantedGrant || mayBeGrantedLate) this.cancel(slot)
   }
 

@@ -45,6 +45,22 @@ test('the ungranted event distinguishes a busy try-acquire from a timeout', asyn
   expect(reasons).toMatchObject([{ reason: 'busy' }, { reason: 'timeout' }])
 })
 
+test.each([
+  { status: 'known', outcome: '42' },
+  { status: 'conflict', limit: 3 },
+] as const)(
+  'the reply $status to a repeated request cancels its id, so that the first request cannot take the lock later',
+  async (reply) => {
+    const outcome = coordinator.acquire({ ...CLAIM, acceptCachedResult: true }, { waitMs: 0 }).catch((error: unknown) => error)
+    const request = store.take('acquire')
+    await request.reply({ ...reply, isRepeated: true })
+    await outcome
+
+    const cancellation = ['a', request.args[0].id, { withdraw: true }]
+    expect([store.take('release').args, store.take('release').args]).toEqual([cancellation, cancellation])
+  },
+)
+
 describe('aborting a claim', () => {
   test('rejects with the reason and sends nothing if the signal is already aborted', async () => {
     controller.abort('reason')
