@@ -97,9 +97,11 @@ export class AcquireCoordinator {
 
     if (queue === undefined || nextWaiter === undefined || !isHandoffCompatible(sharedGrant.request, nextWaiter.claim)) return false
     if (this.maybeRevoked.get(sharedGrant.id)) return false
-    if (sharedGrant.isTooOldForHandoff(nowMs)) queue.recordReturnedGrant()
     const fencingToken = sharedGrant.handOff(nowMs, nextWaiter.priority, queue.contention, this.options.handoffLimits)
-    if (fencingToken === undefined) return false
+    if (fencingToken === undefined) {
+      this.keepLocalOrder(queue, sharedGrant, nowMs)
+      return false
+    }
 
     nextWaiter.reportWaiting()
     // A listener of that report may have aborted the claim.
@@ -271,10 +273,14 @@ export class AcquireCoordinator {
     // has none of its own.
     if (pending.claim.strictOrder && !pending.isSoleWaiter) this.queues.get(pending.claim.name)?.retryFailed()
 
-    const slot = new QueueSlot(pending, shouldEnqueue, queue?.estimateTicket(pending))
+    this.openSlot(new QueueSlot(pending, shouldEnqueue, queue?.estimateTicket(pending)))
+  }
+
+  private openSlot(slot: QueueSlot): void {
+    const { pending } = slot
     pending.slot = slot
     this.slotsById.set(slot.id, slot)
-    queue?.addSlot(slot)
+    pending.queue?.addSlot(slot)
     this.requester.send(slot)
   }
 
@@ -296,6 +302,26 @@ export class AcquireCoordinator {
         return this.complete(slot, () => pending.reject(result.error))
       case 'unclaimed':
         return this.abandonParkedSlot(queue as WaitQueue, slot)
+    }
+  }
+
+  /** Called when a grant goes back to the store instead of being handed off. If its age is the cause, the first claim must still be next. */
+  private keepLocalOrder(queue: WaitQueue, sharedGrant: SharedGrant, nowMs: number): void {
+    const isOld = sharedGrant.isTooOldForHandoff(nowMs)
+    if (isOld) queue.recordReturnedGrant()
+
+    // While another process waits, requeued slots would lose their places to it.
+    const isUncontendedReturn = isOld && queue.contention === 'none'
+    // On a fake clock, the grant that replaces an old one can be released in the same instant, when it has no token for a handoff yet.
+    const isInstantReturn = queue.keepsLocalOrder && nowMs === sharedGrant.receivedAtMs
+    if (!isUncontendedReturn && !isInstantReturn) return
+
+    for (const slot of queue.getSlotsToRequeue()) {
+      const { pending } = slot
+      this.abandonSlot(slot)
+      // The store may now reject the canceled id.
+      pending.replacementId = String(this.nextId())
+      this.openSlot(new QueueSlot(pending, true))
     }
   }
 

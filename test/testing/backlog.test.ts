@@ -1,6 +1,6 @@
 // A backlog of one process that outlasts several grants, each of which goes back to the store after five seconds.
 
-import { beforeEach, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test } from 'vitest'
 import type { Locksmith } from '../../src/index.js'
 import { createRateLimiter } from '../../src/rate-limit/index.js'
 import { FakeClock, TestStore } from '../../src/testing/index.js'
@@ -90,6 +90,29 @@ test('a nested request does not overtake when the job after an old grant takes n
   await clock.advance(ROUNDS * JOB_MS)
   await Promise.all(jobs)
   expect(started).toEqual([0, 1, 2, 3])
+})
+
+type Request = (job: () => Promise<void>) => Promise<unknown>
+const write: Request = (job) => locksmith.readWriteLock('n').write.using(job)
+const nestedRead: Request = (job) => locksmith.using('outer', () => locksmith.readWriteLock('n').read.using(job))
+const nestedWithOtherLease: Request = (job) => locksmith.using('outer', () => locksmith.using('n', { ttlMs: 20_000 }, job))
+
+describe.each([
+  ['a nested reader', nestedRead],
+  ['a nested request with another lease', nestedWithOtherLease],
+])('%s, whose grant no earlier request can use,', (_, last) => {
+  test.each([[[6_000, 300]], [[6_000, 6_000, 300]], [[6_000, 0, 300]]])('does not overtake jobs of %j ms', async (durationsMs) => {
+    const started: number[] = []
+    const jobs = [...durationsMs, 300].map((jobMs, index) =>
+      (index < durationsMs.length ? write : last)(async () => {
+        started.push(index)
+        await new Promise<void>((resolve) => void clock.after(jobMs, resolve))
+      }),
+    )
+    await clock.advance(ROUNDS * JOB_MS)
+    await Promise.all(jobs)
+    expect(started).toEqual([...jobs.keys()])
+  })
 })
 
 test('a backlog that keeps its place ahead of a nested request does not keep it ahead of another process', async () => {

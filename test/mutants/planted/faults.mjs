@@ -1041,6 +1041,13 @@ export const FAULTS = {
       replacement: '',
       foundBy: { file: 'test/testing/backlog.test.ts', title: 'whose last request is nested' },
     },
+    {
+      name: 'a nested reader overtakes the waiting writers when an old grant ends',
+      file: 'src/acquire/acquire-coordinator.ts',
+      code: 'this.keepLocalOrder(queue, sharedGrant, nowMs)',
+      replacement: 'queue.recordReturnedGrant()',
+      foundBy: { file: 'test/testing/backlog.test.ts', title: 'whose grant no earlier request can use' },
+    },
   ],
   'A deadlock is detected': [
     {
