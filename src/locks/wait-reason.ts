@@ -12,8 +12,9 @@ type WaitReason = 'transaction' | 'readers' | 'order' | 'holder' | 'slots'
 /** Each line fits a terminal of 80 columns. */
 export const WAIT_HINTS: Readonly<Record<WaitReason, readonly string[]>> = {
   transaction: [
-    'An open transaction that called guard() blocks a lock without being listed.',
-    'To find and end it, see docs/errors.md#an-open-transaction.',
+    'An open transaction that called guard() may block the lock without being listed.',
+    'A crashed waiter can also stay listed, for 30 s. If a new request times out too,',
+    'find and end the transaction: see docs/errors.md#an-open-transaction.',
   ],
   readers: ['A writer waits for all readers, and later readers wait behind it.'],
   order: ['The first waiter needs more permits than are free. The others wait behind it.'],

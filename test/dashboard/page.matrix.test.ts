@@ -115,7 +115,7 @@ describe('on a store with guard()', () => {
     expect(await page.locator('#warning').innerText()).toContain('guard() still blocks the lock until it ends')
     const waiting = waiter.using('stock', ({ fencingToken }) => fencingToken)
     await page.locator('#confirm-release').click()
-    await waitForText(page, 'blocks a lock without being listed')
+    await waitForText(page, 'may block the lock without being listed')
     expect(await findLowContrastText(page)).toEqual([])
     await page.getByRole('link', { name: 'All locks' }).click()
     await waitForText(page, 'an open transaction may block it')

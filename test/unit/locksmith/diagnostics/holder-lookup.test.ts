@@ -98,7 +98,7 @@ test.each([
     new Promise<never>(() => {}),
     /too slow\. Retry later or increase waitMs\. If .*"show" lists no holder, an open transaction/,
   ],
-  ['no holder', Promise.resolve({ held: [] }), /too slow\. It may be blocked by an open transaction/],
+  ['no holder', Promise.resolve({ held: [] }), /too slow\. Retry later or increase waitMs\. It may be blocked by an open transaction/],
 ])('advises on a timeout on a store with guard(), after a lookup with %s', async (_, reply, expected) => {
   const clock = new FakeClock()
   const lookup = new HolderLookup(() => reply, clock, { label: undefined, host: 'host', pid: 1 }, { guardRow: vi.fn() })
