@@ -55,6 +55,7 @@ class MeasuringReplacer {
   private minBytes = 0
   /** Each container has one copy, so that `JSON.stringify()` still detects a cycle. */
   private readonly copies = new WeakMap<object, object>()
+  private readonly wideObjects = new WeakSet<object>()
 
   constructor(private readonly maxBytes: number) {}
 
@@ -76,7 +77,7 @@ class MeasuringReplacer {
     if (types.isBoxedPrimitive(part)) return part
 
     // A replacer is several times slower than plain `JSON.stringify()`. With many rows, it would block renewals for seconds.
-    if (this.isOverLimit && isSmall(part)) return this.omit(Buffer.byteLength(JSON.stringify(part)))
+    if (this.isOverLimit && isSmall(part, this.wideObjects)) return this.omit(Buffer.byteLength(JSON.stringify(part)))
     return this.wrapBuffersIn(part)
   }
 
@@ -132,13 +133,25 @@ function isLargeBuffer(value: unknown): value is Buffer {
 
 const hasToJson = (value: object): boolean => typeof (value as { toJSON?: unknown }).toJSON === 'function'
 
-/** Whether a container is known to be cheap to write. One with a cycle exceeds any size, and `toJSON()` may return anything. */
-function isSmall(container: object): boolean {
+/**
+ * Whether a container is known to be cheap to write. One with a cycle exceeds any size, and `toJSON()` may return anything. It calls
+ * getters, so it is only for a value that will not be stored.
+ *
+ * @param wideObjects collects the objects with too many members, which would otherwise be listed again for each of their ancestors
+ */
+function isSmall(container: object, wideObjects: WeakSet<object>): boolean {
   // The container is itself the result of a `toJSON()`, so JSON would not call its method.
   if (hasToJson(container)) return false
 
   const pending: unknown[] = [container]
   let size = 0
+  const enter = (part: object): void => {
+    const children = Array.isArray(part) ? part : Object.values(part)
+    if (children.length > MAX_SMALL_PART_SIZE) wideObjects.add(part)
+    size += children.length
+    if (size <= MAX_SMALL_PART_SIZE) pending.push(...children)
+  }
+
   while (pending.length > 0 && size <= MAX_SMALL_PART_SIZE) {
     const part = pending.pop()
     if (typeof part === 'string') size += part.length
@@ -146,12 +159,9 @@ function isSmall(container: object): boolean {
 
     if (types.isTypedArray(part) || types.isStringObject(part)) {
       size += part.length
-    } else if (!hasToJson(part)) {
-      const children = Array.isArray(part) ? part : Object.values(part)
-      size += children.length
-      if (size <= MAX_SMALL_PART_SIZE) pending.push(...children)
     } else if (!types.isDate(part)) {
-      return false
+      if (hasToJson(part) || wideObjects.has(part)) return false
+      enter(part)
     }
   }
   return size <= MAX_SMALL_PART_SIZE
