@@ -95,7 +95,12 @@ export class AcquireCoordinator {
     // Cancel the parked slot before the release, which would otherwise grant the lock to that slot.
     if (queue?.parkedSlot !== undefined) this.abandonParkedSlot(queue, queue.parkedSlot)
 
-    if (queue === undefined || nextWaiter === undefined || !isHandoffCompatible(sharedGrant.request, nextWaiter.claim)) return false
+    if (queue === undefined || nextWaiter === undefined) return false
+    if (!isHandoffCompatible(sharedGrant.request, nextWaiter.claim)) {
+      // If the other permits of a semaphore are as old as this one, they will not be handed off to the first claim either.
+      if (sharedGrant.request.limit > 1) this.keepLocalOrder(queue, sharedGrant, nowMs)
+      return false
+    }
     if (this.maybeRevoked.get(sharedGrant.id)) return false
     const fencingToken = sharedGrant.handOff(nowMs, nextWaiter.priority, queue.contention, this.options.handoffLimits)
     if (fencingToken === undefined) {
@@ -291,7 +296,9 @@ export class AcquireCoordinator {
       case 'granted': {
         const { sharedGrant, fencingToken, grantedAtMs, hasCapacity } = result
         if (queue?.keepsLocalOrder) this.giveToFirstWaiter(slot, queue)
-        return this.complete(slot, () => slot.pending.grant(sharedGrant, fencingToken, grantedAtMs), hasCapacity)
+        this.complete(slot, () => slot.pending.grant(sharedGrant, fencingToken, grantedAtMs), hasCapacity)
+        if (queue?.keepsLocalOrder) this.refreshContention(queue)
+        return
       }
       case 'busy':
         return queue === undefined ? this.complete(slot, () => pending.resolve(null)) : this.requeueLocally(slot, queue)
@@ -323,6 +330,15 @@ export class AcquireCoordinator {
       pending.replacementId = String(this.nextId())
       this.openSlot(new QueueSlot(pending, true))
     }
+  }
+
+  /**
+   * A grant counts this queue's other slots as waiters. If they were taken for another process, the next handoff would be refused, and the
+   * store's order would decide. The reply to a poll tells them apart.
+   */
+  private refreshContention({ contention, waiters }: WaitQueue): void {
+    const slot = waiters.first?.slot
+    if (contention !== 'none' && slot?.isIdle) this.requester.resend(slot)
   }
 
   /** If the slot of a later claim was granted, exchanges it with that of the first claim. */

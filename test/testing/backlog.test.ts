@@ -115,6 +115,36 @@ describe.each([
   })
 })
 
+const usePermit: Request = (job) => locksmith.semaphore('n', 2).using(job)
+const usePermitWithOtherLease: Request = (job) => locksmith.semaphore('n', 2).using({ ttlMs: 20_000 }, job)
+const nest =
+  (outerName: string, request: Request): Request =>
+  (job) =>
+    locksmith.using(outerName, () => request(job))
+
+test.each<[string, Request[], number[]]>([
+  ['writers, a nested writer and a nested reader', [write, write, nest('a', write), nestedRead], [6_000, 300, 300, 300]],
+  [
+    'requests for a semaphore, of which the nested ones have another lease',
+    [usePermit, nest('a', usePermitWithOtherLease), usePermit, usePermit, usePermit, nest('b', usePermitWithOtherLease)],
+    [6_000, 6_000, 3_100, 300, 3_100, 3_100],
+  ],
+])('%s start in their order of arrival', async (_, requests, durationsMs) => {
+  const started: number[] = []
+  const jobs: Promise<unknown>[] = []
+  for (const [index, request] of requests.entries()) {
+    const job = async () => {
+      started.push(index)
+      await new Promise<void>((resolve) => void clock.after(durationsMs[index]!, resolve))
+    }
+    jobs.push(request(job))
+    await clock.advance(7)
+  }
+  await clock.advance(ROUNDS * JOB_MS)
+  await Promise.all(jobs)
+  expect(started).toEqual([...jobs.keys()])
+})
+
 test('a backlog that keeps its place ahead of a nested request does not keep it ahead of another process', async () => {
   // Each job outlasts the age limit of its grant.
   const longJobMs = 3 * JOB_MS
