@@ -1044,8 +1044,8 @@ export const FAULTS = {
     {
       name: 'a nested reader overtakes the waiting writers when an old grant ends',
       file: 'src/acquire/acquire-coordinator.ts',
-      code: 'this.keepLocalOrder(queue, sharedGrant, nowMs)',
-      replacement: 'queue.recordReturnedGrant()',
+      code: 'queue.getSlotsToRequeue()',
+      replacement: '[]',
       foundBy: { file: 'test/testing/backlog.test.ts', title: 'whose grant no earlier request can use' },
     },
   ],
