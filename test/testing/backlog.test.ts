@@ -1,7 +1,7 @@
 // A backlog of one process that outlasts several grants, each of which goes back to the store after five seconds.
 
-import { beforeEach, describe, expect, test } from 'vitest'
-import type { Locksmith } from '../../src/index.js'
+import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { type Locksmith, onLockEvent } from '../../src/index.js'
 import { createRateLimiter } from '../../src/rate-limit/index.js'
 import { FakeClock, TestStore } from '../../src/testing/index.js'
 import { useLocksmiths } from '../support/locksmiths.js'
@@ -143,6 +143,30 @@ test.each<[string, Request[], number[]]>([
   await clock.advance(ROUNDS * JOB_MS)
   await Promise.all(jobs)
   expect(started).toEqual([...jobs.keys()])
+})
+
+test('a nested request that times out does not rejoin the queue if a listener of that event releases the lock', async () => {
+  const lock = locksmith.readWriteLock('n')
+  const started: string[] = []
+  const firstWriter = await lock.write.acquire()
+  const secondWriter = lock.write.acquire()
+  const thirdWriter = write(async () => void started.push('writer'))
+  await clock.advance(7)
+  const reader = nestedRead(async () => void started.push('reader'))
+  await clock.advance(7)
+  const impatientReader = locksmith.using('other-outer', () => lock.read.using({ waitMs: 12_500 }, work)).catch((error) => error)
+
+  // Both grants become too old for a handoff, so each release requeues the slots of the readers.
+  await clock.advance(6_000)
+  await firstWriter.release()
+  const holder = await secondWriter
+  onTestFinished(onLockEvent('halocksmith:ungranted', () => void holder.release()))
+  await clock.advance(7_000)
+
+  await Promise.all([thirdWriter, reader])
+  expect(await impatientReader).toMatchObject({ code: 'LOCK_TIMEOUT' })
+  expect(started).toEqual(['writer', 'reader'])
+  expect(await other.query()).toMatchObject({ held: [], pending: [] })
 })
 
 test('a backlog that keeps its place ahead of a nested request does not keep it ahead of another process', async () => {
