@@ -14,6 +14,8 @@ const NOW = 'date +%s%N'
 const SLOW_TO_EXIT = ['sh', '-c', `trap "sleep 1; ${NOW}; exit" TERM; echo ready; while :; do sleep 0.1; done`]
 /** Ignores SIGTERM and never exits on its own. Prints its process id. */
 const IGNORES_SIGTERM = ['sh', '-c', 'trap "" TERM; echo "ready $$"; while :; do sleep 0.1; done']
+/** Takes a process id. A zombie has exited too, although `kill -0` finds it until process 1 reaps it, which can take seconds. */
+const PRINT_IF_GONE = ['sh', '-c', 'if grep -qs ") Z " /proc/"$0"/stat || ! kill -0 "$0"; then echo gone; fi']
 
 const lastLine = (out: string): bigint => BigInt(out.trim().split('\n').pop()!)
 
@@ -48,7 +50,7 @@ describe('during a network partition, the command exits before the next one star
     const proxy = await startProxy(redis.server)
     const first = start(['run', '--ttl', '2s', '--grace', '1s', 'x', '--', ...IGNORES_SIGTERM], { env: { HALOCKSMITH_URL: proxy.url } })
     const pid = await first.waitForOutput(/ready (\d+)/)
-    const next = start(['run', 'x', '--', 'sh', '-c', 'kill -0 "$0" || echo gone', pid])
+    const next = start(['run', 'x', '--', ...PRINT_IF_GONE, pid])
     await until(async () => (await redis.keys('*:queue')).length === 1, {
       description: 'the next invocation is waiting',
       timeoutMs: 20_000,
@@ -61,7 +63,7 @@ describe('during a network partition, the command exits before the next one star
 test('when the invocation is killed, its command exits before the next one starts', async () => {
   const first = start(['run', '--ttl', '1s', '--grace', '4s', 'x', '--', ...IGNORES_SIGTERM])
   const pid = await first.waitForOutput(/ready (\d+)/)
-  const next = start(['run', 'x', '--', 'sh', '-c', 'kill -0 "$0" || echo gone', pid])
+  const next = start(['run', 'x', '--', ...PRINT_IF_GONE, pid])
   await until(async () => (await redis.keys('*:queue')).length === 1, { description: 'the next invocation is waiting', timeoutMs: 20_000 })
   first.child.kill('SIGKILL')
   expect(await next.exited).toMatchObject({ code: 0, out: 'gone\n' })
