@@ -2,7 +2,8 @@ import { spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { findMarkedProcesses } from '../../../../src/cli/process/marked-processes.js'
+import { findMarkedProcesses, readMarkerState } from '../../../../src/cli/process/marked-processes.js'
+import { readProcessFile } from '../../../../src/cli/process/proc.js'
 
 /** Replaces its own program again and again, so that a search often meets it in the middle of execve(2). */
 const EXEC_LOOP = 'exec sh -c "$0" "$0"'
@@ -28,4 +29,11 @@ describe.runIf(process.platform === 'linux')('a process that replaces its progra
     await startExecLoop({})
     for (let i = 0; i < 100; i++) expect(findMarkedProcesses(randomUUID())).toEqual([])
   })
+})
+
+/** Linux starts `kthreadd` right after process 1. A container has its own process IDs, and does not see it. */
+const KTHREADD_PID = 2
+
+test.runIf(readProcessFile(KTHREADD_PID, 'comm') === 'kthreadd\n')('a kernel thread does not seem to be replacing its program', () => {
+  expect(readMarkerState(KTHREADD_PID, randomUUID())).toBe('absent')
 })
