@@ -22,7 +22,7 @@ const observer = useObserver(redis)
 useWorkers()
 
 const TTL_MS = 5_000
-/** For tests that start several threads, or restart a server, before the first renewal. */
+/** For tests that start several threads, or restart a server, before the first renewal, and for a long pause. */
 const LONGER_TTL_MS = 10_000
 
 const spawn = (options: LocksmithOptions, spawnOptions?: SpawnOptions): Promise<LockWorker> =>
@@ -94,13 +94,14 @@ test('a process that is also stopped loses the lock, and detects the loss before
 })
 
 test('the error of a stopped process names the stall and suggests no option', async () => {
-  const stopped = await spawn({ url: redis.url, ttlMs: 2_000, renewInThread: false })
+  // The CPU time of connecting counts toward the stall. The pause lasts one lease, and must be long enough to make that time negligible.
+  const stopped = await spawn({ url: redis.url, ttlMs: LONGER_TTL_MS, renewInThread: false })
   await stopped.acquire({ name: 'idle', handle: 'idle' })
   await stopped.process.pause()
-  await observer.waitUntilFree('idle')
+  await observer.waitUntilFree('idle', 2 * LONGER_TTL_MS)
   stopped.process.resume()
   const { message } = (await stopped.waitForLoss('idle')).error
-  expect(message).toMatch(/its lease of 2000 ms expired while the process was paused for \d\.\d s$/)
+  expect(message).toMatch(/its lease of 10000 ms expired while the process was paused for \d+\.\d s$/)
 })
 
 test('a lock that is force-released meanwhile is lost as soon as the event loop resumes', async () => {
