@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest'
 import type { HeldLock } from '../../../../src/locks/held-lock.js'
+import { getTurnName } from '../../../../src/locks/turns.js'
 import { HANDOFF_TOKENS } from '../../../../src/store/store.js'
 import { type FaultFixture, useFaultFixtures } from '../../../support/faults/fixture.js'
 import { stepClockBack } from '../../../support/faults/stepped-clock.js'
@@ -129,6 +130,31 @@ test.concurrent('back an hour: a once() result is cached for no longer than keep
   expect(await other.tryOnce(fixture.name, { keepMs }, () => 2)).toEqual({ ran: false })
   await fixture.eventually(async () => expect(await other.tryOnce(fixture.name, { keepMs: 1 }, () => 3)).toMatchObject({ ran: true }))
   await fixture.redis.command('DEL', `${fixture.keys.stateKey(fixture.name)}:outcome`)
+})
+
+test.concurrent("back an hour after a lookup: an owner's expired read lock counts again, and releases end both holds", async (context) => {
+  const fixture = await openFixture(context)
+  const { name } = fixture
+  const step = await prepareStepBack(fixture, HOUR_MS)
+  const [locksmith, other] = [await fixture.createLocksmith(), await fixture.createLocksmith()]
+  const { read } = locksmith.readWriteLock(name)
+  const attempt = { owner: 'run', idempotent: true, ttlMs: 2 * TTL_MS }
+  const expired = await read.acquire(attempt)
+  await fixture.eventually(async () => expect((await other.query({ name })).held).toEqual([]))
+  const stepThenPass = () => step().then(() => 'pass' as const)
+  fixture.proxy.onCommand(fixture.matchOperation('A'), stepThenPass, { times: 1 })
+  const current = await read.acquire(attempt)
+  expect(current.fencingToken).toBeGreaterThan(expired.fencingToken)
+
+  for (const { fencingToken } of [expired, current]) {
+    expect(await other.tryAcquire(name)).toBeNull()
+    const restored = await other.restore({ name, owner: 'run' })
+    expect(restored.fencingToken).toBe(fencingToken)
+    expect(await restored.release()).toEqual({ released: true })
+  }
+  await expect(other.restore({ name, owner: 'run' })).rejects.toMatchObject({ code: 'LOCK_LOST' })
+  expect(await other.tryUsing(name, () => 'written')).toMatchObject({ value: 'written' })
+  await fixture.redis.command('DEL', `${fixture.keys.stateKey(getTurnName(name, 'run'))}:outcome`)
 })
 
 for (const years of [10, 60]) {
