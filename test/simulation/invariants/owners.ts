@@ -106,7 +106,7 @@ export const OWNERS: Record<string, Invariant> = {
             'token being raised': token < earlier.token && request.calledAtMs <= earlier.startMs && !covers(request, earlier.request),
             'earlier token on a quorum': token < earlier.token && history.scenario.store === 'quorum' && mayUndoRaise(run, earlier),
             'clock set back during a lookup': mayMissHolder(history, earlier.request),
-            'expired lease that counts again': mayBeRevived(history, later, earlier.request),
+            'expired lease that counts again': token < earlier.token && mayBeRevived(history, later, earlier.request),
             'bare majority': mayLoseVotes(history, request, startMs),
           })
           const isWrong = mayBeRaised ? token < earlier.token && request.calledAtMs > earlier.startMs : token !== earlier.token
@@ -235,17 +235,20 @@ function hasRival(request: LockRequest): boolean {
 /** A database reads its clock before the lock. If the clock is set back in between, a holder seems to have expired. */
 function mayMissHolder(history: History, request: LockRequest): boolean {
   const isDatabase = history.scenario.store !== 'redis' && history.scenario.store !== 'quorum'
-  return isDatabase && isClockSetBackDuring(history, request)
+  return isDatabase && getClockRollbacksMs(history, request).length > 0
 }
 
-function isClockSetBackDuring({ clockChanges }: History, { calledAtMs, settledAtMs }: LockRequest): boolean {
-  return clockChanges.some(({ atMs, byMs }) => byMs < 0 && atMs > calledAtMs && atMs < settledAtMs)
+/** Returns the times at which a server's clock was set back during the request. */
+function getClockRollbacksMs({ clockChanges }: History, { calledAtMs, settledAtMs }: LockRequest): number[] {
+  return clockChanges.filter(({ atMs, byMs }) => byMs < 0 && atMs > calledAtMs && atMs < settledAtMs).map(({ atMs }) => atMs)
 }
 
-/** Whether the hold continues a lease that had expired when the attempt looked it up, just before the server's clock was set back. */
+/** Whether the hold continues a shared lease that had expired when the server's clock was set back, during the attempt. */
 function mayBeRevived(history: History, { token }: Hold, attempt: LockRequest): boolean {
-  const isExpired = (hold: Hold) => hold.startMs < attempt.calledAtMs && hold.guaranteedUntilMs < attempt.settledAtMs
-  return isClockSetBackDuring(history, attempt) && getHolds(attempt.run as Run).some((hold) => hold.token === token && isExpired(hold))
+  if (attempt.share === 'exclusive') return false
+  const handles = getHolds(attempt.run as Run).filter((hold) => hold.token === token && hold.startMs < attempt.calledAtMs)
+  const hasExpiredBy = (atMs: number) => handles.length > 0 && handles.every(({ guaranteedUntilMs }) => guaranteedUntilMs < atMs)
+  return getClockRollbacksMs(history, attempt).some(hasExpiredBy)
 }
 
 /** On a quorum, a step that was called before an attempt has raised the token can write the earlier one back. */

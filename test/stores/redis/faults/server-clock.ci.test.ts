@@ -132,29 +132,30 @@ test.concurrent('back an hour: a once() result is cached for no longer than keep
   await fixture.redis.command('DEL', `${fixture.keys.stateKey(fixture.name)}:outcome`)
 })
 
-test.concurrent("back an hour after a lookup: an owner's expired read lock counts again, and releases end both holds", async (context) => {
+test.concurrent("back an hour after a lookup: an owner's expired read lock counts again, until it is released", async (context) => {
   const fixture = await openFixture(context)
-  const { name } = fixture
-  const step = await prepareStepBack(fixture, HOUR_MS)
+  const { name, redis, keys } = fixture
+  const stepBackAnHour = await prepareStepBack(fixture, HOUR_MS)
   const [locksmith, other] = [await fixture.createLocksmith(), await fixture.createLocksmith()]
   const { read } = locksmith.readWriteLock(name)
-  const attempt = { owner: 'run', idempotent: true, ttlMs: 2 * TTL_MS }
+  const attempt = { owner: 'run', idempotent: true, ttlMs: 60_000 }
   const expired = await read.acquire(attempt)
-  await fixture.eventually(async () => expect((await other.query({ name })).held).toEqual([]))
-  const stepThenPass = () => step().then(() => 'pass' as const)
-  fixture.proxy.onCommand(fixture.matchOperation('A'), stepThenPass, { times: 1 })
+  // The lease ends, but the key remains.
+  await stepClockBack(redis, keys.stateKey(name), -attempt.ttlMs, true)
+  expect((await other.query({ name })).held).toEqual([])
+
+  fixture.proxy.onCommand(fixture.matchOperation('A'), () => stepBackAnHour().then(() => 'pass' as const), { times: 1 })
   const current = await read.acquire(attempt)
   expect(current.fencingToken).toBeGreaterThan(expired.fencingToken)
+  const restored = await other.restore({ name, owner: 'run' })
+  expect(restored.fencingToken).toBe(expired.fencingToken)
 
-  for (const { fencingToken } of [expired, current]) {
-    expect(await other.tryAcquire(name)).toBeNull()
-    const restored = await other.restore({ name, owner: 'run' })
-    expect(restored.fencingToken).toBe(fencingToken)
-    expect(await restored.release()).toEqual({ released: true })
-  }
+  expect(await current.release()).toEqual({ released: true })
+  expect(await other.tryAcquire(name)).toBeNull()
+  expect(await restored.release()).toEqual({ released: true })
   await expect(other.restore({ name, owner: 'run' })).rejects.toMatchObject({ code: 'LOCK_LOST' })
   expect(await other.tryUsing(name, () => 'written')).toMatchObject({ value: 'written' })
-  await fixture.redis.command('DEL', `${fixture.keys.stateKey(getTurnName(name, 'run'))}:outcome`)
+  await redis.command('DEL', `${keys.stateKey(getTurnName(name, 'run'))}:outcome`)
 })
 
 for (const years of [10, 60]) {
