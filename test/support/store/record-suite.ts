@@ -125,7 +125,8 @@ export function testBasics(target: TestServer): void {
   test('works with the command line and the dashboard, in another table', async () => {
     const locksmith = create(target.url.startsWith('mysql') ? { mysql: { table: 'other' } } : { mongodb: { collection: 'other' } })
     await locksmith.acquire('report')
-    expect((await call('ls', '--table', 'other')).out).toContain('report')
+    const listing = await call('ls', '--table', 'other')
+    expect(listing.out, listing.err).toContain('report')
     expect(await call('run', 'report', '--', 'echo', 'ran')).toMatchObject({ code: 0, out: 'ran\n', err: '' })
     expect(await call('doctor')).toMatchObject({ code: 0, out: expect.stringMatching(/the store is M.*handing off/s) })
     const page = await (await fetch(`${await serve(createDashboard(locksmith))}/locks.json`)).text()
