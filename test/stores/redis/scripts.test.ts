@@ -279,6 +279,15 @@ test('keeps a forgotten result only as long as its waiters may still request it'
   expect(ttlMs).toBeLessThanOrEqual(10_000)
 })
 
+test('keeps a result that exceeds the reply budget for a minute, so that the client can fetch it', async () => {
+  await call(acquireOperation('h.1'), 'D 20000 9 h.1 0 0 0text')
+  expect(await firstReply(`<3 ${acquireOperation('o.1').replace('A', 'O')}`)).toBe('7 4')
+  const ttlMs = Number(await redis.command('PTTL', `${STATE_KEY}:outcome`))
+  expect(ttlMs).toBeGreaterThan(30_000)
+  expect(ttlMs).toBeLessThanOrEqual(60_000)
+  expect(await call('V')).toEqual([[6, 'text']])
+})
+
 describe('the state outlives its longest lease by an hour', () => {
   const ttlHours = async (): Promise<number> => Number(await redis.command('PTTL', STATE_KEY)) / HOUR_MS
 

@@ -51,6 +51,32 @@ test.each(['', 'a', '\ud800'])('keeps surrogate pairs together in a long string 
   expect([...stringifyInSlices(text)].join('')).toBe(JSON.stringify(text))
 })
 
+test('keeps a surrogate pair together after U+FFFF, the last character that is not a pair', () => {
+  const text = '\uffff😀'.repeat(30_000)
+  expect([...stringifyInSlices(text)].join('')).toBe(JSON.stringify(text))
+})
+
+test.each([
+  ['a string', 'a'.repeat(200_000)],
+  ['a Buffer', Buffer.alloc(100_000)],
+  ['a typed array', new Uint8Array(20_000)],
+])('measures %s beyond the limit without building its whole JSON', (_, part) => {
+  const oversizedBytes = JSON.stringify({ part }).length
+  const stringify = vi.spyOn(JSON, 'stringify')
+  onTestFinished(() => stringify.mockRestore())
+  expect(stringifyBounded({ part }, 100)).toEqual({ oversizedBytes })
+  expect(Math.max(...stringify.mock.results.map(({ value }) => value.length))).toBeLessThan(oversizedBytes / 2)
+})
+
+test('does not copy the elements of a typed array to the heap after the limit is exceeded', () => {
+  const samples = new Uint8Array(20_000)
+  const value = ['a'.repeat(200), { samples }]
+  const listValues = vi.spyOn(Object, 'values')
+  onTestFinished(() => listValues.mockRestore())
+  expect(stringifyBounded(value, 100)).toEqual({ oversizedBytes: JSON.stringify(value).length })
+  expect(listValues.mock.calls.some(([object]) => object === samples)).toBe(false)
+})
+
 test('calls a getter once', () => {
   let count = 0
   const value = {

@@ -43,6 +43,12 @@ test.each([
   expect(decodeResult(encoded)).toEqual({ isDamaged: true })
 })
 
+test('an error from an older version keeps an indented last line', () => {
+  // On a line of its own, this indentation would encode the bracket that starts the error's fields.
+  const message = 'Syntax error in:\n \t \t\t \t\tSELECT *'
+  expect(decodeResult(`e${message}`)).toMatchObject({ error: { message } })
+})
+
 test('once() names a damaged result without quoting it, and forget() removes it', async () => {
   class DamagingStore extends MemoryStore {
     override release(...[name, id, options]: Parameters<MemoryStore['release']>) {
