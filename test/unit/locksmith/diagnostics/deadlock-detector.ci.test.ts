@@ -1,5 +1,6 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../../../src/index.js'
+import { SAMPLE_SIZE } from '../../../../src/locksmith/diagnostics/graph-reader.js'
 import { toLockNode, WaitForGraph } from '../../../../src/locksmith/diagnostics/wait-for-graph.js'
 import type { LockStore } from '../../../../src/store/store.js'
 import { FakeClock, TestStore } from '../../../../src/testing/index.js'
@@ -214,6 +215,35 @@ describe('a queue', () => {
     await clock.advance(12_000)
     const outcomes = await done
     expect([outcomes.indexOf('LOCK_DEADLOCK'), outcomes.lastIndexOf('LOCK_DEADLOCK')]).toEqual([1, 1])
+  })
+
+  test('does not hide a cycle through only one of the enclosing locks of a claim without a queue slot', async () => {
+    const { clock, locksmiths } = createFixture()
+    const [busy, other] = locksmiths as unknown as [Locksmith, Locksmith]
+    const outcomes: unknown[] = []
+    void settleAll([acquireNested(other, clock, 'hot', 'outer', {}, 3_000)]).then(([outcome]) => outcomes.push(outcome))
+    const ahead = Array.from({ length: SAMPLE_SIZE }, (_, i) => acquireNested(busy, clock, `own:${i}`, 'hot'))
+    const done = settleAll([...ahead, busy.using('outer', () => acquireNested(busy, clock, 'inner', 'hot', {}, 200))])
+    await clock.advance(0)
+    await clock.advance(15_000)
+    expect(outcomes).toEqual(['LOCK_DEADLOCK'])
+    expect((await done).at(-1)).toBe('inner, hot')
+  })
+
+  test('with many queue slots stops listing the enclosing locks of its claims once their callbacks have ended', async () => {
+    const { clock, store, locksmiths } = createFixture()
+    const [busy, other] = locksmiths as unknown as [Locksmith, Locksmith]
+    const countNested = async () => toLockNode(await store.query({ name: 'hot' })).waiters.filter(({ wait }) => wait !== undefined).length
+    const held = await other.acquire('hot')
+    const claims: Promise<void>[] = []
+    await busy.using('own', async () => {
+      for (let i = 0; i < SAMPLE_SIZE; i++) claims.push(busy.using('hot', () => {}))
+      await clock.advance(3_000)
+      expect(await countNested()).toBe(SAMPLE_SIZE)
+    })
+    await clock.advance(3_000)
+    expect(await countNested()).toBe(0)
+    await Promise.all([held.release(), clock.advance(3_000), ...claims])
   })
 
   test('of 300 nested claims shares its requests, and a cycle through one of the last is still found', async () => {

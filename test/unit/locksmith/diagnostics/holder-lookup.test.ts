@@ -114,3 +114,15 @@ test('a single attempt of the v2 API does not query the holders, because its err
   expect(await getRejection(halocksmith({ store, retries: 0 })('a'))).toMatchObject({ code: 'LOCK_TIMEOUT' })
   expect(query).not.toHaveBeenCalled()
 })
+
+test.each([
+  ['before the wait began', 5_000, /increase waitMs$/],
+  ['during the wait', 500, /increase waitMs\. The lock went to requests that were earlier or had a higher priority$/],
+])('advises on a timeout without blaming a transaction if the holder acquired the lock %s', async (_, ageMs, expected) => {
+  const identity = { label: undefined, host: 'host', pid: 1 }
+  const lockMode = { mode: 'exclusive', permits: 1, limit: 1 } as const
+  const info = encodeClaimInfo(identity)
+  const holder: HolderRecord = { ...lockMode, name: 'a', id: 's.1', info, ageMs, fencingToken: 1, expiresInMs: Number.POSITIVE_INFINITY }
+  const lookup = new HolderLookup(async () => ({ held: [holder] }), new FakeClock(), identity, { guardRow: vi.fn() })
+  expect((await lookup.createTimeoutError(lockMode, 'a', { waitMs: 2_000 })).message).toMatch(expected)
+})

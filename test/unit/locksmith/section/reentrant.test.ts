@@ -38,6 +38,18 @@ describe('a nested claim that is queued behind a guarded transaction', () => {
     })
   })
 
+  test('names the transaction as a possible cause of its timeout', async () => {
+    const { clock, transaction, beginAndGuard, locksmith } = createFixture()
+    await locksmith.using('a', REENTRANT, async () => {
+      const first = locksmith.using('a', REENTRANT, beginAndGuard)
+      const second = getRejection(locksmith.using('a', { ...REENTRANT, waitMs: 500 }, () => {}))
+      await first
+      await clock.advance(1_000)
+      transaction.isOpen = false
+      expect(await second).toMatchObject({ code: 'LOCK_TIMEOUT', message: expect.stringContaining('transaction that called guard()') })
+    })
+  })
+
   test('rejects with the abort reason if its signal aborts', async () => {
     const { clock, transaction, beginAndGuard, locksmith } = createFixture()
     const controller = new AbortController()

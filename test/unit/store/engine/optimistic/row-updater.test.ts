@@ -1,27 +1,32 @@
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { DocumentUpdate } from '../../../../../src/store/engine/documents/backend.js'
+import { FIRST_WRITE_LENGTH } from '../../../../../src/store/engine/optimistic/batch-sizes.js'
 import type { RowStorage, WriteOutcomes } from '../../../../../src/store/engine/optimistic/row-storage.js'
 import { RowUpdater } from '../../../../../src/store/engine/optimistic/row-updater.js'
 import { ServerClock } from '../../../../../src/store/engine/optimistic/server-clock.js'
+import { StoreFailure } from '../../../../../src/store/store.js'
 import { systemClock } from '../../../../../src/util/time/clock.js'
 
-/** How an update continues after a round that did not settle it. */
+/** The reads, reservations and writes of an update, and how it continues after a round that did not settle it. */
 
 const HOUR_MS = 3_600_000
 const LOST: WriteOutcomes = { versions: new Map(), guarded: new Set() }
 const GUARDED: WriteOutcomes = { versions: new Map(), guarded: new Set(['k']) }
 
-function setUp({ isReserved = false, failedWrites = [] as WriteOutcomes[] }) {
+function setUp({ isReserved = false, refusalCount = 0, failedWrites = [] as WriteOutcomes[] }) {
   const serverClock = new ServerClock(HOUR_MS)
   const steps: string[] = []
   const ranksMs: number[] = []
   const storage: RowStorage = {
     checksGuard: true,
+    storesQueueSeparately: true,
     async read([request]) {
       steps.push(request?.reservation ? 'reserve' : 'read')
       if (request?.reservation) ranksMs.push(request.reservation.rankMs - Date.now())
       serverClock.recordSample(Date.now(), systemClock.now())
-      return new Map([['k', { version: 1, document: { state: 'old' }, isReserved }]])
+      if (request?.reservation && refusalCount-- > 0) return new Map()
+      const document = request?.holdersOnly ? { state: 'old' } : { state: 'old', queue: null }
+      return new Map([['k', { version: 1, document, isReserved }]])
     },
     async write() {
       steps.push('write')
@@ -61,4 +66,66 @@ test.each([
   const { ranksMs, update } = setUp({ failedWrites: [LOST, LOST] })
   await update(renewalCount, fields)
   expect(ranksMs.map((rankMs) => rankMs < -HOUR_MS / 2)).toEqual([isUrgent])
+})
+
+test('a renewal at the end of its lease ignores the reservation of another process once its own is refused', async () => {
+  const { steps, update } = setUp({ isReserved: true, refusalCount: 1 })
+  await update(1, { writeDeadlineMs: Date.now() })
+  expect(steps).toEqual(['read', 'read', 'reserve', 'read', 'write'])
+})
+
+test.each([
+  ['a renewal, which omits the queue', 1, ['read', 'write']],
+  ['an update that has read the queue', 0, ['write']],
+])('an update reads the row only if the cache lacks its queue: after %s', async (_, renewalCount, expectedSteps) => {
+  const { steps, update } = setUp({})
+  await update(renewalCount)
+  steps.length = 0
+  await update()
+  expect(steps).toEqual(expectedSteps)
+})
+
+describe('a batch that needs several requests', () => {
+  /** Updates a long row and then a short one in one batch. Resolves to the keys of each request, and the outcome of each update. */
+  async function updateBoth(shortRowFailure?: StoreFailure) {
+    const serverClock = new ServerClock(HOUR_MS)
+    const requests: string[][] = []
+    const storage: RowStorage = {
+      checksGuard: true,
+      async read(reads) {
+        serverClock.recordSample(Date.now(), systemClock.now())
+        return new Map(reads.map(({ key }) => [key, { version: 1, document: { state: 'old' }, isReserved: false }]))
+      },
+      async write(writes) {
+        const keys = writes.map(({ key }) => key)
+        requests.push(keys)
+        if (shortRowFailure && keys.includes('short')) return { ...LOST, failures: new Map([['short', shortRowFailure]]) }
+        return { versions: new Map(keys.map((key) => [key, 2])), guarded: new Set() }
+      },
+    }
+    const updater = new RowUpdater(storage, serverClock)
+    onTestFinished(() => updater.close())
+    const update = (key: string, length: number) => {
+      const times = { expiresAtMs: Date.now() + HOUR_MS, writeDeadlineMs: Date.now() + HOUR_MS }
+      const fields = { result: 'written', isInUse: true, mayBeGuarded: false, newToken: undefined, messages: [] }
+      const apply = () => ({ ...fields, ...times, document: { state: 'x'.repeat(length) } })
+      return updater.update(key, apply, { size: 1, renewalCount: 0, collect: vi.fn() }).catch((error) => error)
+    }
+    const [long, short] = await Promise.all([update('long', FIRST_WRITE_LENGTH), update('short', 1)])
+    return { requests, long, short }
+  }
+
+  test('writes the short rows first', async () => {
+    expect(await updateBoth()).toEqual({ requests: [['short'], ['long']], long: 'written', short: 'written' })
+  })
+
+  test('sends no further request once the store is unreachable', async () => {
+    const outage = new StoreFailure('unreachable', 'connection lost')
+    expect(await updateBoth(outage)).toEqual({ requests: [['short']], long: outage, short: outage })
+  })
+
+  test('continues after the store has refused a row', async () => {
+    const refusal = new StoreFailure('refused', 'invalid value')
+    expect(await updateBoth(refusal)).toEqual({ requests: [['short'], ['long']], long: 'written', short: refusal })
+  })
 })

@@ -93,3 +93,20 @@ test('each part of a large read gets its own timeout', async () => {
   await clock.advance(2_000)
   expect(backend.disconnect).toHaveBeenCalledOnce()
 })
+
+test('a refused call is not retried', async () => {
+  const refusal = new StoreFailure('refused', 'access denied')
+  const task = vi.fn().mockRejectedValue(refusal)
+  await expect(setUp().caller.call(task)).rejects.toBe(refusal)
+  expect(task).toHaveBeenCalledOnce()
+})
+
+test('a call is not retried during a known outage', async () => {
+  const { caller } = setUp()
+  const lost = new StoreFailure('unreachable', 'connection lost')
+  const task = vi.fn().mockRejectedValue(lost)
+  await expect(caller.call(task)).rejects.toBe(lost)
+  task.mockClear()
+  await expect(caller.call(task)).rejects.toBe(lost)
+  expect(task).toHaveBeenCalledOnce()
+})

@@ -111,3 +111,20 @@ test('a consistent read that times out ends its own connection, and not that of 
   expect(consistentReader.disconnect).toHaveBeenCalledOnce()
   expect(disconnect).not.toHaveBeenCalled()
 })
+
+test("a write that its record's history no longer covers is repeated if the other writes account for the batch's count", async () => {
+  const records = new RecordTable()
+  const other = open({}, records).store
+  const write = vi.fn<BuiltInBackend['write']>(async (writes) => records.write(writes))
+  write.mockImplementationOnce(async (writes) => {
+    // Another process writes one of the records first, more often than its history shows.
+    for (let i = 0; i < 10; i++) {
+      await expectGrant(other, `b.${i}`, { name: 'busy' })
+      await other.release('busy', `b.${i}`)
+    }
+    return records.write(writes)
+  })
+  const { store } = open({ write }, records)
+  await Promise.all(['first', 'second', 'busy'].map((name, i) => expectGrant(store, `a.${i}`, { name })))
+  expect(write.mock.calls.map(([writes]) => writes.length)).toEqual([3, 1])
+})
