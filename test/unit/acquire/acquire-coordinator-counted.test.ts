@@ -101,6 +101,27 @@ describe('counted claims', () => {
     expect(takeRequests().map(({ args: [{ id, queue }] }) => [id, queue])).toEqual([['session.2', true]])
   })
 
+  test('send no try-acquire after a notification grants a permit, even if the limit has room for several waiters', async () => {
+    Array.from({ length: 3 }, () => startClaim(permit))
+    const [first, ...others] = takeRequests()
+    await first?.reply(waitingReply())
+    for (const request of others) await request.reply({ status: 'busy' })
+    coordinator.onGranted('session.1', createGrant())
+    await flushPromises()
+    expect(takeRequests().map(({ args: [{ queue }] }) => queue)).toEqual([true])
+  })
+
+  test('poll again soon after a poll grants the claim ahead, because a grant does not report the next expiry', async () => {
+    const entries = Array.from({ length: 2 }, () => startClaim({ ...permit, strictOrder: true }))
+    const nextEndMs = clock.now() + 100
+    for (const request of takeRequests()) await request.reply({ ...waitingReply(2), nextEndMs })
+    await clock.advance(125)
+    await store.take('acquire').reply(grantedReply())
+    expect([getOutcomes(entries), store.pending]).toEqual([['resolved', 'undecided'], []])
+    await clock.advance(25)
+    expect(takeRequests().map(({ args: [{ id }] }) => id)).toEqual(['session.2'])
+  })
+
   test('are all requested together after a writer if they are readers, even if a notification granted the first', async () => {
     const writer = await acquireGrant()
     const readers = Array.from({ length: 10 }, () => startClaim(reader))

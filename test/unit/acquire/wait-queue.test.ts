@@ -2,6 +2,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { type Claim, isHandoffCompatible } from '../../../src/acquire/claim.js'
 import { PollScheduler } from '../../../src/acquire/poll-timer.js'
 import { PendingClaim, QueueSlot, WaitQueue } from '../../../src/acquire/wait-queue.js'
+import { LONG_WAIT } from '../../../src/options/roles.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { ClaimId } from '../../../src/util/claim-id.js'
 
@@ -33,8 +34,8 @@ function enqueue(claim: Claim): PendingClaim {
   return pending
 }
 
-function addSlot(pending: PendingClaim): QueueSlot {
-  const slot = new QueueSlot(pending, true)
+function addSlot(pending: PendingClaim, ticket = 0): QueueSlot {
+  const slot = new QueueSlot(pending, true, ticket)
   pending.slot = slot
   queue.addSlot(slot)
   return slot
@@ -86,6 +87,30 @@ describe('request selection', () => {
   test('selects a claim with a different limit at any position, so that the conflict is reported immediately', () => {
     expect(enqueueAll(CLAIM, PERMIT, { ...PERMIT, limit: 4 }, READER)).toEqual(['enqueue', undefined, 'enqueue', 'enqueue'])
   })
+})
+
+describe('claims that keep their order of arrival and request different numbers of permits', () => {
+  const createClaims = (length: number): Claim[] =>
+    Array.from({ length }, (_, index) => ({ ...PERMIT, permits: 1 + (index % 2), role: LONG_WAIT }))
+
+  test('join the queue in the store together, up to 32 at a time', () => {
+    expect(enqueueAll(...createClaims(34))).toEqual([...Array(32).fill('enqueue'), undefined, undefined])
+  })
+
+  test('wait locally once the store has reported that no permit is free', () => {
+    queue.isFull = true
+    expect(enqueueAll(...createClaims(3))).toEqual(['enqueue', undefined, undefined])
+  })
+})
+
+test.each([
+  ['an earlier ticket', 4, true],
+  ['a later ticket', 6, false],
+  ['no ticket yet', 0, false],
+])('a reader that arrived after a writer is requeued only if it is ahead in the store: it has %s', (_, ticket, isRequeued) => {
+  addSlot(enqueue(CLAIM), 5)
+  const readerSlot = addSlot(enqueue(READER), ticket)
+  expect(queue.getSlotsToRequeue()).toEqual(isRequeued ? [readerSlot] : [])
 })
 
 test('selects every claim when handoff is disabled', () => {

@@ -464,3 +464,22 @@ test('loses the lock without a request if the process stalled past the deadline'
   await flushPromises()
   expect(manager.has(handle.lease.id)).toBe(false)
 })
+
+test('loses the lock if a renewal finds a grant with a token that this process has never had', async () => {
+  const handle = addHandle()
+  await clock.advance(FIRST_RENEWAL_MS)
+  await store.take('renew').reply({ ...held(), fencingToken: handle.lease.fencingToken + 1 })
+  expect(handle.state).toBe('lost')
+})
+
+test.each([
+  ['is renewed', {}, ' while the process was paused for 60.0 s'],
+  ['has a fixed length', { autoExtend: false }, ''],
+  ['lasts until maxHoldMs', { maxHoldMs: TTL_MS }, ''],
+])('blames a stall for an expiry only if a renewal would have prevented it: the lease %s', (_, terms, cause) => {
+  const handle = addHandle(terms)
+  const pausedAtMs = clock.now()
+  Object.assign(clock, { turnBefore: () => ({ atMs: pausedAtMs, computedMs: 0 }) })
+  vi.spyOn(clock, 'now').mockReturnValue(pausedAtMs + 60_000)
+  expect(handle.lossError?.message).toBe(`Lock "a" was lost: its lease of ${TTL_MS} ms expired${cause}`)
+})

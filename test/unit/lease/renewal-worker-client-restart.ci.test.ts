@@ -10,7 +10,7 @@ import { WORKER_VERSION } from '../../../src/version.js'
 import { Warnings } from '../../../src/warnings.js'
 import { createSharedGrant } from '../../support/lease/shared-grants.js'
 
-/** RenewalWorkerClient: how the worker is started and restarted. `Worker` is replaced with a fake, so no thread runs. */
+/** RenewalWorkerClient: how the worker is started, restarted and stopped. `Worker` is replaced with a fake, so no thread runs. */
 
 const workers = vi.hoisted(() => [] as (EventEmitter & { options: WorkerOptions })[])
 
@@ -150,4 +150,19 @@ test('the wait counts toward neither maxHoldMs nor minHoldMs', async () => {
   await ready
   expect(lease.keepMs).toBe(2_000)
   expect(readMessages().at(-1)).toMatchObject({ endsMs: clock.now() + 8_000 })
+})
+
+test.each([
+  ['it has closed its store', () => workers[0]!.emit('message', 'closed')],
+  ['one second has passed', () => clock.advance(1)],
+])('close() asks a started worker to close its store, and terminates it when %s', async (_, end) => {
+  const onExit = vi.fn()
+  workers[0]!.on('exit', onExit).emit('message', 'started')
+  const closing = client.close()
+  expect(readMessages().at(-1)).toBe('close')
+  await clock.advance(999)
+  expect(onExit).not.toHaveBeenCalled()
+  await end()
+  await closing
+  expect(onExit).toHaveBeenCalledOnce()
 })
