@@ -5,7 +5,6 @@ import { useMachineClocks } from '../../support/processes/machine-clocks.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { DAY_MS, HOUR_MS, testLongPeriods } from '../../support/store/long-period-suite.js'
 import { acquireOperation, createScriptRunner, STATE_KEY } from '../../support/store/scripts.js'
-import { until } from '../../support/util/until.js'
 
 const serverClocks = useMachineClocks()
 const redis = useRedis({ env: serverClocks.env })
@@ -15,13 +14,6 @@ testLongPeriods({
   serverClocks,
   isStored: async (name) => (await redis.command('KEYS', `*{${name}}*`)).length > 0,
 })
-
-/** Resolves when the server has noticed the change. Valkey 9 can answer from a reading of the clock that precedes it. */
-async function setServerClock(offsetMs: number): Promise<void> {
-  const expectedMs = Date.now() + offsetMs
-  serverClocks.set({ wall: offsetMs })
-  await until(async () => (Number(((await redis.command('TIME')) as string[])[0]) + 1) * 1_000 > expectedMs, { intervalMs: 1 })
-}
 
 // Exclusive claims take the fast path.
 test.each(['x', 'c'] as const)('a queue of mode %s lasts while its waiters poll, and expires an hour after they stop', async (mode) => {
@@ -34,11 +26,11 @@ test.each(['x', 'c'] as const)('a queue of mode %s lasts while its waiters poll,
   await run(acquireOperation('holder.1', { ttlMs: DAY_MS }))
   const tickets = await poll()
   for (let wall = 0; wall <= 2 * HOUR_MS; wall += 9_000) {
-    await setServerClock(wall)
+    serverClocks.set({ wall })
     expect(await poll()).toEqual(tickets)
   }
   expect(await countQueueKeys()).toBe(2)
-  await setServerClock(3.1 * HOUR_MS)
+  serverClocks.set({ wall: 3.1 * HOUR_MS })
   expect(await countQueueKeys()).toBe(0)
 })
 
@@ -49,8 +41,8 @@ test.each([
   const client = await connectNodeRedis('redis-6', { socket: { port: redis.port, host: redis.host } })
   onTestFinished(() => client.destroy())
   await (method === 'del' ? fence(2, client).del('stock') : fence(2, client).set('stock', '2'))
-  await setServerClock(days * DAY_MS - HOUR_MS)
+  serverClocks.set({ wall: days * DAY_MS - HOUR_MS })
   expect(await fence(1, client).set('stock', '1')).toBe(false)
-  await setServerClock(days * DAY_MS + HOUR_MS)
+  serverClocks.set({ wall: days * DAY_MS + HOUR_MS })
   expect(await fence(1, client).set('stock', '1')).toBe(true)
 })

@@ -18,10 +18,14 @@ export interface ClockOffsets {
 export interface MachineClocks {
   /** For the processes that are to have these clocks. */
   readonly env: Record<string, string>
+  /** Every process sees the new time once this has returned. */
   set(state: ClockOffsets): void
 }
 
 const SOURCE = fileURLToPath(new URL('machine-clocks.c', import.meta.url))
+
+/** Valkey 9.1 reads the wall clock at most once a millisecond, and counts the CPU's ticks in between. */
+const MAX_READING_AGE_MS = 2
 
 /** Lets tests stop or step the clocks of child processes. The file's tests are skipped without Linux and gcc. */
 export function useMachineClocks(): MachineClocks {
@@ -30,6 +34,7 @@ export function useMachineClocks(): MachineClocks {
   let skipReason: string | undefined
   function set({ slept = 0, paused = 0, wall = 0 }: ClockOffsets): void {
     writeFileSync(join(dir, 'clocks'), new BigInt64Array([slept, paused, wall].map(BigInt)), { flag: 'r+' })
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, MAX_READING_AGE_MS)
   }
   beforeAll(() => {
     dir = mkdtempSync(join(tmpdir(), 'halocksmith-clocks-'))
