@@ -21,9 +21,13 @@ test.each([
 
   const first = await queue.takeTurn(permits)
   const second = await queue.takeTurn(permits)
-  first.end()
   expect(first.previous).toBeUndefined()
-  expect(second.previous !== undefined).toBe(mustFollow)
-  await second.previous
+  const start = vi.fn()
+  const starting = Promise.resolve(second.previous).then(start)
+  await clock.advance(1)
+  expect(start).toHaveBeenCalledTimes(mustFollow ? 0 : 1)
+
+  first.end()
+  await starting
   second.end()
 })
