@@ -33,7 +33,8 @@ test('lists holders, waiters and durations', async () => {
     err: '',
   })
 
-  const showOutput = (await call('show', 'orders:1')).out
+  // On a slow machine, the holder is old enough for a hint to follow the table.
+  const [showOutput] = (await call('show', 'orders:1')).out.split('A holder that keeps its lease')
   expect(showOutput).toMatch(
     /^orders:1\nSTATE +PROCESS.*\nholds +worker 7 .*exclusive +\d{16} +\d\d:\d\d:\d\d +job=import\nwaits 1 +\S+:\d+ .*\n$/,
   )

@@ -536,7 +536,8 @@ const ROWS: readonly Row[] = [
     },
     timeout: /no response/,
     warning: /The store is unreachable/,
-    show: /no response/,
+    // The timeouts of the request and of the connection are both five seconds.
+    show: /no response|connection timed out/,
     doctor: /no response/,
     dashboard: { error: expect.stringMatching(/no response/) },
   },
