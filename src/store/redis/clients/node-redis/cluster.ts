@@ -15,6 +15,7 @@ import { getHost, parseClusterSlots, type SlotOwners } from '../shared/cluster/c
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { ExternalClusterClient } from '../shared/external/external-cluster-client.js'
 import { withReplyTimeout } from '../shared/reply-timeout.js'
+import { sendChecked } from './reply-check.js'
 import {
   COMMAND_OPTIONS,
   createTransport,
@@ -195,7 +196,8 @@ class NodeRedisClusterNode implements ClusterNode {
   }
 
   send(args: readonly string[]): Promise<unknown> {
-    return this.readyClient?.sendCommand(args, COMMAND_OPTIONS) ?? this.openAndSend(args)
+    const client = this.readyClient
+    return client === undefined ? this.openAndSend(args) : sendChecked({ client, isClusterNode: true }, args)
   }
 
   private get readyClient(): NodeRedisClient | undefined {
@@ -206,6 +208,6 @@ class NodeRedisClusterNode implements ClusterNode {
   private async openAndSend(args: readonly string[]): Promise<unknown> {
     await this.opener.open(this.node)
     if (this.readyClient === undefined) throw new ClientError('CONNECTION', `${this.address}: not connected`)
-    return this.readyClient.sendCommand(args, COMMAND_OPTIONS)
+    return this.send(args)
   }
 }

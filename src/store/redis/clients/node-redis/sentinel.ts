@@ -7,6 +7,7 @@
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { ExternalServerClient } from '../shared/external/external-server-client.js'
 import { addSharedListener } from '../shared/external/shared-listeners.js'
+import { sendChecked } from './reply-check.js'
 import { COMMAND_OPTIONS, createTransport, getEmitter, getSelectedDatabase, type NodeRedisBase, type NodeRedisClient } from './transport.js'
 
 /** The subset of a node-redis Sentinel client that the adapter uses. */
@@ -67,7 +68,7 @@ export class NodeRedisSentinelAdapter extends ExternalServerClient {
   }
 
   protected send(args: readonly string[]): Promise<unknown> {
-    return (this.primary as NodeRedisClient).sendCommand(args, COMMAND_OPTIONS)
+    return sendChecked({ client: this.primary as NodeRedisClient }, args)
   }
 
   override async close(): Promise<void> {

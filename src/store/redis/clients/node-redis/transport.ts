@@ -22,6 +22,8 @@ export interface NodeRedisBase<Self> {
 /** The subset of a node-redis client that the adapters use. The package's own types differ between versions. */
 export interface NodeRedisClient extends NodeRedisBase<NodeRedisClient> {
   readonly isReady: boolean
+  /** Since version 5.1: how many connections the client has opened. */
+  readonly socketEpoch?: number
   readonly options?: NodeRedisOptions
   connect(): Promise<unknown>
   sendCommand(args: readonly string[], options?: object): Promise<unknown>

@@ -1,0 +1,89 @@
+/** C9: after a lost connection, node-redis 5 can give each command the reply to a later one. */
+
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import type { Socket } from 'node:net'
+import { afterAll, expect, onTestFinished, test } from 'vitest'
+import { createLocksmith, type Locksmith } from '../../../../src/index.js'
+import { CLUSTER_LIBRARIES, connectNodeRedis, getLibrary, type RawClient } from '../../../support/clients/libraries.js'
+import { useCluster } from '../../../support/servers/cluster.js'
+import { useRedis } from '../../../support/servers/redis.js'
+import { until } from '../../../support/util/until.js'
+
+const redis = useRedis({ shared: true })
+const cluster = useCluster({ shared: true, replicas: 0 })
+
+const sockets: Socket[] = []
+const onSocket = (message: unknown) => void sockets.push((message as { socket: Socket }).socket)
+subscribe('net.client.socket', onSocket)
+afterAll(() => void unsubscribe('net.client.socket', onSocket))
+
+function open(client: RawClient): Locksmith {
+  const locksmith = createLocksmith({ client, onWarning() {} })
+  onTestFinished(async () => void (await locksmith.close()))
+  return locksmith
+}
+
+async function connect(module: string): Promise<RawClient> {
+  const client = await connectNodeRedis(module, { socket: { host: redis.host, port: redis.port } })
+  onTestFinished(() => client.destroy())
+  return client
+}
+
+/** Ends the connection just before the application's command is written. The application sends another while the client reconnects. */
+async function reconnectDuringWrite(client: RawClient): Promise<void> {
+  const { addr } = await client.clientInfo()
+  const socket = sockets.find(({ localPort }) => addr.endsWith(`:${localPort}`)) as Socket
+  const ping = () => void client.ping().catch(() => {})
+  client.once('connect', ping)
+  ping()
+  socket.destroy(new Error('the connection was reset'))
+  await until(() => client.socketEpoch === 2)
+}
+
+/** Resolves to the result or error of a request for a busy lock. A request for a free one follows, so that a shifted reply is a grant. */
+async function tryBusyLock(client: RawClient, connection: RawClient, holder: Locksmith, free: string): Promise<unknown> {
+  const locksmith = open(client)
+  await locksmith.using(free, () => {})
+  await holder.acquire('busy')
+  await reconnectDuringWrite(connection)
+
+  const outcome = locksmith.tryAcquire('busy').catch((error) => error)
+  await new Promise(setImmediate)
+  await locksmith.tryAcquire(free).catch(() => null)
+  return outcome
+}
+
+test('a busy lock is not granted by the reply to another request', async () => {
+  const client = await connect('redis-5')
+  expect(await tryBusyLock(client, client, open(await connect('redis-6')), 'free')).toMatchObject({
+    code: 'LOCK_UNAVAILABLE',
+    message: expect.stringContaining('the replies to other commands'),
+  })
+})
+
+test('on a Cluster, a busy lock is not granted by the reply to another request', async () => {
+  const [subject, other] = await Promise.all(
+    ['redis 5', 'redis 6'].map((name) => getLibrary(CLUSTER_LIBRARIES, name).connect(cluster.seeds)),
+  )
+  for (const client of [subject, other]) onTestFinished(client!.dispose)
+  const owner = await cluster.getOwner('busy')
+  let index = 0
+  while ((await cluster.getOwner(`free ${index}`)) !== owner) index += 1
+  const node = subject!.raw.masters.find(({ port }: { port: number }) => port === owner.port)
+  // The request is repeated until a fallback connection answers it, or it times out.
+  const outcome = await tryBusyLock(subject!.raw, node.client, open(other!.raw), `free ${index}`)
+  expect(outcome).toBeOneOf([null, expect.objectContaining({ code: 'LOCK_UNAVAILABLE' })])
+})
+
+test('a connection with correct replies is checked once, and the first connection never', async () => {
+  const client = await connect('redis-6')
+  const locksmith = open(client)
+  const countEvals = async () => {
+    const { calls } = await redis.countCommands(() => locksmith.using('sound', () => {}))
+    return calls.eval ?? 0
+  }
+  await countEvals()
+  expect(await countEvals()).toBe(0)
+  await reconnectDuringWrite(client)
+  expect([await countEvals(), await countEvals()]).toEqual([1, 0])
+})
