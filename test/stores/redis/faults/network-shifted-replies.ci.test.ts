@@ -3,6 +3,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
 import { afterAll, expect, onTestFinished, test } from 'vitest'
+import { fence } from '../../../../src/fence/index.js'
 import { createLocksmith, type Locksmith } from '../../../../src/index.js'
 import { CLUSTER_LIBRARIES, connectNodeRedis, getLibrary, type RawClient } from '../../../support/clients/libraries.js'
 import { useCluster } from '../../../support/servers/cluster.js'
@@ -23,16 +24,20 @@ function open(client: RawClient): Locksmith {
   return locksmith
 }
 
-async function connect(module: string): Promise<RawClient> {
-  const client = await connectNodeRedis(module, { socket: { host: redis.host, port: redis.port } })
+async function connect(module: string, options = {}): Promise<RawClient> {
+  const client = await connectNodeRedis(module, { socket: { host: redis.host, port: redis.port }, ...options })
   onTestFinished(() => client.destroy())
   return client
 }
 
+async function findSocket(client: RawClient): Promise<Socket> {
+  const { addr } = await client.clientInfo()
+  return sockets.find(({ localPort }) => addr.endsWith(`:${localPort}`)) as Socket
+}
+
 /** Ends the connection just before the application's command is written. The application sends another while the client reconnects. */
 async function reconnectDuringWrite(client: RawClient): Promise<void> {
-  const { addr } = await client.clientInfo()
-  const socket = sockets.find(({ localPort }) => addr.endsWith(`:${localPort}`)) as Socket
+  const socket = await findSocket(client)
   const ping = () => void client.ping().catch(() => {})
   client.once('connect', ping)
   ping()
@@ -73,6 +78,19 @@ test('on a Cluster, a busy lock is not granted by the reply to another request',
   // The request is repeated until a fallback connection answers it, or it times out.
   const outcome = await tryBusyLock(subject!.raw, node.client, open(other!.raw), `free ${index}`)
   expect(outcome).toBeOneOf([null, expect.objectContaining({ code: 'LOCK_UNAVAILABLE' })])
+})
+
+test('a fenced write that meets the loss of the connection does not receive the reply to the next command', async () => {
+  // Without a handshake, the first reply on the next connection is the application's.
+  const client = await connect('redis-5', { disableClientInfo: true })
+  await fence(100, client).set('stock', 'new')
+  const socket = await findSocket(client)
+  client.once('connect', () => void client.eval("return {1, 'OK'}").catch(() => {}))
+
+  const writing = fence(1, client).set('stock', 'stale')
+  process.nextTick(() => socket.destroy(new Error('the connection was reset')))
+  await expect(writing).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+  expect(await redis.command('GET', 'stock')).toBe('new')
 })
 
 test('a connection with correct replies is checked once, and the first connection never', async () => {
