@@ -74,7 +74,7 @@ test('on a Cluster, a busy lock is not granted by the reply to another request',
   const owner = await cluster.getOwner('busy')
   let index = 0
   while ((await cluster.getOwner(`free ${index}`)) !== owner) index += 1
-  const node = subject!.raw.masters.find(({ port }: { port: number }) => port === owner.port)
+  const node = (subject!.raw as RawClient).masters.find(({ port }: { port: number }) => port === owner.port)
   // The request is repeated until a fallback connection answers it, or it times out.
   const outcome = await tryBusyLock(subject!.raw, node.client, open(other!.raw), `free ${index}`)
   expect(outcome).toBeOneOf([null, expect.objectContaining({ code: 'LOCK_UNAVAILABLE' })])
