@@ -36,7 +36,8 @@ export function createLocksmith({ port, exclusive = true, tokens = 'growing' }) 
       fencingToken,
       signal: controller.signal,
       get state() {
-        return performance.now() < expiresAtMs ? 'held' : 'lost'
+        // The timer can fire shortly before `performance.now()` reaches the deadline.
+        return controller.signal.aborted || performance.now() >= expiresAtMs ? 'lost' : 'held'
       },
       get remainingMs() {
         return Math.max(0, expiresAtMs - performance.now())

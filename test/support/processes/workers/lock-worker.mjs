@@ -130,7 +130,8 @@ const methods = {
     const probe = probes.get(handle)
     clearInterval(probe?.timer)
     probes.delete(handle)
-    return probe?.samples ?? []
+    // The state may have changed since the timer last ran.
+    return probe === undefined ? [] : [...probe.samples, snapshot(handle)]
   },
 
   fencedWrite: async ({ handle, port, key, value }) => {
