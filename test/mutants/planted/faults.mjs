@@ -56,6 +56,13 @@ export const FAULTS = {
       replacement: 'used + 1,',
       foundBy: { file: 'test/stores/redis/conformance/redis-store.ci.test.ts', title: 'frees only the permits of the lease that expired' },
     },
+    {
+      name: 'the replies of a reconnected node-redis client are not checked',
+      file: 'src/store/redis/clients/node-redis/reply-check.ts',
+      code: 'epoch === FIRST_EPOCH',
+      replacement: 'epoch >= FIRST_EPOCH',
+      foundBy: { file: 'test/stores/redis/faults/network-shifted-replies.ci.test.ts', title: 'a shifted reply is rejected' },
+    },
   ],
   'The same on SQLite, and with replication': [
     {

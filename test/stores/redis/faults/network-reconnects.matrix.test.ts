@@ -42,7 +42,7 @@ describe('on a single server', () => {
   test.for(libraries)('$name: a reconnect reveals lost locks', async (library, context) => {
     const proxy = await openProxy(redis)
     await expectLossReported(await connect(library, proxy.port, context), async () => {
-      // A new subscription verifies the locks. If that request meets the reset, node-redis 5 never reconnects: see C9.
+      // A new subscription verifies the locks. If that request meets the reset, node-redis 5 never reconnects: see C14.
       if (library.name.startsWith('redis 5')) await until(async () => (await redis.command('PUBSUB', 'CHANNELS')).length > 0)
       await redis.command('FLUSHALL')
       proxy.resetConnections()

@@ -1,17 +1,19 @@
-/** C9: after a lost connection, node-redis 5 can give each command the reply to a later one. */
+/** C14: after a lost connection, node-redis 5 can give each command the reply to a later one. */
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
-import { afterAll, expect, onTestFinished, test } from 'vitest'
+import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
 import { fence } from '../../../../src/fence/index.js'
 import { createLocksmith, type Locksmith } from '../../../../src/index.js'
-import { CLUSTER_LIBRARIES, connectNodeRedis, getLibrary, type RawClient } from '../../../support/clients/libraries.js'
+import { CLUSTER_LIBRARIES, connectNodeRedis, getLibrary, type RawClient, SENTINEL_LIBRARIES } from '../../../support/clients/libraries.js'
 import { useCluster } from '../../../support/servers/cluster.js'
 import { useRedis } from '../../../support/servers/redis.js'
+import { useReplicaSet } from '../../../support/servers/replicas.js'
 import { until } from '../../../support/util/until.js'
 
 const redis = useRedis({ shared: true })
 const cluster = useCluster({ shared: true, replicas: 0 })
+const replicas = useReplicaSet({ replicas: 1, sentinels: 3, shared: true })
 
 const sockets: Socket[] = []
 const onSocket = (message: unknown) => void sockets.push((message as { socket: Socket }).socket)
@@ -35,10 +37,12 @@ async function findSocket(client: RawClient): Promise<Socket> {
   return sockets.find(({ localPort }) => addr.endsWith(`:${localPort}`)) as Socket
 }
 
-/** Ends the connection just before the application's command is written. The application sends another while the client reconnects. */
-async function reconnectDuringWrite(client: RawClient): Promise<void> {
+/** Ends the connection just before `count` commands of the application are written. It sends as many while the client reconnects. */
+async function reconnectDuringWrite(client: RawClient, count = 1): Promise<void> {
   const socket = await findSocket(client)
-  const ping = () => void client.ping().catch(() => {})
+  const ping = () => {
+    for (let i = 0; i < count; i++) client.ping().catch(() => {})
+  }
   client.once('connect', ping)
   ping()
   socket.destroy(new Error('the connection was reset'))
@@ -80,6 +84,16 @@ test('on a Cluster, a busy lock is not granted by the reply to another request',
   expect(outcome).toBeOneOf([null, expect.objectContaining({ code: 'LOCK_UNAVAILABLE' })])
 })
 
+test('with Sentinel, a busy lock is not granted by the reply to another request', async () => {
+  const [subject, other] = await Promise.all(
+    ['redis 5', 'redis 6'].map((name) => getLibrary(SENTINEL_LIBRARIES, name).connect(replicas.set)),
+  )
+  for (const client of [subject, other]) onTestFinished(client!.dispose)
+  const primary = await subject!.raw._execute(false, async (client: RawClient) => client)
+  const outcome = await tryBusyLock(subject!.raw, primary, open(other!.raw), 'free')
+  expect(outcome).toBeOneOf([null, expect.objectContaining({ code: 'LOCK_UNAVAILABLE' })])
+})
+
 test('a fenced write that meets the loss of the connection does not receive the reply to the next command', async () => {
   // Without a handshake, the first reply on the next connection is the application's.
   const client = await connect('redis-5', { disableClientInfo: true })
@@ -104,4 +118,51 @@ test('a connection with correct replies is checked once, and the first connectio
   expect(await countEvals()).toBe(0)
   await reconnectDuringWrite(client)
   expect([await countEvals(), await countEvals()]).toEqual([1, 0])
+})
+
+describe('with a user who may call EVALSHA, but not EVAL', () => {
+  async function connectWithoutEval(module: string): Promise<RawClient> {
+    await redis.command('ACL', 'SETUSER', 'no-eval', 'reset', 'on', '>secret', '~*', '&*', '+@all', '-select')
+    onTestFinished(async () => void (await redis.command('ACL', 'DELUSER', 'no-eval')))
+    // Redis 7.0 rejects CLIENT SETINFO. If AUTH received that reply, the client would connect again, which ends the shift.
+    const client = await connect(module, { username: 'no-eval', password: 'secret', disableClientInfo: true })
+    await open(client).using('cache the scripts', (lock) => fence(lock, client).set('cached', 'yes'))
+    await redis.command('ACL', 'SETUSER', 'no-eval', '-eval')
+    return client
+  }
+
+  test.for(['redis-5', 'redis-6'])('%s: locks and fenced writes work after a reconnect', async (module) => {
+    const client = await connectWithoutEval(module)
+    const locksmith = open(client)
+    await locksmith.using('restricted', () => {})
+    const reconnect = async () => {
+      const epoch = client.socketEpoch
+      await redis.command('CLIENT', 'KILL', 'ID', await client.clientId())
+      await until(() => client.socketEpoch > epoch)
+    }
+
+    await reconnect()
+    const lock = await locksmith.acquire('restricted', { waitMs: 10_000 })
+    await reconnect()
+    expect(await fence(lock, client).set('restricted stock', module)).toBe(true)
+    expect(await lock.release()).toEqual({ released: true })
+  })
+
+  test('a shifted reply is rejected, even if the check seems to have been denied', async () => {
+    const client = await connectWithoutEval('redis-5')
+    await fence(100, client).set('guarded stock', 'new')
+    await reconnectDuringWrite(client, 2)
+
+    // The stale write receives the reply to the valid one, and its check receives the denial of that write's check.
+    const stale = fence(1, client).set('guarded stock', 'stale')
+    const valid = fence(100, client).set('other stock', 'new')
+    const outcomes = Promise.allSettled([stale, valid])
+    await until(async () => (await redis.command('GET', 'other stock')) === 'new')
+    const traffic = setInterval(() => client.ping().catch(() => {}), 5)
+    onTestFinished(() => clearInterval(traffic))
+    const [outcome] = await outcomes
+    expect(outcome).toMatchObject({
+      reason: { code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('the replies to other commands') },
+    })
+  })
 })

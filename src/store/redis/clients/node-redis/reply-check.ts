@@ -7,8 +7,10 @@
  * a script that returns a unique value.
  */
 
-import { ClientError } from '../client.js'
-import { toClientError } from '../shared/library-errors.js'
+import { randomUUID } from 'node:crypto'
+import { withNativeTimers } from '../../../../util/time/with-native-timers.js'
+import { ClientError, type NodeCommand } from '../client.js'
+import { isCommandDenied, toClientError } from '../shared/library-errors.js'
 import { COMMAND_OPTIONS, type NodeRedisClient } from './transport.js'
 
 const ECHO_SCRIPT = 'return ARGV[1]'
@@ -16,7 +18,6 @@ const FIRST_EPOCH = 1
 
 /** For each client that has reconnected, the `socketEpoch` of the last connection that has passed the check. */
 const checkedEpochs = new WeakMap<NodeRedisClient, number | undefined>()
-let checkCount = 0
 
 export interface CheckedSender {
   readonly client: NodeRedisClient
@@ -34,30 +35,45 @@ export function sendChecked({ client, view = client, isClusterNode = false }: Ch
   const isVersion4 = client.destroy === undefined
   if (!isScriptWithKeys || isVersion4) return view.sendCommand(args, COMMAND_OPTIONS)
 
-  const reply = rejectAfterReconnect(client, view.sendCommand(args, COMMAND_OPTIONS))
   const epoch = client.socketEpoch
+  const send: NodeCommand = (sent) => rejectAfterReconnect(client, epoch, view.sendCommand(sent, COMMAND_OPTIONS))
+  const reply = send(args)
   // Version 5.0 has no epoch, so each of its calls is checked.
   const isChecked = epoch !== undefined && (epoch === FIRST_EPOCH || epoch === checkedEpochs.get(client))
   if (isChecked) return reply
 
-  checkCount += 1
-  const value = `check ${checkCount}`
+  // Upper case, because some servers convert the name of an unknown command to that.
+  const value = `HALOCKSMITH-CHECK-${randomUUID().toUpperCase()}`
   const keys = isClusterNode ? ['0'] : ['1', key]
-  const echo = view.sendCommand(['EVAL', ECHO_SCRIPT, ...keys, value], COMMAND_OPTIONS)
-  return Promise.allSettled([reply, echo]).then(([replied, echoed]) => {
-    if (echoed.status === 'rejected') throw getUncheckedError(replied, toClientError(echoed.reason))
-    if (echoed.value !== value) {
-      const remedy = 'Create a new client, and update node-redis to the latest version 6'
-      throw new ClientError('CONNECTION', `since it has reconnected, the client returns the replies to other commands. ${remedy}`)
+  const echo = send(['EVAL', ECHO_SCRIPT, ...keys, value])
+  return Promise.allSettled([reply, echo]).then(async ([replied, echoed]) => {
+    if (echoed.status === 'fulfilled') {
+      if (echoed.value !== value) throw shiftedRepliesError()
+    } else {
+      const echoError = toClientError(echoed.reason)
+      // For example, a server that is loading its data rejects both.
+      const haveFailedAlike = replied.status === 'rejected' && toClientError(replied.reason).replyCode === echoError.replyCode
+      if (haveFailedAlike) return reply
+      if (!isCommandDenied(echoError)) throw uncheckedReplyError(echoError)
+      await checkWithoutEval(send, value)
     }
     checkedEpochs.set(client, epoch)
     return reply
   })
 }
 
+/**
+ * Checks a connection whose user may call cached scripts, but not EVAL. Sends the value as an unknown command, which needs no permission,
+ * and whose error reply quotes it. This is not the usual check, because some proxies disconnect on an unknown command.
+ */
+async function checkWithoutEval(send: NodeCommand, value: string): Promise<void> {
+  const error = await withNativeTimers(() => send([value])).then(() => undefined, toClientError)
+  if (error === undefined) throw shiftedRepliesError()
+  if (!error.message.includes(value)) throw uncheckedReplyError(error)
+}
+
 /** Rejects a reply that arrives on a later connection. That can happen during the handshake, before the epoch changes. */
-function rejectAfterReconnect(client: NodeRedisClient, reply: Promise<unknown>): Promise<unknown> {
-  const epoch = client.socketEpoch
+function rejectAfterReconnect(client: NodeRedisClient, epoch: number | undefined, reply: Promise<unknown>): Promise<unknown> {
   const assertSameConnection = (): void => {
     const isReconnecting = client.isOpen && !client.isReady
     if (isReconnecting || client.socketEpoch !== epoch) {
@@ -76,8 +92,11 @@ function rejectAfterReconnect(client: NodeRedisClient, reply: Promise<unknown>):
   )
 }
 
-/** Returns the error of a call whose check has failed. It is the call's own if both have failed alike, for example with LOADING. */
-function getUncheckedError(replied: PromiseSettledResult<unknown>, checkError: ClientError): unknown {
-  if (replied.status === 'rejected' && toClientError(replied.reason).replyCode === checkError.replyCode) return replied.reason
+function shiftedRepliesError(): ClientError {
+  const remedy = 'Create a new client, and update node-redis to the latest version 6'
+  return new ClientError('CONNECTION', `since it has reconnected, the client returns the replies to other commands. ${remedy}`)
+}
+
+function uncheckedReplyError(checkError: ClientError): ClientError {
   return new ClientError('CONNECTION', `the reply could not be checked: ${checkError.message}`)
 }
