@@ -27,6 +27,8 @@ import { WaitQueueMap } from './wait-queue-map.js'
 import { WaitTimeouts } from './wait-timeouts.js'
 
 const MAX_REVOKED_IDS = 1_000
+/** Requeuing a slot costs two requests. With more slots than this, that would be too much to repeat at every release. */
+const MAX_SLOTS_FOR_REPEATED_REQUEUE = 16
 
 interface CoordinatorOptions extends RequesterOptions {
   readonly handoffLimits: HandoffLimits
@@ -317,8 +319,11 @@ export class AcquireCoordinator {
     const isOld = sharedGrant.isTooOldForHandoff(nowMs)
     if (isOld) queue.recordReturnedGrant()
 
+    // A handoff passes the first claim's slot on to the next claim. The grant that replaces an old one uses that slot up instead, so the
+    // next claim joins the store's queue at its end. It could be overtaken when a later grant goes back, whatever the cause.
+    const followsOldGrant = queue.keepsLocalOrder && queue.queuedSlotCount <= MAX_SLOTS_FOR_REPEATED_REQUEUE
     // While another process waits, requeued slots would lose their places to it.
-    const isUncontendedReturn = isOld && queue.contention === 'none'
+    const isUncontendedReturn = (isOld || followsOldGrant) && queue.contention === 'none'
     // On a fake clock, the grant that replaces an old one can be released in the same instant, when it has no token for a handoff yet.
     const isInstantReturn = queue.keepsLocalOrder && nowMs === sharedGrant.receivedAtMs
     if (!isUncontendedReturn && !isInstantReturn) return

@@ -122,14 +122,35 @@ const nest =
   (job) =>
     locksmith.using(outerName, () => request(job))
 
-test.each<[string, Request[], number[]]>([
-  ['writers, a nested writer and a nested reader', [write, write, nest('a', write), nestedRead], [6_000, 300, 300, 300]],
+test.each<[string, Request[], number[], number]>([
+  ['writers, a nested writer and a nested reader', [write, write, nest('a', write), nestedRead], [6_000, 300, 300, 300], 7],
   [
     'requests for a semaphore, of which the nested ones have another lease',
     [usePermit, nest('a', usePermitWithOtherLease), usePermit, usePermit, usePermit, nest('b', usePermitWithOtherLease)],
     [6_000, 6_000, 3_100, 300, 3_100, 3_100],
+    7,
   ],
-])('%s start in their order of arrival', async (_, requests, durationsMs) => {
+  [
+    'requests for a semaphore whose old permits end in the same instant',
+    [usePermit, usePermit, usePermit, usePermit, usePermit, nest('a', usePermitWithOtherLease)],
+    [6_000, 6_000, 6_000, 300, 300, 300],
+    0,
+  ],
+  [
+    'requests for a semaphore whose old permit ends before one with another lease',
+    [
+      usePermit,
+      usePermit,
+      nest('a', usePermitWithOtherLease),
+      usePermitWithOtherLease,
+      nest('b', usePermit),
+      usePermit,
+      nest('c', usePermitWithOtherLease),
+    ],
+    [6_000, 0, 3_100, 3_100, 300, 3_100, 300],
+    0,
+  ],
+])('%s start in their order of arrival', async (_, requests, durationsMs, gapMs) => {
   const started: number[] = []
   const jobs: Promise<unknown>[] = []
   for (const [index, request] of requests.entries()) {
@@ -138,7 +159,7 @@ test.each<[string, Request[], number[]]>([
       await new Promise<void>((resolve) => void clock.after(durationsMs[index]!, resolve))
     }
     jobs.push(request(job))
-    await clock.advance(7)
+    await clock.advance(gapMs)
   }
   await clock.advance(ROUNDS * JOB_MS)
   await Promise.all(jobs)
