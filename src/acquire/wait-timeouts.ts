@@ -10,10 +10,12 @@ import type { PendingClaim } from './wait-queue.js'
 const FIRST_REPLY_GRACE_MS = 250
 /** During that time, claims with a shorter `waitMs` are checked at this interval. */
 const RECHECK_MS = 25
+/** The time beyond `waitMs` for a first reply that the store has had to fetch in parts. Those round trips are not a wait for the lock. */
+const PARTIAL_REPLY_GRACE_MS = 2_000
 /** A store counts as responding for this long after a reply. */
 const RESPONDING_MS = 1_000
 
-type StoreHealth = Pick<LockStore, 'lastReplyAtMs' | 'lastError'>
+type StoreHealth = Pick<LockStore, 'lastReplyAtMs' | 'lastPartialReplyAtMs' | 'lastError'>
 
 export class WaitTimeouts {
   constructor(
@@ -29,11 +31,17 @@ export class WaitTimeouts {
       const { hasAnswered, lastError } = pending.queue ?? {}
       // The store's own error says nothing about this request: it also has one while it connects.
       const isStatusKnown = hasAnswered === true || lastError !== undefined
-      const graceMs = isStatusKnown ? 0 : pending.startedAtMs + FIRST_REPLY_GRACE_MS - nowMs
+      const graceMs = isStatusKnown ? 0 : pending.startedAtMs + this.getFirstReplyLimitMs(pending) - nowMs
       if (graceMs > 0) this.arm(pending, Math.min(graceMs, Math.max(pending.waitOptions.waitMs, RECHECK_MS)))
       else this.onTimeout(pending, this.getUnavailableError(pending))
     }
     pending.timeoutTimer = setReplyTimer(this.clock, delayMs, onTimeout, 0)
+  }
+
+  /** Returns how long a claim may wait for the first reply about its lock, even if `waitMs` is shorter. */
+  private getFirstReplyLimitMs({ startedAtMs, waitOptions }: PendingClaim): number {
+    const { lastPartialReplyAtMs = Number.NEGATIVE_INFINITY } = this.store
+    return lastPartialReplyAtMs > startedAtMs ? waitOptions.waitMs + PARTIAL_REPLY_GRACE_MS : FIRST_REPLY_GRACE_MS
   }
 
   /** Returns undefined if no request has failed, and the store has reported the lock as busy or is responding to other requests. */

@@ -328,6 +328,8 @@ export interface LockStore {
    * gets `LOCK_TIMEOUT` instead of `LOCK_UNAVAILABLE`. Undefined if unknown.
    */
   readonly lastReplyAtMs?: number | undefined
+  /** When a reply last omitted large data, which the store then requests separately. Requests that are under way get time for that. */
+  readonly lastPartialReplyAtMs?: number | undefined
   /** Why the store is currently unreachable, for error messages. Undefined if it is reachable or the cause is unknown. */
   readonly lastError?: StoreFailure | undefined
   /** @deprecated Use `lastError`. */

@@ -29,6 +29,7 @@ const QUEUE_FULL_WARNING =
 
 export class PostgresBackend implements DocumentBackend, RowStorage {
   readonly hasMonotonicClock = false
+  lastPartialReplyAtMs: number | undefined
   readonly checksDeadlines = true
   readonly checksGuard = true
   readonly storesQueueSeparately = true
@@ -144,6 +145,7 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
     )
 
     for (const group of groupOmittedRequests(requests, rows)) {
+      this.lastPartialReplyAtMs = systemClock.now()
       const largeRows = await this.read(group)
       if (largeRows === undefined) return undefined
       for (const [key, row] of largeRows) readRows.set(key, row)

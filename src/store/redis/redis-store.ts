@@ -124,6 +124,10 @@ export class RedisStore implements LockStore {
     return this.pipeline.quirks.oneNamePerCall ? undefined : this.pipeline.lastReplyAtMs
   }
 
+  get lastPartialReplyAtMs(): number {
+    return Math.max(...Array.from(this.limiters.values(), (limiter) => limiter.lastWithheldAtMs))
+  }
+
   get hasAnswered(): boolean {
     return this.pipeline.hasAnswered
   }

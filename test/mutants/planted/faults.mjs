@@ -561,7 +561,7 @@ export const FAULTS = {
     {
       name: 'waitMs does not end while the store is silent',
       file: 'src/acquire/wait-timeouts.ts',
-      code: 'pending.startedAtMs + FIRST_REPLY_GRACE_MS - nowMs',
+      code: 'pending.startedAtMs + this.getFirstReplyLimitMs(pending) - nowMs',
       replacement: 'FIRST_REPLY_GRACE_MS',
       foundBy: { file: 'test/unit/acquire/acquire-coordinator.test.ts', title: '250 ms for the first reply' },
     },

@@ -326,6 +326,32 @@ describe('the waitMs timeout', () => {
     expect(entry.value).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('no response') })
   })
 
+  test('is extended by two seconds for a first reply that the store fetches in parts', async () => {
+    const entry = acquire({ waitMs: 500 })
+    await clock.advance(300)
+    Object.assign(store, { lastPartialReplyAtMs: clock.now() })
+    await clock.advance(2_199)
+    expect(entry.outcome).toBe('undecided')
+    await clock.advance(1)
+    expect(entry.value).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+  })
+
+  test('is not extended by a partial reply from before the request', async () => {
+    Object.assign(store, { lastPartialReplyAtMs: clock.now() })
+    const entry = acquire({ waitMs: 500 })
+    await clock.advance(500)
+    expect(entry.outcome).toBe('rejected')
+  })
+
+  test('is not extended by a partial reply if the lock is known to be busy', async () => {
+    const entry = acquire({ waitMs: 500 })
+    await store.take('acquire').reply(waiting())
+    await clock.advance(300)
+    Object.assign(store, { lastPartialReplyAtMs: clock.now() })
+    await clock.advance(200)
+    expect(entry).toMatchObject({ outcome: 'resolved', value: null })
+  })
+
   test.each([
     ['is responding to other requests', 2_500, 'resolved'],
     ['has stopped responding', 1_500, 'rejected'],

@@ -116,6 +116,8 @@ export interface DocumentBackend {
   readonly canAcquireBeforeSubscribe?: boolean
   /** See {@link LockStore.lastReplyAtMs}. */
   readonly lastReplyAtMs?: number | undefined
+  /** See {@link LockStore.lastPartialReplyAtMs}. */
+  readonly lastPartialReplyAtMs?: number | undefined
   /** Why updates currently fail. Undefined if they succeed or the cause is unknown. */
   readonly lastError: StoreFailure | undefined
   /** Updates the document of a lock atomically. If another process writes first, `apply` is called again with the new document. */

@@ -121,6 +121,10 @@ export class DocumentStore implements LockStore {
     return this.backend.lastReplyAtMs
   }
 
+  get lastPartialReplyAtMs(): number | undefined {
+    return this.backend.lastPartialReplyAtMs
+  }
+
   get canAcquireBeforeSubscribe(): boolean | undefined {
     return this.backend.canAcquireBeforeSubscribe
   }

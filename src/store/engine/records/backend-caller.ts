@@ -30,6 +30,7 @@ interface PendingCall {
 
 export class BackendCaller {
   lastReplyAtMs: number | undefined
+  lastPartialReplyAtMs: number | undefined
   private failure: StoreFailure | undefined
   /** Oldest first. */
   private readonly pending = new Set<PendingCall>()
@@ -101,7 +102,9 @@ export class BackendCaller {
     if (this.timer === undefined) this.scheduleCheck(CHECK_INTERVAL_MS)
     const onProgress = (): void => {
       // A task can continue after its call has timed out.
-      if (this.pending.has(call)) this.recordReply(call)
+      if (!this.pending.has(call)) return
+      this.recordReply(call)
+      this.lastPartialReplyAtMs = this.lastReplyAtMs
     }
     try {
       const result = await new Promise<T>((resolve, reject) => {

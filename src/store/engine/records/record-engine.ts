@@ -109,6 +109,10 @@ class RecordEngine implements DocumentBackend, RowStorage {
     return this.caller.lastReplyAtMs
   }
 
+  get lastPartialReplyAtMs(): number | undefined {
+    return this.caller.lastPartialReplyAtMs
+  }
+
   get mayLag(): boolean {
     return this.backend.mayLag === true
   }

@@ -46,6 +46,7 @@ class Withheld {
 }
 
 export class TransferLimiter {
+  lastWithheldAtMs = Number.NEGATIVE_INFINITY
   /** Oldest first. */
   private readonly waiting = new Set<WaitingFetch>()
   /** The number of reads that await their first reply, and how many of them have been sent. */
@@ -75,6 +76,7 @@ export class TransferLimiter {
     for (let fetchCount = 0; reply instanceof Withheld; fetchCount++) {
       if (fetchCount === MAX_FETCHES)
         throw new StoreFailure('refused', `unexpected reply from Redis: the data of ${key} is always withheld`)
+      this.lastWithheldAtMs = this.clock.now()
       reply = await this.fetch(key, { ...request, parse }, reply.sizeBytes)
     }
     return reply

@@ -101,6 +101,10 @@ export class DiscoveringStore implements LockStore {
     return this.current?.store.lastReplyAtMs
   }
 
+  get lastPartialReplyAtMs(): number | undefined {
+    return this.current?.store.lastPartialReplyAtMs
+  }
+
   get hasAnswered(): boolean {
     return this.current?.store.hasAnswered ?? false
   }
