@@ -28,13 +28,25 @@ function open(client: RawClient): Locksmith {
 
 async function connect(module: string, options = {}): Promise<RawClient> {
   const client = await connectNodeRedis(module, { socket: { host: redis.host, port: redis.port }, ...options })
-  onTestFinished(() => client.destroy())
+  onTestFinished(() => {
+    if (client.isOpen) client.destroy()
+  })
   return client
 }
 
 async function findSocket(client: RawClient): Promise<Socket> {
   const { addr } = await client.clientInfo()
   return sockets.find(({ localPort }) => addr.endsWith(`:${localPort}`)) as Socket
+}
+
+/** Ends the connection when all commands have been written, so that no reply is shifted. */
+async function reconnect(client: RawClient): Promise<void> {
+  const epoch = client.socketEpoch
+  const socket = await findSocket(client)
+  // The client writes its commands in an immediate.
+  await new Promise(setImmediate)
+  socket.destroy(new Error('the connection was reset'))
+  await until(() => client.socketEpoch > epoch)
 }
 
 /** Ends the connection just before `count` commands of the application are written. It sends as many while the client reconnects. */
@@ -94,21 +106,40 @@ test('with Sentinel, a busy lock is not granted by the reply to another request'
   expect(outcome).toBeOneOf([null, expect.objectContaining({ code: 'LOCK_UNAVAILABLE' })])
 })
 
-test('a fenced write that meets the loss of the connection does not receive the reply to the next command', async () => {
-  // Without a handshake, the first reply on the next connection is the application's.
-  const client = await connect('redis-5', { disableClientInfo: true })
+test.for(['ping', 'close', 'quit'])('a fenced write does not receive a reply of the next connection, followed by %s()', async (method) => {
+  const client = await connect('redis-5', { disableClientInfo: true, name: 'app' })
   await fence(100, client).set('stock', 'new')
   const socket = await findSocket(client)
-  client.once('connect', () => void client.eval("return {1, 'OK'}").catch(() => {}))
+  client.once('connect', () => {
+    client.eval("return {1, 'OK'}").catch(() => {})
+    client[method]().catch(() => {})
+  })
 
+  // This command receives the reply to the handshake's CLIENT SETNAME, so the write receives that to the application's script.
+  client.ping().catch(() => {})
   const writing = fence(1, client).set('stock', 'stale')
   process.nextTick(() => socket.destroy(new Error('the connection was reset')))
   await expect(writing).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   expect(await redis.command('GET', 'stock')).toBe('new')
 })
 
-test('a connection with correct replies is checked once, and the first connection never', async () => {
+test('with version 6, a fenced write that meets the loss of the connection succeeds on the next one', async () => {
   const client = await connect('redis-6')
+  await fence(1, client).set('price', 'old')
+  const socket = await findSocket(client)
+
+  const writing = fence(2, client).set('price', 'new')
+  process.nextTick(() => socket.destroy(new Error('the connection was reset')))
+  expect([await writing, client.socketEpoch]).toEqual([true, 2])
+})
+
+test('with version 6, which is not checked, the same loss of the connection shifts no reply', async () => {
+  const client = await connect('redis-6')
+  expect(await tryBusyLock(client, client, open(await connect('redis-6')), 'free')).toBeNull()
+})
+
+test('a connection with correct replies is checked once, and the first connection never', async () => {
+  const client = await connect('redis-5')
   const locksmith = open(client)
   const countEvals = async () => {
     const { calls } = await redis.countCommands(() => locksmith.using('sound', () => {}))
@@ -116,7 +147,7 @@ test('a connection with correct replies is checked once, and the first connectio
   }
   await countEvals()
   expect(await countEvals()).toBe(0)
-  await reconnectDuringWrite(client)
+  await reconnect(client)
   expect([await countEvals(), await countEvals()]).toEqual([1, 0])
 })
 
@@ -135,15 +166,10 @@ describe('with a user who may call EVALSHA, but not EVAL', () => {
     const client = await connectWithoutEval(module)
     const locksmith = open(client)
     await locksmith.using('restricted', () => {})
-    const reconnect = async () => {
-      const epoch = client.socketEpoch
-      await redis.command('CLIENT', 'KILL', 'ID', await client.clientId())
-      await until(() => client.socketEpoch > epoch)
-    }
 
-    await reconnect()
+    await reconnect(client)
     const lock = await locksmith.acquire('restricted', { waitMs: 10_000 })
-    await reconnect()
+    await reconnect(client)
     expect(await fence(lock, client).set('restricted stock', module)).toBe(true)
     expect(await lock.release()).toEqual({ released: true })
   })

@@ -1,5 +1,5 @@
 /**
- * Checks that a node-redis client that has reconnected still matches replies to their commands.
+ * Checks that a client of node-redis 5 that has reconnected still matches replies to their commands.
  *
  * If version 5 loses its connection just before it writes a command, it waits for that command's reply on the next connection. From then on,
  * each command receives the reply to a later one, so a request for a busy lock could receive the grant of a free one. A script's reply
@@ -10,8 +10,9 @@
 import { randomUUID } from 'node:crypto'
 import { withNativeTimers } from '../../../../util/time/with-native-timers.js'
 import { ClientError, type NodeCommand } from '../client.js'
+import { addSharedListener } from '../shared/external/shared-listeners.js'
 import { isCommandDenied, toClientError } from '../shared/library-errors.js'
-import { COMMAND_OPTIONS, type NodeRedisClient } from './transport.js'
+import { COMMAND_OPTIONS, getEmitter, type NodeRedisClient } from './transport.js'
 
 const ECHO_SCRIPT = 'return ARGV[1]'
 const FIRST_EPOCH = 1
@@ -31,12 +32,12 @@ export interface CheckedSender {
 export function sendChecked({ client, view = client, isClusterNode = false }: CheckedSender, args: readonly string[]): Promise<unknown> {
   const [command, , keyCount, key = ''] = args
   const isScriptWithKeys = (command === 'EVALSHA' || command === 'EVAL') && keyCount !== '0'
-  // Version 4 does not have the fault.
-  const isVersion4 = client.destroy === undefined
-  if (!isScriptWithKeys || isVersion4) return view.sendCommand(args, COMMAND_OPTIONS)
+  // Versions 4 and 6 do not have the fault. Version 6 writes such a command on the next connection, and receives the right reply.
+  const isVersion5 = client.destroy !== undefined && client.xNack === undefined
+  if (!isScriptWithKeys || !isVersion5) return view.sendCommand(args, COMMAND_OPTIONS)
 
   const epoch = client.socketEpoch
-  const send: NodeCommand = (sent) => rejectAfterReconnect(client, epoch, view.sendCommand(sent, COMMAND_OPTIONS))
+  const send: NodeCommand = (sent) => rejectAfterReconnect(client, view.sendCommand(sent, COMMAND_OPTIONS))
   const reply = send(args)
   // Version 5.0 has no epoch, so each of its calls is checked.
   const isChecked = epoch !== undefined && (epoch === FIRST_EPOCH || epoch === checkedEpochs.get(client))
@@ -72,24 +73,16 @@ async function checkWithoutEval(send: NodeCommand, value: string): Promise<void>
   if (!error.message.includes(value)) throw uncheckedReplyError(error)
 }
 
-/** Rejects a reply that arrives on a later connection. That can happen during the handshake, before the epoch changes. */
-function rejectAfterReconnect(client: NodeRedisClient, epoch: number | undefined, reply: Promise<unknown>): Promise<unknown> {
-  const assertSameConnection = (): void => {
-    const isReconnecting = client.isOpen && !client.isReady
-    if (isReconnecting || client.socketEpoch !== epoch) {
-      throw new ClientError('CONNECTION', 'the connection was lost before the reply arrived')
-    }
-  }
-  return reply.then(
-    (value) => {
-      assertSameConnection()
-      return value
-    },
-    (error) => {
-      if (toClientError(error).code === 'REPLY') assertSameConnection()
-      throw error
-    },
-  )
+/** Rejects a reply that arrives on a later connection. The epoch cannot tell, because it changes only after the handshake. */
+function rejectAfterReconnect(client: NodeRedisClient, reply: Promise<unknown>): Promise<unknown> {
+  return new Promise((resolve, reject) => {
+    const removeListener = addSharedListener(getEmitter(client), 'connect', () => {
+      removeListener()
+      reject(new ClientError('CONNECTION', 'the connection was lost before the reply arrived'))
+    })
+    reply.then(removeListener, removeListener)
+    reply.then(resolve, reject)
+  })
 }
 
 function shiftedRepliesError(): ClientError {
