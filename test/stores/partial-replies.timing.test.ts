@@ -27,7 +27,8 @@ test.for([
   proxy.delay(ROUND_TRIP_MS / 2)
   url.port = `${proxy.port}`
   await using reader = create({ url: url.href })
-  await reader.once('connect', () => {})
+  // These calls connect and subscribe. They only read, because a write can start the deletion of old rows, which would delay the others.
+  for (const name of NAMES.slice(0, 3)) await reader.once(name, KEEP, () => 'ran again')
 
   const waitMs = 1.95 * ROUND_TRIP_MS
   const reads: Promise<unknown>[] = []
