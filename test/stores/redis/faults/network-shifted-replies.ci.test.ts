@@ -101,7 +101,7 @@ test('with Sentinel, a busy lock is not granted by the reply to another request'
     ['redis 5', 'redis 6'].map((name) => getLibrary(SENTINEL_LIBRARIES, name).connect(replicas.set)),
   )
   for (const client of [subject, other]) onTestFinished(client!.dispose)
-  const primary = await subject!.raw._execute(false, async (client: RawClient) => client)
+  const primary = await (subject!.raw as RawClient)._execute(false, async (client: RawClient) => client)
   const outcome = await tryBusyLock(subject!.raw, primary, open(other!.raw), 'free')
   expect(outcome).toBeOneOf([null, expect.objectContaining({ code: 'LOCK_UNAVAILABLE' })])
 })
