@@ -32,7 +32,9 @@ export class WaitTimeouts {
       // The store's own error says nothing about this request: it also has one while it connects.
       const isStatusKnown = hasAnswered === true || lastError !== undefined
       const graceMs = isStatusKnown ? 0 : pending.startedAtMs + this.getFirstReplyLimitMs(pending) - nowMs
-      if (graceMs > 0) this.arm(pending, Math.min(graceMs, Math.max(pending.waitOptions.waitMs, RECHECK_MS)))
+      const isInFirstGrace = nowMs < pending.startedAtMs + FIRST_REPLY_GRACE_MS
+      const recheckMs = isInFirstGrace ? Math.max(pending.waitOptions.waitMs, RECHECK_MS) : RECHECK_MS
+      if (graceMs > 0) this.arm(pending, Math.min(graceMs, recheckMs))
       else this.onTimeout(pending, this.getUnavailableError(pending))
     }
     pending.timeoutTimer = setReplyTimer(this.clock, delayMs, onTimeout, 0)

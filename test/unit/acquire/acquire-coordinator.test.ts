@@ -336,6 +336,16 @@ describe('the waitMs timeout', () => {
     expect(entry.value).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   })
 
+  test('is extended by a partial reply only until the lock turns out to be busy', async () => {
+    const entry = acquire({ waitMs: 500 })
+    await clock.advance(300)
+    Object.assign(store, { lastPartialReplyAtMs: clock.now() })
+    await clock.advance(300)
+    await store.take('acquire').reply(waiting())
+    await clock.advance(25)
+    expect(entry).toMatchObject({ outcome: 'resolved', value: null })
+  })
+
   test('is not extended by a partial reply from before the request', async () => {
     Object.assign(store, { lastPartialReplyAtMs: clock.now() })
     const entry = acquire({ waitMs: 500 })
