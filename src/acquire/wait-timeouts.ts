@@ -17,6 +17,13 @@ const RESPONDING_MS = 1_000
 
 type StoreHealth = Pick<LockStore, 'lastReplyAtMs' | 'lastPartialReplyAtMs' | 'lastError'>
 
+/** Returns when to check again whether the first reply has arrived, for a claim whose `waitMs` has passed. */
+function getRecheckDelayMs({ startedAtMs, waitOptions }: PendingClaim, nowMs: number): number {
+  const remainingGraceMs = startedAtMs + FIRST_REPLY_GRACE_MS - nowMs
+  if (remainingGraceMs <= 0) return RECHECK_MS
+  return Math.min(remainingGraceMs, Math.max(waitOptions.waitMs, RECHECK_MS))
+}
+
 export class WaitTimeouts {
   constructor(
     private readonly store: StoreHealth,
@@ -32,9 +39,7 @@ export class WaitTimeouts {
       // The store's own error says nothing about this request: it also has one while it connects.
       const isStatusKnown = hasAnswered === true || lastError !== undefined
       const graceMs = isStatusKnown ? 0 : pending.startedAtMs + this.getFirstReplyLimitMs(pending) - nowMs
-      const isInFirstGrace = nowMs < pending.startedAtMs + FIRST_REPLY_GRACE_MS
-      const recheckMs = isInFirstGrace ? Math.max(pending.waitOptions.waitMs, RECHECK_MS) : RECHECK_MS
-      if (graceMs > 0) this.arm(pending, Math.min(graceMs, recheckMs))
+      if (graceMs > 0) this.arm(pending, Math.min(graceMs, getRecheckDelayMs(pending, nowMs)))
       else this.onTimeout(pending, this.getUnavailableError(pending))
     }
     pending.timeoutTimer = setReplyTimer(this.clock, delayMs, onTimeout, 0)

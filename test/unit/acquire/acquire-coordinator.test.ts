@@ -346,6 +346,16 @@ describe('the waitMs timeout', () => {
     expect(entry).toMatchObject({ outcome: 'resolved', value: null })
   })
 
+  test('is not doubled by a partial reply if it ends just before the first 250 ms', async () => {
+    const entry = acquire({ waitMs: 240 })
+    await clock.advance(100)
+    Object.assign(store, { lastPartialReplyAtMs: clock.now() })
+    await clock.advance(145)
+    await store.take('acquire').reply(waiting())
+    await clock.advance(5)
+    expect(entry).toMatchObject({ outcome: 'resolved', value: null })
+  })
+
   test('is not extended by a partial reply from before the request', async () => {
     Object.assign(store, { lastPartialReplyAtMs: clock.now() })
     const entry = acquire({ waitMs: 500 })
