@@ -72,11 +72,15 @@ function createRangeError(option: string, value: unknown, range: string): LockOp
   return new LockOptionError(option, value, `must be ${range}${hint}`)
 }
 
-export function checkSignal(value: unknown): AbortSignal {
+/** Does not use instanceof, because test environments have their own AbortSignal class. */
+export function isSignal(value: unknown): value is AbortSignal {
   const signal = value as Partial<AbortSignal> | null
-  const isSignal = typeof signal === 'object' && typeof signal?.addEventListener === 'function' && typeof signal.aborted === 'boolean'
-  if (!isSignal) throw new LockOptionError('signal', value, 'must be an AbortSignal')
-  return signal as AbortSignal
+  return typeof signal === 'object' && typeof signal?.addEventListener === 'function' && typeof signal.aborted === 'boolean'
+}
+
+export function checkSignal(value: unknown): AbortSignal {
+  if (!isSignal(value)) throw new LockOptionError('signal', value, 'must be an AbortSignal')
+  return value
 }
 
 export function checkWaitMs(value: unknown): number {

@@ -22,7 +22,7 @@ const STORE_SELECTORS = ['url', 'nodes', 'redis', 'store']
 const SERVER_OPTIONS = ['url', 'host', 'path', 'socket', 'nodes', 'sentinels', 'redisClient', 'store']
 const STORE_METHODS = ['listen', 'acquire', 'renew', 'release', 'query', 'forceRelease']
 
-const FACTORY_FUNCTION = { reason: 'is a function or a class: pass the client that it creates' }
+export const FACTORY_FUNCTION = { reason: 'is a function or a class: pass the client that it creates' }
 
 /** Converts the options argument to an options object. A client or a store that was passed instead becomes the corresponding option. */
 export function toOptionsObject(value: object, names: OptionNames, detectClient: ClientDetector): Options {

@@ -1,6 +1,6 @@
 /** Recognizes objects of database libraries that cannot be the `client` option, by duck typing, because bundlers rename classes. */
 
-import type { ClientDetector } from './misplaced-options.js'
+import { type ClientDetector, FACTORY_FUNCTION } from './misplaced-options.js'
 
 export const REDIS_CLIENTS = 'a client of redis, @redis/client, ioredis, iovalkey or @valkey/valkey-glide'
 const POOL_OR_URL = 'a pg Pool, a postgres.js instance, a mysql2 pool or a MongoClient as client, or the connection string as url'
@@ -42,7 +42,7 @@ export function explainUnsupportedClient(value: unknown): string | undefined {
 
 /** Like {@link explainUnsupportedClient}, for a value of no known library. @param supported the clients that `detectClient` accepts */
 export function explainUnknownClient(value: unknown, supported: string, detectClient: ClientDetector): string {
-  if (typeof value === 'function') return 'is a function or a class: pass the client that it creates'
+  if (typeof value === 'function') return FACTORY_FUNCTION.reason
   if (Array.isArray(value)) return 'is an array: pass one client, or the addresses of several servers as nodes'
   // The value may wrap a client, as a framework's provider does.
   const members = typeof value === 'object' ? Object.entries(value ?? {}) : []

@@ -3,6 +3,7 @@
  * has no concept of a lost lock, so a request whose lock is lost rejects as if it had been stolen.
  */
 
+import { isSignal } from '../../checks.js'
 import { isLockError } from '../../errors.js'
 import type { SingleHeldLock } from '../../locks/held-lock.js'
 import type { LockMode } from '../../locks/lock-definition.js'
@@ -186,11 +187,8 @@ function readMode(value: unknown): WebLockMode {
 
 function readSignal(value: unknown): AbortSignal | undefined {
   if (value === undefined) return undefined
-  const signal = value as AbortSignal | null
-  // No instanceof check, because test environments have their own AbortSignal class.
-  const isSignal = typeof signal === 'object' && typeof signal?.addEventListener === 'function' && typeof signal.aborted === 'boolean'
-  if (!isSignal) throw new TypeError('The signal of a lock request must be an AbortSignal')
-  return signal
+  if (!isSignal(value)) throw new TypeError('The signal of a lock request must be an AbortSignal')
+  return value
 }
 
 function validateRequest(request: Request): void {

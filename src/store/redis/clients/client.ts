@@ -187,6 +187,11 @@ export class ClientError extends Error {
   }
 }
 
+/** Creates the error for a command that is sent after {@link RedisClient.close}. */
+export function closedError(): ClientError {
+  return new ClientError('CLOSED', 'the client was closed')
+}
+
 /**
  * Creates a {@link ClientError} with the code `REPLY` from the text of a Redis error reply.
  *

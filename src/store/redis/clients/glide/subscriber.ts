@@ -5,7 +5,7 @@
  */
 
 import { type Clock, systemClock, type Timer } from '../../../../util/time/clock.js'
-import { type ChannelListener, ClientError, replyError } from '../client.js'
+import { type ChannelListener, closedError, replyError } from '../client.js'
 import { BYTES_DECODER, duplicateClient, type GlideClient, type GlideCommandOptions, isResponding, translateGlideError } from './library.js'
 
 /** The timeout for subscribing, including connecting. */
@@ -43,7 +43,7 @@ export class GlideSubscriber {
   ) {}
 
   async subscribe(kind: GlideChannelKind, name: string, listener: ChannelListener): Promise<() => Promise<void>> {
-    if (this.closed) throw new ClientError('CLOSED', 'the client was closed')
+    if (this.closed) throw closedError()
     const channel = this.channels.get(name) ?? { name, kind, listeners: new Set(), connectionId: undefined }
     this.channels.set(name, channel)
     channel.listeners.add(listener)
@@ -57,7 +57,7 @@ export class GlideSubscriber {
     } finally {
       this.inFlight.delete(attempt)
     }
-    if (this.closed) throw new ClientError('CLOSED', 'the client was closed')
+    if (this.closed) throw closedError()
     this.scheduleCheck()
     return () => this.unsubscribe(channel, listener)
   }

@@ -10,8 +10,8 @@
 import { randomUUID } from 'node:crypto'
 import { withNativeTimers } from '../../../../util/time/with-native-timers.js'
 import { ClientError, type NodeCommand } from '../client.js'
-import { addSharedListener } from '../shared/external/shared-listeners.js'
 import { isCommandDenied, toClientError } from '../shared/library-errors.js'
+import { sendOnOneConnection } from '../shared/one-connection.js'
 import { COMMAND_OPTIONS, getEmitter, type NodeRedisClient } from './transport.js'
 
 const ECHO_SCRIPT = 'return ARGV[1]'
@@ -37,7 +37,8 @@ export function sendChecked({ client, view = client, isClusterNode = false }: Ch
   if (!isScriptWithKeys || !isVersion5) return view.sendCommand(args, COMMAND_OPTIONS)
 
   const epoch = client.socketEpoch
-  const send: NodeCommand = (sent) => rejectAfterReconnect(client, view.sendCommand(sent, COMMAND_OPTIONS))
+  // A reply must not arrive on a later connection. The epoch cannot tell, because it changes only after the handshake.
+  const send: NodeCommand = (sent) => sendOnOneConnection(getEmitter(client), 'connect', () => view.sendCommand(sent, COMMAND_OPTIONS))
   const reply = send(args)
   // Version 5.0 has no epoch, so each of its calls is checked.
   const isChecked = epoch !== undefined && (epoch === FIRST_EPOCH || epoch === checkedEpochs.get(client))
@@ -71,18 +72,6 @@ async function checkWithoutEval(send: NodeCommand, value: string): Promise<void>
   const error = await withNativeTimers(() => send([value])).then(() => undefined, toClientError)
   if (error === undefined) throw shiftedRepliesError()
   if (!error.message.includes(value)) throw uncheckedReplyError(error)
-}
-
-/** Rejects a reply that arrives on a later connection. The epoch cannot tell, because it changes only after the handshake. */
-function rejectAfterReconnect(client: NodeRedisClient, reply: Promise<unknown>): Promise<unknown> {
-  return new Promise((resolve, reject) => {
-    const removeListener = addSharedListener(getEmitter(client), 'connect', () => {
-      removeListener()
-      reject(new ClientError('CONNECTION', 'the connection was lost before the reply arrived'))
-    })
-    reply.then(removeListener, removeListener)
-    reply.then(resolve, reject)
-  })
 }
 
 function shiftedRepliesError(): ClientError {

@@ -3,8 +3,8 @@
  * no way to exempt or withdraw one. A second force-release would remove the next holder.
  */
 
-import { ClientError } from '../client.js'
-import { addSharedListener, type EventEmitterLike } from './external/shared-listeners.js'
+import type { EventEmitterLike } from './external/shared-listeners.js'
+import { sendOnOneConnection } from './one-connection.js'
 
 const marked = new WeakSet<readonly string[]>()
 
@@ -27,14 +27,7 @@ export function sendAtMostOnce(
   [name = '', script = '', ...rest]: readonly string[],
   send: (name: string, args: (string | Buffer)[]) => Promise<unknown>,
 ): Promise<unknown> {
-  return new Promise((resolve, reject) => {
-    const erasable = Buffer.from(script)
-    const reply = send(name, [erasable, ...rest])
-    const removeListener = addSharedListener(client, disconnectEvent, () => {
-      erasable.fill(' ')
-      removeListener()
-      reject(new ClientError('CONNECTION', 'the connection was lost before the reply arrived'))
-    })
-    reply.finally(removeListener).then(resolve, reject)
-  })
+  const erasable = Buffer.from(script)
+  const erase = () => erasable.fill(' ')
+  return sendOnOneConnection(client, disconnectEvent, () => send(name, [erasable, ...rest]), erase)
 }

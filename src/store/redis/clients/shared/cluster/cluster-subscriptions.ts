@@ -4,7 +4,7 @@
  */
 
 import type { Clock, Timer } from '../../../../../util/time/clock.js'
-import { type ChannelListener, ClientError } from '../../client.js'
+import { type ChannelListener, ClientError, closedError } from '../../client.js'
 import { type ClusterMap, slotOf } from './cluster-map.js'
 
 /** The retry delay if a subscription could not be moved. */
@@ -43,7 +43,7 @@ export class ClusterSubscriptions {
   ) {}
 
   async subscribe(channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
-    if (this.closed) throw new ClientError('CLOSED', 'the client was closed')
+    if (this.closed) throw closedError()
     const subscription = this.subscriptions.get(channel) ?? { channel, listeners: new Set() }
     this.subscriptions.set(channel, subscription)
     subscription.listeners.add(listener)

@@ -5,6 +5,7 @@ import {
   ClientError,
   type ClientWarning,
   type ConnectionListener,
+  closedError,
   type RedisClient,
   type WakeKind,
 } from '../../client.js'
@@ -83,7 +84,7 @@ export abstract class ExternalClient implements RedisClient {
   }
 
   protected get downReason(): ClientError {
-    if (this.closed) return new ClientError('CLOSED', 'the client was closed')
+    if (this.closed) return closedError()
     const cause = this.lastLibraryError === undefined ? undefined : toClientError(this.lastLibraryError)
     const endReason = cause ? `the client stopped reconnecting: ${cause.message}` : 'the client was closed by the application'
     if (this.hasEnded) return new ClientError('CLOSED', endReason)

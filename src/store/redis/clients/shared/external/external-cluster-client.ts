@@ -4,7 +4,7 @@
  */
 
 import { systemClock, type Timer } from '../../../../../util/time/clock.js'
-import { type ChannelListener, ClientError, type NodeCommand, type WakeKind } from '../../client.js'
+import { type ChannelListener, closedError, type NodeCommand, type WakeKind } from '../../client.js'
 import { markAtMostOnce } from '../at-most-once.js'
 import { type ClusterMap, type ClusterNode, getPrimarySenders, sendRouted } from '../cluster/cluster-map.js'
 import { ClusterSubscriptions, type SubscriptionNodes } from '../cluster/cluster-subscriptions.js'
@@ -150,7 +150,7 @@ export abstract class ExternalClusterClient extends ExternalClient implements Su
   private getConnection(address: string): RedisConnection<Transport> {
     const existing = this.connections.get(address)
     if (existing !== undefined) return existing
-    if (this.closed) throw new ClientError('CLOSED', 'the client was closed')
+    if (this.closed) throw closedError()
     const connection = this.createConnection(address, `Pub/Sub connection to ${address}`)
     // The slots of an unreachable node may have moved to another node.
     connection.watch({ up: () => {}, down: () => void this.refresh().then(() => this.onMapChanged()) })
