@@ -4,7 +4,7 @@
  * are retried, and a write counts as in doubt.
  */
 
-import { matchesCode, TLS_CODES, TRANSIENT_TLS_CODES, UNUSABLE_TLS_CODES } from './network-codes.js'
+import { matchesCode, TLS_CODES, TRANSIENT_TLS_CODES, UNUSABLE_TLS_SETTINGS } from './network-codes.js'
 import { StoreFailure } from './store.js'
 
 export interface ErrorClass {
@@ -25,12 +25,6 @@ interface ErrorDetails {
   readonly replyCode: string
   /** Further sentences for the end of the message. */
   readonly remedy?: string | undefined
-}
-
-export const UNUSABLE_TLS_SETTINGS = {
-  codes: UNUSABLE_TLS_CODES,
-  isPermanent: true,
-  text: "the client's settings are unusable. Check that the TLS key matches its certificate and passphrase, and that options contain the files' contents",
 }
 
 /** The TLS errors of every store. @param settings names the settings to check after a failed handshake */

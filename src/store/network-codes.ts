@@ -29,6 +29,12 @@ export const UNUSABLE_TLS_CODES = [
   ...['ERR_CRYPTO_*', 'ERR_INVALID_ARG_*', UNLOADABLE_TLS_SETTINGS],
 ]
 
+export const UNUSABLE_TLS_SETTINGS = {
+  codes: UNUSABLE_TLS_CODES,
+  isPermanent: true,
+  text: "the client's settings are unusable. Check that the TLS key matches its certificate and passphrase, and that options contain the files' contents",
+}
+
 export const TLS_CODES = [
   ...['ERR_TLS_*', 'ERR_SSL_*', 'EPROTO', 'CERT_*', 'CRL_*', 'ERROR_IN_CERT_*', 'ERROR_IN_CRL_*', 'UNABLE_TO_*'],
   ...['DEPTH_ZERO_SELF_SIGNED_CERT', 'SELF_SIGNED_CERT_IN_CHAIN', 'INVALID_CA', 'INVALID_PURPOSE', 'PATH_LENGTH_EXCEEDED'],

@@ -1,8 +1,7 @@
 /** Converts the errors of client libraries to {@link ClientError}, and classifies them. Libraries throw many classes, or plain strings. */
 
 import { isError } from '../../../../util/time/native-timers.js'
-import { UNUSABLE_TLS_SETTINGS } from '../../../failure-policy.js'
-import { matchesCode, UNUSABLE_TLS_CODES } from '../../../network-codes.js'
+import { matchesCode, UNUSABLE_TLS_CODES, UNUSABLE_TLS_SETTINGS } from '../../../network-codes.js'
 import { ClientError, replyError } from '../client.js'
 
 /** Copies only the message: ioredis and the old node_redis attach the command's arguments. `fallbackCode` applies to non-reply errors. */
