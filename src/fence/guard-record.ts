@@ -8,11 +8,10 @@
  * Writing the guard row instead would make a holder's concurrent transactions wait for each other.
  */
 
-import { type HeldLock, LockOptionError, LockUnavailableError } from '../api.js'
-import { readOption } from '../checks.js'
+import { type HeldLock, type LockOptionError, LockUnavailableError } from '../api.js'
 import type { GuardRecord, GuardRow } from '../store/index.js'
-import { wallMs } from '../util/time/native-timers.js'
 import { createLostError, isMysqlWriteDenied, translateMysqlGuardError } from './guard-errors.js'
+import { adaptSession } from './guard-session.js'
 import { toTransactionAdapter } from './transactions.js'
 
 export interface GuardedRecord extends Required<GuardRow> {
@@ -37,12 +36,6 @@ interface Transaction {
   createNotInTransactionError(): LockOptionError
 }
 
-interface Session {
-  readonly client: { db(name: string): { collection(name: string): { updateOne(...args: object[]): Promise<unknown> } } }
-  inTransaction(): boolean
-}
-
-const DAY_MS = 86_400_000
 /** Returns a row if MariaDB's `innodb_snapshot_isolation` is on. MySQL ignores the comment, and older versions lack the variable. */
 const SNAPSHOT_ISOLATION_SQL = `SELECT 'on' AS setting FROM DUAL WHERE FALSE /*M! OR EXISTS (SELECT 1 FROM information_schema.session_variables
   WHERE variable_name = 'innodb_snapshot_isolation' AND variable_value = 'ON') */`
@@ -158,22 +151,4 @@ function adaptSql(value: object, lock: HeldLock): Transaction {
 function toText(value: unknown): string {
   if (value instanceof Uint8Array) return Buffer.from(value).toString()
   return typeof value === 'object' && value !== null ? toText(Object.values(value)[0]) : `${value}`
-}
-
-function adaptSession(value: object): Transaction {
-  const session = value as Session
-  const reason = 'must be a session of mongodb or Mongoose with an open transaction, on the deployment that stores the lock'
-  const createNotInTransactionError = () => new LockOptionError('transaction', value, reason)
-  if (!readOption('transaction', value, () => session?.inTransaction?.())) throw createNotInTransactionError()
-  if (session.client === undefined) throw new LockOptionError('transaction', value, 'must be a session of mongodb 5 or later')
-  return {
-    createNotInTransactionError,
-    // A stale snapshot causes a write conflict, which `withTransaction()` retries.
-    async lock({ table, key }) {
-      const [database = '', ...collection] = table.split('.')
-      const update = { $inc: { writes: 1 }, $set: { heldUntil: 0, expiresAt: wallMs() + DAY_MS } }
-      await session.client.db(database).collection(collection.join('.')).updateOne({ _id: key }, update, { session, upsert: true })
-      return true
-    },
-  }
 }
