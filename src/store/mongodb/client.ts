@@ -52,6 +52,8 @@ export interface Request {
 }
 
 export interface CommandRunner {
+  /** The application also uses the connections, so a reply may belong to another command. */
+  readonly isShared: boolean
   /** Known after the first reply. */
   readonly databaseName: string
   /** Undefined until the driver begins to connect. */
@@ -78,6 +80,7 @@ export function toDbGetter(value: unknown): (() => Db | undefined) | undefined {
 }
 
 export class ClientRunner implements CommandRunner {
+  readonly isShared = true
   databaseName = ''
   private readonly running = new Set<{ abort(reason: Error): void }>()
 

@@ -2,7 +2,7 @@
 
 import { coalesce } from '../../util/async/coalesce.js'
 import type { StoreFailure } from '../store.js'
-import type { Reply } from './client.js'
+import type { Commands, Update } from './commands.js'
 import { TIME_LIMIT_EXCEEDED, WRITE_CONFLICT } from './failures.js'
 
 const PROBE_TRANSACTION = { readPreference: 'primary', readConcern: { level: 'local' }, writeConcern: { w: 1 } }
@@ -24,25 +24,24 @@ interface Batch {
   readonly refused: Promise<readonly Revocation[]>
 }
 
-const toFilter = ({ key, mark }: Revocation) => ({ _id: key, version: { $not: { $gte: mark } } })
+const toWrite = (key: string): Update => ({ q: { _id: key }, u: { $inc: { writes: 1 } }, upsert: true })
+/** If the record already has the mark, this writes nothing, and so does not conflict with the next holder's transaction. */
+const toRaise = ({ key, mark }: Revocation): Update => ({ q: { _id: key }, u: { $max: { version: mark } }, upsert: true })
 
 export class GuardProbes {
   private batch: Batch | undefined
   private singleProbeCount = 0
   private readonly mayBeLocked = coalesce(async (keys: readonly string[]) => {
-    const status = await this.probe(keys.map((key) => ({ _id: key })))
-    return keys.map(() => status !== 'free')
+    const status = await this.probe(keys.map(toWrite))
+    return keys.map(() => status === 'locked')
   }, MAX_BATCH_SIZE)
 
-  constructor(
-    private readonly collection: string,
-    private readonly command: (command: object, transaction?: object) => Promise<Reply>,
-  ) {}
+  constructor(private readonly commands: Commands) {}
 
   async isLocked(key: string): Promise<boolean> {
     if (this.singleProbeCount >= MAX_SINGLE_PROBES && !(await this.mayBeLocked(key))) return false
     this.singleProbeCount += 1
-    return (await this.probe([{ _id: key }]).finally(() => this.singleProbeCount--)) === 'locked'
+    return (await this.probe([toWrite(key)]).finally(() => this.singleProbeCount--)) === 'locked'
   }
 
   /** Simultaneous calls share their commands. Otherwise, many names would occupy the whole pool, and delay renewals. */
@@ -54,20 +53,11 @@ export class GuardProbes {
 
   private startBatch(): Batch {
     const revocations: Revocation[] = []
-    const refused = Promise.resolve().then(async () => {
+    const refused = Promise.resolve().then(() => {
       this.batch = undefined
-      return this.revoke(revocations.length > 1 ? await this.omitRevoked(revocations) : revocations)
+      return this.revoke(revocations)
     })
     return { revocations, refused }
-  }
-
-  /** Each record that already has its mark would end the probe of the others. */
-  private async omitRevoked(revocations: readonly Revocation[]): Promise<Revocation[]> {
-    const filter = { _id: { $in: revocations.map(({ key }) => key) } }
-    const options = { batchSize: MAX_BATCH_SIZE, singleBatch: true, readConcern: PROBE_TRANSACTION.readConcern }
-    const { cursor } = await this.command({ find: this.collection, filter, ...options })
-    const marks = new Map<string, number | undefined>(cursor.firstBatch.map(({ _id, version }: Reply) => [_id, version]))
-    return revocations.filter(({ key, mark }) => (marks.get(key) ?? Number.NEGATIVE_INFINITY) < mark)
   }
 
   /**
@@ -77,10 +67,10 @@ export class GuardProbes {
    * @returns the revocations whose records are locked
    */
   private async revoke(revocations: readonly Revocation[]): Promise<readonly Revocation[]> {
-    if (revocations.length === 0) return []
-    const status = await this.probe(revocations.map(toFilter))
+    const status = await this.probe(revocations.map(toRaise))
+    if (status === 'unchanged') return []
     if (status === 'free') return this.writeMarks(revocations).then(() => [])
-    if (revocations.length === 1) return status === 'locked' ? revocations : []
+    if (revocations.length === 1) return revocations
     // A conflict does not name its record.
     const middle = Math.ceil(revocations.length / 2)
     return (await Promise.all([this.revoke(revocations.slice(0, middle)), this.revoke(revocations.slice(middle))])).flat()
@@ -88,26 +78,31 @@ export class GuardProbes {
 
   private async writeMarks(revocations: readonly Revocation[]): Promise<void> {
     // Not an upsert, which ignores `maxTimeMS` while it waits for a transaction's insert.
-    const updates = revocations.map((each) => ({ q: toFilter(each), u: { $set: { version: each.mark, expiresAt: each.expiresAtMs } } }))
+    const updates = revocations.map(({ key, mark, expiresAtMs }) => ({
+      q: { _id: key, version: { $not: { $gte: mark } } },
+      u: { $set: { version: mark, expiresAt: expiresAtMs } },
+    }))
     try {
-      await this.command({ update: this.collection, updates, maxTimeMS: MARK_WAIT_MS, writeConcern: { w: 1 } })
+      await this.commands.update(updates, { maxTimeMS: MARK_WAIT_MS, writeConcern: { w: 1 } })
     } catch (error) {
       if ((error as StoreFailure).replyCode !== `${TIME_LIMIT_EXCEEDED}`) throw error
     }
   }
 
   /**
-   * Tries to write guard records in a transaction, where a conflict fails at once. A transaction outlives its connection, so it must not
-   * depend on a second command: the last statement always fails with a duplicate key, which makes the server abort it.
+   * Tries to write guard records in a transaction, where a conflict fails at once. That error has no ID, and may be the reply to another
+   * command. It then only delays a grant, or lets `guard()` go on with a record that its transaction is known to have written.
    *
-   * @returns `skipped` if a record exists and does not match its filter
+   * @returns `unchanged` if no statement had anything to write
    */
-  private probe(filters: readonly { readonly _id: string }[]): Promise<'locked' | 'free' | 'skipped'> {
-    const abort = { _id: filters[0]?._id, writes: { $exists: false } }
-    const updates = [...filters, abort].map((q) => ({ q, u: { $inc: { writes: 1 } }, upsert: true }))
-    return this.command({ update: this.collection, updates }, PROBE_TRANSACTION).then(
-      ({ writeErrors }) => (writeErrors[0].index < filters.length ? 'skipped' : 'free'),
-      (error: StoreFailure) => (error.replyCode === `${WRITE_CONFLICT}` ? 'locked' : Promise.reject(error)),
-    )
+  private async probe(updates: readonly Update[]): Promise<'locked' | 'free' | 'unchanged'> {
+    try {
+      const { n, nModified, upserted } = await this.commands.updateAndAbort(updates, PROBE_TRANSACTION)
+      const isUnchanged = n === updates.length && nModified === 0 && upserted === undefined
+      return isUnchanged ? 'unchanged' : 'free'
+    } catch (error) {
+      if ((error as StoreFailure).replyCode === `${WRITE_CONFLICT}`) return 'locked'
+      throw error
+    }
   }
 }

@@ -14,7 +14,8 @@ import { openRecordStore } from '../engine/records/record-engine.js'
 import { type LockStore, StoreFailure } from '../store.js'
 import type { CommandRunner, Reply } from './client.js'
 import { CollectionCheck } from './collection-check.js'
-import { BAD_VALUE, DUPLICATE_KEY, translateMongodbError } from './failures.js'
+import { Commands, type Update } from './commands.js'
+import { BAD_VALUE } from './failures.js'
 import { GuardProbes } from './guard-probes.js'
 import type { MongodbSettings } from './options.js'
 import { PrimaryGate } from './primary-gate.js'
@@ -39,6 +40,16 @@ interface LockDocument {
   readonly reservedUntil?: number
 }
 
+interface RecordFilter {
+  readonly _id: object
+  readonly heldUntil?: object
+}
+
+interface FoundRecords {
+  readonly records: StoredRecord[]
+  readonly nowMs: number | undefined
+}
+
 export function openMongodbStore(settings: MongodbSettings, timings?: DocumentStoreTimings): LockStore {
   return openRecordStore(new MongodbBackend(settings), settings.prefix, timings)
 }
@@ -56,6 +67,7 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
   private readonly runner: CommandRunner
   private readonly collection: string
   private readonly gate: PrimaryGate
+  private readonly commands: Commands
   private readonly probes: GuardProbes
   private readonly check: CollectionCheck
   private hasTransactions = false
@@ -66,8 +78,9 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     this.label = address === '' ? 'MongoDB' : `MongoDB at ${address}`
     this.collection = collection
     this.gate = new PrimaryGate(this.runner)
-    this.check = new CollectionCheck(collection, this.label, (command) => this.command(command))
-    this.probes = new GuardProbes(collection, (command, transaction) => this.command(command, transaction))
+    this.commands = new Commands(this.runner, this.gate, this.label, collection)
+    this.check = new CollectionCheck(collection, this.label, (call) => this.commands.run(call))
+    this.probes = new GuardProbes(this.commands)
   }
 
   get isConnecting(): boolean {
@@ -87,18 +100,23 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     return this.runner.load?.()
   }
 
+  watchForeignReplies(report: (message: string) => void): void {
+    this.commands.onForeignReply = report
+  }
+
   async read(
     keys: readonly string[],
     withTime: boolean,
     onProgress?: OnProgress,
   ): Promise<{ records: StoredRecord[]; nowMs: number | undefined }> {
     const finding = this.find({ _id: { $in: keys } }, keys.length, onProgress)
-    const [records, hello] = await Promise.all([finding, withTime && this.command({ hello: 1 })])
-    if (hello) {
-      this.hasTransactions = supportsTransactions(hello)
-      this.check.isSharded = hello.msg === 'isdbgrid'
-    }
-    return { records, nowMs: hello ? Number(hello.localTime) : undefined }
+    const [{ records, nowMs }, hello] = await Promise.all([finding, withTime && this.commands.hello()])
+    if (!hello) return { records, nowMs: undefined }
+
+    this.hasTransactions = supportsTransactions(hello)
+    this.check.isSharded = hello.msg === 'isdbgrid'
+    // On the application's client, only the time that came with the records is known to be from this call.
+    return { records, nowMs: nowMs ?? Number(hello.localTime) }
   }
 
   async write(records: readonly RecordWrite[]): Promise<number> {
@@ -126,25 +144,26 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     return this.update(updates)
   }
 
-  scan(fromKey: string, nowMs: number, limit: number, onProgress?: OnProgress): Promise<StoredRecord[]> {
-    return this.find({ _id: { $gte: fromKey }, heldUntil: { $gt: nowMs } }, limit, onProgress)
+  async scan(fromKey: string, nowMs: number, limit: number, onProgress?: OnProgress): Promise<StoredRecord[]> {
+    return (await this.find({ _id: { $gte: fromKey }, heldUntil: { $gt: nowMs } }, limit, onProgress)).records
   }
 
   async prune(nowMs: number, limit: number): Promise<number> {
-    const { collection } = this
     // The second condition spares the documents of other applications.
     const filter = { expiresAt: { $lt: nowMs }, heldUntil: { $lt: nowMs } }
-    const query = { find: collection, filter, projection: { _id: 1 }, limit, batchSize: limit, singleBatch: true }
-    const { cursor } = await this.command({ ...query, hint: EXPIRY_INDEX.key }).catch(async (error: StoreFailure) => {
+    const findExpired = (options: object) => this.commands.find<LockDocument>({ filter, projection: { _id: 1 }, limit, options })
+    const { documents } = await findExpired({ hint: EXPIRY_INDEX.key }).catch(async (error: StoreFailure) => {
       if (error.replyCode !== `${BAD_VALUE}`) throw error
       // The index is missing, for example because the collection was dropped.
       await this.createIndex()
-      return this.command(query)
+      return findExpired({})
     })
-    const keys = (cursor.firstBatch as LockDocument[]).map(({ _id }) => _id)
+    const keys = documents.map(({ _id }) => _id)
     if (keys.length === 0) return 0
+
+    // The count only decides how soon pruning continues, so the reply needs no ID.
     const deletes = [{ q: { ...filter, _id: { $in: keys } }, limit: 0 }]
-    return (await this.command({ delete: collection, deletes, maxTimeMS: WRITE_TIMEOUT_MS })).n
+    return (await this.command({ delete: this.collection, deletes, maxTimeMS: WRITE_TIMEOUT_MS })).n
   }
 
   /** The transaction creates the record itself. */
@@ -174,17 +193,13 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     await this.runner.close?.()
   }
 
-  /** @throws StoreFailure */
-  async command(command: object, transaction?: object): Promise<Reply> {
-    try {
-      if (!this.gate.isOpen) await this.gate.wait()
-      const reply = await this.runner.run({ command, transaction })
-      const error = reply.writeConcernError ?? reply.writeErrors?.find(({ code }: Reply) => code !== DUPLICATE_KEY)
-      if (error !== undefined) throw translateMongodbError(error, this.label, reply.n > 0)
-      return reply
-    } catch (error) {
-      throw translateMongodbError(error, this.label)
-    }
+  /**
+   * Runs a command on whose reply no lock depends.
+   *
+   * @throws StoreFailure
+   */
+  command(command: object): Promise<Reply> {
+    return this.commands.run({ command })
   }
 
   /** Precedes the first lock, while the collection is still empty. If the server rejects it, pruning tries again. */
@@ -198,21 +213,26 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
   }
 
   /** A command that matches nothing also waits for a majority. After a repeated write, the next read therefore shows the first attempt. */
-  private async update(updates: readonly object[]): Promise<number> {
-    const options = { ordered: false, writeConcern: WRITE_CONCERN, maxTimeMS: WRITE_TIMEOUT_MS }
-    return (await this.command({ update: this.collection, updates, ...options })).n
+  private update(updates: readonly Update[]): Promise<number> {
+    return this.commands.update(updates, { writeConcern: WRITE_CONCERN, maxTimeMS: WRITE_TIMEOUT_MS })
   }
 
-  private async find(filter: { _id: object; heldUntil?: object }, limit: number, onProgress?: OnProgress): Promise<StoredRecord[]> {
-    const batch = { sort: { _id: 1 }, limit, batchSize: limit, singleBatch: true }
-    const { cursor } = await this.command({ find: this.collection, filter, ...batch, readConcern: { level: 'majority' } })
-    const records = (cursor.firstBatch as LockDocument[]).map(({ _id, version, value, reservedUntil = 0 }) => {
+  /** @param partLimit how many records to request at once */
+  private async find(filter: RecordFilter, limit: number, onProgress?: OnProgress, partLimit = limit): Promise<FoundRecords> {
+    const options = { readConcern: { level: 'majority' } }
+    const part = await this.commands.find<LockDocument>({ filter, sort: { _id: 1 }, limit: Math.min(limit, partLimit), options })
+    const records = part.documents.map(({ _id, version, value, reservedUntil = 0 }) => {
       return { key: _id, version, value: `${value}`, reservedUntilMs: reservedUntil }
     })
-    if (records.length === limit || records.reduce((sum, { value }) => sum + value.length, 0) < FULL_REPLY_LENGTH) return records
+    const { nowMs } = part
+    if (records.length === limit) return { records, nowMs }
+
+    const mayBeCutOff = records.length === part.limit || records.reduce((sum, { value }) => sum + value.length, 0) >= FULL_REPLY_LENGTH
+    if (!mayBeCutOff) return { records, nowMs }
 
     onProgress?.()
     const remaining = { ...filter, _id: { ...filter._id, $gt: records.at(-1)?.key } }
-    return [...records, ...(await this.find(remaining, limit - records.length, onProgress))]
+    const rest = await this.find(remaining, limit - records.length, onProgress, part.limit)
+    return { records: [...records, ...rest.records], nowMs }
   }
 }

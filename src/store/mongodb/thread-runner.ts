@@ -22,6 +22,7 @@ interface Response {
 }
 
 export class ThreadRunner implements CommandRunner {
+  readonly isShared = false
   databaseName = ''
   topology: Topology | undefined
   readonly #url: string

@@ -9,7 +9,7 @@ const CONNECT_TIMEOUT_MS = 10_000
 
 export const THREAD_SOURCE = `
 const { parentPort, workerData: { driverPath, url, options } } = process.getBuiltinModule('node:worker_threads')
-const { MongoClient } = process.getBuiltinModule('node:module').createRequire(driverPath)(driverPath)
+const { MongoClient, MongoNetworkError, MongoServerError, MongoServerSelectionError } = process.getBuiltinModule('node:module').createRequire(driverPath)(driverPath)
 const dns = process.getBuiltinModule('node:dns')
 const defaults = /[?&]connectTimeoutMS=/i.test(url) ? {} : { connectTimeoutMS: ${CONNECT_TIMEOUT_MS} }
 let current, timeoutCount = 0
@@ -56,14 +56,30 @@ async function run(link, { command, transaction }) {
     await link.connected
     if (timeoutCount > countBefore) throw new Error('the connection did not respond')
   }
-  if (transaction === undefined) return link.db.command(command, { ...options })
-  const session = link.client.startSession()
+  if (transaction === undefined) return send(link, command)
+  // The driver hides the errors of the abort, so the timeoutMS of the URL must not cause one.
+  const session = link.client.startSession({ defaultTimeoutMS: 0 })
   try {
     session.startTransaction(transaction)
-    return await link.db.command(command, { ...options, session })
+    return await send(link, command, session)
   } finally {
     await session.endSession()
   }
+}
+
+async function send(link, command, session) {
+  const { reply, error } = await link.db.command(command, { ...options, session }).then((reply) => ({ reply }), (error) => ({ error }))
+  const isFromServer = error === undefined || error instanceof MongoServerError
+  if (isFromServer && link.mayHaveUnreadReply) throw new Error('the connection was discarded after the failure of another command')
+
+  // After any other error, the driver may have returned a connection to its pool while the reply was still to come.
+  const leavesNoConnection = error instanceof MongoNetworkError || error instanceof MongoServerSelectionError
+  if (!isFromServer && !leavesNoConnection) {
+    link.mayHaveUnreadReply = true
+    discard(link)
+  }
+  if (error !== undefined) throw error
+  return reply
 }
 
 function configureDns({ servers, order }) {

@@ -1,13 +1,32 @@
 import { MongoClient } from 'mongodb'
-import { onTestFinished } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
+import { MongodbBackend } from '../../../src/store/mongodb/mongodb-backend.js'
+import { resolveMongodbOptions } from '../../../src/store/mongodb/options.js'
 import { useRecordServer } from '../../support/servers/record-servers.js'
 import { testLargeRows } from '../../support/store/large-rows.js'
 
 /** The server ends a reply at 16 MiB. */
 const MAX_MESSAGE_BYTES = 17_000_000
 
-testLargeRows('a MongoClient', useRecordServer('mongodb-standalone'), MAX_MESSAGE_BYTES, (url) => {
+const target = useRecordServer('mongodb-standalone')
+
+testLargeRows('a MongoClient', target, MAX_MESSAGE_BYTES, (url) => {
   const client = new MongoClient(url, { directConnection: true })
   onTestFinished(() => client.close())
   return { client }
 })
+
+test("reads records that exceed each of the server's limits on the result of a pipeline", async () => {
+  await using client = new MongoClient(target.url)
+  const keys = Array.from({ length: 18 }, (_, index) => `${10 + index}`)
+  const value = 'x'.repeat(6_900_000)
+  const records = client.db().collection<{ _id: string }>('largest')
+  for (const _id of keys) await records.insertOne({ _id, ...{ version: 1, value } })
+  const backend = new MongodbBackend(resolveMongodbOptions({ client }, { collection: 'largest' }, ''))
+
+  // The limits are 16 MB for a document, 64 MB for a buffer, and 100 MB for the stage.
+  for (const count of [3, 11, 18]) {
+    const found = await backend.read(keys.slice(0, count), false)
+    expect(found.records.map(({ key }) => key)).toEqual(keys.slice(0, count))
+  }
+}, 120_000)

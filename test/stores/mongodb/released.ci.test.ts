@@ -34,7 +34,11 @@ describe.each(limitInCi(SINCE_3_1, 2))('$commit and the current version', (relea
       transact: (work) => client.withSession((session) => session.withTransaction(work)),
       async loseWrites() {
         const run = db.command.bind(db)
-        db.command = async (command, options) => (command.updates?.[0].u.value === undefined ? run(command, options) : { n: 0 })
+        db.command = async (command, options) => {
+          if (command.updates === undefined) return run(command, options)
+          const updates = command.updates.filter(({ u }: Document) => u.value === undefined)
+          return updates.length === 0 ? { n: 0 } : run({ ...command, updates }, options)
+        }
       },
       dump: async () => ((await collection.findOne({ reservedUntil: { $gt: 0 } })) ? collection.find().toArray() : undefined),
       load: (documents) => collection.insertMany(documents),

@@ -39,7 +39,7 @@ test.each<MongoClientOptions>([{ promoteValues: false }, { useBigInt64: true }, 
     const updates: object[] = []
     client.on('commandStarted', ({ command }) => command.update && updates.push(command))
     const readConcerns = new Set<string | undefined>()
-    client.on('commandStarted', ({ command }) => command.find && readConcerns.add(command.readConcern?.level))
+    client.on('commandStarted', ({ command }) => (command.find ?? command.aggregate) && readConcerns.add(command.readConcern?.level))
     const [a, b] = [create({ client }), create({ client: client.db() })]
     await a.using('k', async () => expect(await b.tryAcquire('k')).toBeNull())
     await a.close()

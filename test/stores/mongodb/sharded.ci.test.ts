@@ -48,6 +48,14 @@ test("doctor accepts a sharded cluster, and compares the routers' clocks", async
   expect(await call('doctor')).toMatchObject({ code: 0, out: expect.stringMatching(/sharded cluster.*clocks of 2 members agree/s) })
 })
 
+test("lists and locks on the application's client before the database exists", async () => {
+  const onWarning = vi.fn()
+  const options = { client: client.db('absent'), onWarning }
+  expect(await create(options).query()).toMatchObject({ held: [], pending: [] })
+  await expectExclusion(create(options), create(options))
+  expect(onWarning).not.toHaveBeenCalled()
+})
+
 describe('guard()', () =>
   testGuard(() => {
     const transact = transactOnSession(client, client.db().collection('counter'))
@@ -72,6 +80,7 @@ describe('a lock collection on two shards', () => {
   test('works if it is sharded by _id', async () => {
     const options = await shardBy('_id')
     await expectExclusion(create(options), create(options))
+    await expectExclusion(create({ ...options, client }), create({ ...options, client }), 'on the client')
   })
 
   test('is rejected for its default collation, not for its shard key', async () => {
@@ -83,5 +92,6 @@ describe('a lock collection on two shards', () => {
   test('is rejected if it is sharded by another field', async () => {
     const options = await shardBy('version')
     await expectPermanentError(() => create(options).acquire('k'), /sharded by another key than _id/)
+    await expectPermanentError(() => create({ ...options, client }).acquire('k'), /sharded by another key than _id/)
   })
 })
