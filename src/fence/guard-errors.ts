@@ -102,6 +102,14 @@ export function createRowSecurityError(lock: HeldLock, table: string): LockUnava
   return createAccessError(lock, `row-level security hides its row from the transaction's role. Run: ${policy}. ${alternative}`)
 }
 
+/** @param upgrade names the version of the driver to install */
+export function createForeignReplyError({ name }: HeldLock, upgrade: string): LockUnavailableError {
+  const reason =
+    "the transaction's driver returned the result of another query, so the application's own queries may receive wrong rows too"
+  const remedy = `Roll back, ${upgrade}, and create a new client`
+  return new LockUnavailableError(`guard() cannot check lock ${JSON.stringify(name)}: ${reason}. ${remedy}`, { key: name })
+}
+
 function createNotCoveredError({ name }: HeldLock, reason: string, cause?: unknown): LockLostError {
   return new LockLostError(`Lock ${JSON.stringify(name)} does not cover this transaction: ${reason}`, { key: name, cause })
 }

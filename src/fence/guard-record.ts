@@ -10,9 +10,9 @@
 
 import { type HeldLock, type LockOptionError, LockUnavailableError } from '../api.js'
 import type { GuardRecord, GuardRow } from '../store/index.js'
-import { createLostError, isMysqlWriteDenied, translateMysqlGuardError } from './guard-errors.js'
+import { createForeignReplyError, createLostError, isMysqlWriteDenied, translateMysqlGuardError } from './guard-errors.js'
 import { adaptSession } from './guard-session.js'
-import { toTransactionAdapter } from './transactions.js'
+import { createRequestId, toTransactionAdapter } from './transactions.js'
 
 export interface GuardedRecord extends Required<GuardRow> {
   readonly id: string
@@ -36,8 +36,8 @@ interface Transaction {
   createNotInTransactionError(): LockOptionError
 }
 
-/** Returns a row if MariaDB's `innodb_snapshot_isolation` is on. MySQL ignores the comment, and older versions lack the variable. */
-const SNAPSHOT_ISOLATION_SQL = `SELECT 'on' AS setting FROM DUAL WHERE FALSE /*M! OR EXISTS (SELECT 1 FROM information_schema.session_variables
+/** A further argument for `CONCAT_WS()`: 1 if MariaDB's `innodb_snapshot_isolation` is on. MySQL ignores the comment, and older versions lack the variable. */
+const SNAPSHOT_ISOLATION_SQL = `/*M! , (SELECT 1 FROM information_schema.session_variables
   WHERE variable_name = 'innodb_snapshot_isolation' AND variable_value = 'ON') */`
 /**
  * With that setting, locking a row that has changed since the snapshot rolls back the transaction, even if the store has only created
@@ -85,6 +85,19 @@ function adaptSql(value: object, lock: HeldLock): Transaction {
   const where = (key: string) => `WHERE name = x'${Buffer.from(key).toString('hex')}'`
   const update = (table: string, key: string, version: string | number) =>
     run({ fragments: [`${prefix}UPDATE ${table} SET version = ${version} ${where(key)}`], values: [], isWrite: true })
+
+  /** Runs a statement that returns one text: the ID of the request, followed by a space and a number if there is one. */
+  const selectNumber = async (toSql: (idSql: string) => string): Promise<number | undefined> => {
+    const id = createRequestId()
+    const [row] = await run({ fragments: [toSql(`'${id}'`)], values: [] })
+    const [receivedId, number] = toText(row).split(' ')
+    if (receivedId !== id) throw createForeignReplyError(lock, 'update the MySQL driver to its latest version')
+    return number === undefined ? undefined : Number(number)
+  }
+  /** With `MAX()`, the result has a row for the ID even if the table has none. */
+  const selectVersion = (table: string, key: string, clause = '') =>
+    selectNumber((idSql) => `${prefix}SELECT CONCAT_WS(' ', ${idSql}, MAX(version)) AS reply FROM ${table} ${where(key)} ${clause}`)
+
   return {
     createNotInTransactionError,
     async writeCommitRow({ record, table, commitKey, fencingToken, isFirstOfGrant, isTransferred }) {
@@ -99,9 +112,8 @@ function adaptSql(value: object, lock: HeldLock): Transaction {
       const mustProbeInTransaction = isTransferred && isLocked === undefined
       try {
         if (mustProbeInTransaction) {
-          const sql = `${prefix}SELECT 1 FROM ${table} ${where(commitKey)} FOR UPDATE SKIP LOCKED`
-          const unlockedRows = await run({ fragments: [sql], values: [] })
-          if (unlockedRows.length === 0) return
+          const unlockedVersion = await selectVersion(table, commitKey, 'FOR UPDATE SKIP LOCKED')
+          if (unlockedVersion === undefined) return
         }
         await update(table, commitKey, fencingToken + 1)
       } catch (error) {
@@ -110,11 +122,7 @@ function adaptSql(value: object, lock: HeldLock): Transaction {
       }
     },
     async lock({ table, key, commitKey, fencingToken }, mustWrite) {
-      const select = async (name: string, clause = '') => {
-        const sql = `${prefix}SELECT CONCAT('v', version) AS version FROM ${table} ${where(name)} ${clause}`
-        const [row] = await run({ fragments: [sql], values: [] })
-        return row && Number(toText(row).slice(1))
-      }
+      const select = (name: string, clause?: string) => selectVersion(table, name, clause)
 
       // Whether the snapshot, which a plain SELECT reads, includes the guarded transactions up to this version of the guard row.
       const isVisible = async (version: number) => {
@@ -130,8 +138,8 @@ function adaptSql(value: object, lock: HeldLock): Transaction {
 
       try {
         if (prefix === undefined) {
-          const hasSnapshotIsolation = (await run({ fragments: [SNAPSHOT_ISOLATION_SQL], values: [] })).length > 0
-          prefix = hasSnapshotIsolation ? WITHOUT_SNAPSHOT_ISOLATION : ''
+          const setting = await selectNumber((idSql) => `SELECT CONCAT_WS(' ', ${idSql} ${SNAPSHOT_ISOLATION_SQL}) AS reply`)
+          prefix = setting === 1 ? WITHOUT_SNAPSHOT_ISOLATION : ''
         }
 
         // At REPEATABLE READ, a locking read returns the newest row without an error, while the application sees its snapshot.

@@ -2,9 +2,9 @@
 
 import { type HeldLock, LockOptionError } from '../api.js'
 import type { GuardRow } from '../store/index.js'
-import { createLostError, createRowSecurityError, translateGuardError } from './guard-errors.js'
+import { createForeignReplyError, createLostError, createRowSecurityError, translateGuardError } from './guard-errors.js'
 import { type GuardedRecord, guardRecords } from './guard-record.js'
-import { type SqlRow, type SqlStatement, type TransactionAdapter, toTransactionAdapter } from './transactions.js'
+import { createRequestId, type SqlRow, type SqlStatement, type TransactionAdapter, toTransactionAdapter } from './transactions.js'
 
 /** The method that returns the {@link GuardedName} of a held lock. A registered symbol, so that all installed copies share it. */
 const GUARDED = Symbol.for('halocksmith.guarded')
@@ -37,7 +37,8 @@ interface GuardableLock extends HeldLock {
  * @throws {LockLostError} if another holder has acquired the lock, or the transaction's snapshot may predate the lock. Roll back the transaction
  * @throws {LockOptionError} if the lock is in another store or is a semaphore with a limit above 1, or if `transaction` is invalid or
  * read-only
- * @throws {LockUnavailableError} if privileges or row-level security keep the transaction's role from the lock table
+ * @throws {LockUnavailableError} if privileges or row-level security keep the transaction's role from the lock table, or if its driver
+ * returns the result of another query
  * @throws {Error} the database library's own error, if the statement fails or the database does not respond
  * @example
  * await locksmith.using('stock:7', (lock) =>
@@ -65,7 +66,8 @@ export async function guard(lock: HeldLock, transaction: object): Promise<void> 
   }
 
   // PostgreSQL: one statement compares the tokens and locks the guard rows.
-  const { run, createNotInTransactionError } = toTransactionAdapter(transaction)
+  const adapter = toTransactionAdapter(transaction)
+  const run = (statement: SqlStatement) => runChecked(adapter, statement, lock)
   const rows = await run(createGuardStatement(table, names)).catch((error) => {
     throw translateGuardError(error, lock, transaction, table)
   })
@@ -80,13 +82,39 @@ export async function guard(lock: HeldLock, transaction: object): Promise<void> 
   // each statement ran in autocommit mode.
   const [earlierXid, isolation] = rows[0] as SqlRow
   const xid = earlierXid ?? (await run(XID_STATEMENT))[0]?.[0]
-  if (typeof xid !== 'string') throw createNotInTransactionError()
+  if (typeof xid !== 'string') throw adapter.createNotInTransactionError()
 
   const keepsOneSnapshot = isolation === 'repeatable read' || isolation === 'serializable'
   if (keepsOneSnapshot) await checkSnapshot(lock, names, run)
   for (const { hold } of getParts(lock)) {
     if (hold !== undefined) lastNestedXids.set(hold, xid)
   }
+}
+
+/**
+ * Runs a `SELECT` on PostgreSQL, and resolves to its rows if they repeat the ID of this request. The join returns the ID even if there are
+ * none, so a row that has only nulls counts as no row.
+ */
+async function runChecked(adapter: TransactionAdapter, statement: SqlStatement, lock: HeldLock): Promise<readonly SqlRow[]> {
+  const id = createRequestId()
+  const fragments = [...statement.fragments]
+  const values = [...statement.values]
+  fragments[0] = `SELECT * FROM (${fragments[0]}`
+  fragments[fragments.length - 1] += ') AS reply RIGHT JOIN (SELECT '
+
+  // A first parameter would cost postgres.js 3 a round trip to describe the statement.
+  const end = '::text AS request) AS request ON true'
+  if (values.length > 0 || adapter.cachesStatements) {
+    fragments.push(end)
+    values.push(id)
+  } else {
+    fragments[0] += `'${id}'${end}`
+  }
+
+  const rows = await adapter.run({ fragments, values })
+  const isOwnReply = rows.length > 0 && rows.every((row) => row.at(-1) === id)
+  if (!isOwnReply) throw createForeignReplyError(lock, 'update the driver (postgres.js to 3.4.11 or later)')
+  return rows.map((row) => row.slice(0, -1)).filter((row) => row.some((value) => typeof value === 'string'))
 }
 
 /** The database does not track nested reentrant locks. If one was released before the row was locked, the next may already have started. */

@@ -1,5 +1,6 @@
 /** Adapts the transactions of the supported SQL libraries for `guard()`. Libraries are detected by shape, not loaded. */
 
+import { randomUUID } from 'node:crypto'
 import { LockOptionError } from '../api.js'
 import { readOption } from '../checks.js'
 
@@ -25,6 +26,8 @@ interface LibraryAdapter {
   isTransaction(tx: Candidate): boolean
   /** Describes the correct argument, for the error message. */
   readonly expectedArgument: string
+  /** The library prepares every statement, and keeps it for the next one with the same text. */
+  readonly cachesStatements?: true
   run(tx: Candidate, statement: SqlStatement): unknown
 }
 
@@ -54,6 +57,7 @@ const LIBRARIES: readonly LibraryAdapter[] = [
     expectedArgument: 'the `tx` argument of the `prisma.$transaction()` callback',
     matches: (tx) => hasMethod(tx, '$queryRawUnsafe'),
     isTransaction: (tx) => !hasMethod(tx, '$connect'),
+    cachesStatements: true,
     run: (tx, statement) =>
       (tx as { $queryRawUnsafe(text: string, ...values: string[]): unknown }).$queryRawUnsafe(toSqlText(statement), ...statement.values),
   },
@@ -132,6 +136,8 @@ const LIBRARY_NAMES = 'pg, postgres.js, pg-promise, mysql2, Prisma, Drizzle, Kne
 export interface TransactionAdapter {
   /** Rejects with the library's own error. */
   run(statement: SqlStatement): Promise<readonly SqlRow[]>
+  /** Whether a statement with a new text costs a round trip. */
+  readonly cachesStatements: boolean
   /** Creates the error for an object that turns out not to be in a transaction. */
   createNotInTransactionError(): LockOptionError
 }
@@ -151,8 +157,16 @@ export function toTransactionAdapter(value: unknown): TransactionAdapter {
       const result = await library.run(value as Candidate, statement)
       return statement.isWrite ? [] : getRows(result)
     }
-    return { run, createNotInTransactionError }
+    return { run, cachesStatements: library.cachesStatements === true, createNotInTransactionError }
   })
+}
+
+/**
+ * Returns an ID for the result of one statement to repeat. The connection belongs to the application, and a faulty driver can return the
+ * result of another query on it. The prefix keeps a library from converting the text to another type.
+ */
+export function createRequestId(): string {
+  return `guard-${randomUUID()}`
 }
 
 /** Some libraries return an array of rows, others an object with `rows`. mysql2 returns the rows and their column definitions. */
@@ -162,5 +176,5 @@ function getRows(result: unknown): readonly SqlRow[] {
 
   const rows = Array.isArray(result) ? result : (result as { rows?: unknown } | undefined)?.rows
   if (!Array.isArray(rows)) throw new TypeError('The transaction did not return the result rows that guard() needs')
-  return rows.map((row) => Object.values(row))
+  return rows.map((row) => Object.values(row ?? {}))
 }

@@ -12,6 +12,7 @@ import type {
   SqlParameters,
 } from '../../../src/store/postgres/drivers/driver-connection.js'
 import type { LockStore } from '../../../src/store/store.js'
+import { findRequestId, withRequestId } from '../../support/store/guard-replies.js'
 import { atomically, Connection, type Link, PROBE } from '../world/network.js'
 import type { Package } from '../world/package.js'
 import { Database, type Execute, type Transaction } from './database.js'
@@ -99,8 +100,10 @@ export class PostgresDatabase extends Database {
 
   toDriverTransaction(transaction: Transaction, execute: Execute): object {
     return {
-      query: (sql: string, values: string[]) =>
-        execute(atomically(() => this.lockGuardRows(transaction, sql.includes('FOR SHARE') ? values : []))),
+      query: (sql: string, values: string[]) => {
+        const lockValues = sql.includes('FOR SHARE') ? values.slice(0, -1) : []
+        return execute(atomically(() => this.lockGuardRows(transaction, lockValues, findRequestId(sql, values))))
+      },
     }
   }
 
@@ -216,11 +219,12 @@ export class PostgresDatabase extends Database {
   }
 
   /** @param values the name and the token of each lock */
-  private lockGuardRows({ snapshot, rowLocks }: Transaction, values: readonly string[]): { rows: object[] } | Error {
+  private lockGuardRows({ snapshot, rowLocks }: Transaction, values: readonly string[], id: string): { rows: object[] } | Error {
     const names = values.filter((name, i) => i % 2 === 0 && Number(snapshot.get(name)) <= Number(values[i + 1]))
     if (names.some((name) => snapshot.get(name) !== this.guardRows.get(name)))
       return Object.assign(new Error('could not serialize'), { code: '40001' })
     for (const name of names) rowLocks.set(name, 'shared')
-    return { rows: names.map(() => ({ xid: '1', isolation: 'repeatable read' })) }
+    const rows = names.map(() => ({ xid: '1', isolation: 'repeatable read' }))
+    return { rows: withRequestId(rows, id) }
   }
 }

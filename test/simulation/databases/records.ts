@@ -8,6 +8,7 @@ import type {
   RecordWrite,
 } from '../../../src/store/engine/records/backend.js'
 import type { LockStore } from '../../../src/store/store.js'
+import { findRequestId } from '../../support/store/guard-replies.js'
 import { atomically, Connection, type Link, type Steps } from '../world/network.js'
 import type { Package } from '../world/package.js'
 import { Database, type Execute, type Transaction } from './database.js'
@@ -161,7 +162,8 @@ export class RecordDatabase extends Database {
     const assigned = /SET version = (\d+)/.exec(sql)?.[1]
     if (assigned !== undefined) transaction.writes.set(key, Number(assigned))
     else if (version !== undefined && sql.startsWith('UPDATE')) transaction.writes.set(key, version + 1)
-    return { rows: version === undefined ? [] : [{ version: `v${version}` }] }
+    const id = findRequestId(sql, [])
+    return { rows: [{ reply: version === undefined ? id : `${id} ${version}` }] }
   }
 
   private updateDocument(transaction: Transaction, key: string): Error | undefined {

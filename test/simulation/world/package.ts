@@ -17,6 +17,7 @@ export type Package = Pick<typeof import('../../../src/index.js'), 'createLocksm
 
 type SystemClock = Required<Clock> & { missedMsFor(clock: Clock, sinceMs: number): number }
 
+let uuidCount = 0
 const random = (): number => World.current.world.dice.next()
 const clear = (timer: SimulatedTimer | undefined): void => timer?.clear()
 const extend = (base: object, members: object): object =>
@@ -42,6 +43,8 @@ const MODULES: Record<string, object> = {
   'node:perf_hooks': { performance: PERFORMANCE },
   'node:os': { uptime: () => World.current.uptimeMs() / 1_000, hostname: () => 'host' },
   'node:crypto': {
+    // Only compared for equality, so it need not use up random numbers.
+    randomUUID: () => `${++uuidCount}`,
     randomBytes: (length: number) => Buffer.from(Array.from({ length }, () => random() * 256)),
     randomInt: (first: number, second?: number) =>
       Math.floor(second === undefined ? random() * first : first + random() * (second - first)),

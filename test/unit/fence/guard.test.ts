@@ -2,6 +2,7 @@ import { afterAll, beforeEach, describe, expect, test } from 'vitest'
 import { guard } from '../../../src/fence/index.js'
 import { createLocksmith, type HeldLock, isLockError } from '../../../src/index.js'
 import { MemoryStore } from '../../../src/memory.js'
+import { findRequestId, withRequestId } from '../../support/store/guard-replies.js'
 
 /** The statements that `guard()` sends and the arguments that it rejects. Other tests cover a real server. */
 
@@ -10,15 +11,16 @@ const locksmith = createLocksmith({ store: Object.assign(new MemoryStore(), { gu
 afterAll(() => locksmith.close())
 
 const sent: [text: string, values: unknown[]][] = []
-let getRows: (text: string) => unknown
+let getRows: (text: string) => object[]
 /** Mimics a `pg` client. */
 const transaction = {
   query: async (text: string, values: unknown[]) => {
     sent.push([text, values])
-    return { rows: getRows(text) }
+    return { rows: withRequestId(getRows(text), findRequestId(text, values)) }
   },
 }
-const row = { xid: '7' }
+const row = { xid: '7', isolation: 'read committed' }
+const REQUEST_ID = expect.stringMatching(/^guard-/)
 beforeEach(() => {
   sent.length = 0
   getRows = () => [row]
@@ -31,7 +33,7 @@ test('checks the row in one statement, with the name and token as parameters', a
   await using lock = await locksmith.acquire(uniqueName())
   await guard(lock, transaction)
   expect(sent).toEqual([
-    [expect.stringMatching(/ FROM "public"\."locks" .* ORDER BY name FOR SHARE$/), [lock.name, `${lock.fencingToken}`]],
+    [expect.stringMatching(/ FROM "public"\."locks" .* ORDER BY name FOR SHARE\)/), [lock.name, `${lock.fencingToken}`, REQUEST_ID]],
   ])
   expect(sent[0]![0]).not.toContain(lock.name)
 })
@@ -42,7 +44,7 @@ test('checks every name of a multi-name lock against its own token', async () =>
   getRows = () => [row, row]
   await guard(lock, transaction)
   const [first, , second] = sent[0]![1].slice(1)
-  expect(sent).toEqual([[expect.any(String), [names[0], first, names[1], second]]])
+  expect(sent).toEqual([[expect.any(String), [names[0], first, names[1], second, REQUEST_ID]]])
   // The largest token must not be used for every name: it could exceed the token of a later holder.
   expect([Number(first) < lock.fencingToken, second]).toEqual([true, `${lock.fencingToken}`])
   getRows = () => [row]
@@ -57,7 +59,7 @@ test('accepts a reentrant lock that is shared with the enclosing section', async
     const both = await locksmith.acquire([name, other], { reentrant: true })
     getRows = () => [row, row]
     await guard(both, transaction)
-    expect(sent.map(([, values]) => values.length)).toEqual([2, 4])
+    expect(sent.map(([, values]) => values.length)).toEqual([3, 5])
     for (const lock of [both, inner]) {
       await lock.release()
       await expect(guard(lock, transaction)).rejects.toMatchObject({ code: 'LOCK_LOST' })
@@ -113,16 +115,33 @@ test.each([undefined, null, 7, 'BEGIN', {}, () => {}])('rejects %j as the transa
 
 test('rejects a client with no open transaction, where the row lock would be released immediately', async () => {
   await using lock = await locksmith.acquire(uniqueName())
-  getRows = () => [{ xid: null }]
+  getRows = () => [{ ...row, xid: null }]
   await expect(guard(lock, transaction)).rejects.toMatchObject({ code: 'LOCK_OPTION', option: 'transaction' })
-  getRows = (text) => [{ xid: text.includes('FOR SHARE') ? null : '7' }]
+  getRows = (text) => [{ ...row, xid: text.includes('FOR SHARE') ? null : '7' }]
   await guard(lock, transaction)
 })
 
 test('reads the result by position, because a library may rename columns', async () => {
   await using lock = await locksmith.acquire(uniqueName())
-  getRows = () => [{ Xid: null }]
+  getRows = () => [{ Xid: null, Isolation: 'read committed' }]
   await expect(guard(lock, transaction)).rejects.toMatchObject({ code: 'LOCK_OPTION', option: 'transaction' })
+})
+
+describe.each([1, 2])('rejects with LOCK_UNAVAILABLE if statement %i receives', (position) => {
+  test.each<[string, (earlier: object[]) => object[]]>([
+    ['no rows', () => []],
+    ['the rows of another query', () => [row]],
+    ['the rows of an earlier statement of guard()', (earlier) => earlier],
+  ])('%s', async (_, getForeignRows) => {
+    await using lock = await locksmith.acquire(uniqueName())
+    getRows = (text) => [{ ...row, xid: text.includes('FOR SHARE') ? null : '7' }]
+    const { rows: earlier } = await transaction.query('', ['guard-0'])
+    let statementCount = 0
+    const query = async (text: string, values: unknown[]) =>
+      ++statementCount === position ? { rows: getForeignRows(earlier) } : transaction.query(text, values)
+    const expected = { code: 'LOCK_UNAVAILABLE', key: lock.name, message: expect.stringMatching(/another query.*create a new client/) }
+    await expect(guard(lock, { query })).rejects.toMatchObject(expected)
+  })
 })
 
 describe('a database error', () => {

@@ -3,6 +3,7 @@ import { guard } from '../../../../src/fence/guard.js'
 import { createLocksmith, type HeldLock } from '../../../../src/index.js'
 import { FakeClock, TestStore } from '../../../../src/testing/index.js'
 import { getRejection } from '../../../support/locksmiths.js'
+import { findRequestId, withRequestId } from '../../../support/store/guard-replies.js'
 
 /** Nested claims that share the lock of their enclosing section. */
 
@@ -14,7 +15,7 @@ const createFixture = () => {
   const transaction = { isOpen: false }
   const guardRow = (key: string) => ({ table: '"public"."locks"', key, isLocked: async () => transaction.isOpen })
   const store = Object.assign(new TestStore({ clock }), { guardRow })
-  const client = { query: async () => ({ rows: [{ xid: '1' }] }) }
+  const client = { query: async (text: string, values: string[]) => ({ rows: withRequestId([{ xid: '1' }], findRequestId(text, values)) }) }
   const beginAndGuard = (lock: HeldLock) => {
     transaction.isOpen = true
     return guard(lock, client)
