@@ -7,6 +7,7 @@ import { warnAboutNamespace } from '../namespace-warning.js'
 import type { PostgresSettings } from './connection/store-connections.js'
 import type { PostgresDriver } from './drivers/driver-connection.js'
 import { createDriverForClient, createDriverForUrl } from './drivers/drivers.js'
+import { FOREIGN_REPLY_MESSAGE } from './drivers/shared-connection.js'
 import { TableSetup } from './table/table-setup.js'
 import { normalizePostgresUrl } from './url.js'
 
@@ -46,7 +47,9 @@ export function resolvePostgresOptions(
   if (typeof create !== 'boolean') throw new LockOptionError('postgres.create', create, 'must be true or false')
   const { url, client } = source
   const driver =
-    url === undefined ? (createDriverForClient(client) as PostgresDriver) : createDriverForUrl(normalizePostgresUrl('url', url, warnings))
+    url === undefined
+      ? (createDriverForClient(client, createForeignReplyReporter(warnings)) as PostgresDriver)
+      : createDriverForUrl(normalizePostgresUrl('url', url, warnings))
   const listenDriver =
     listenUrl === undefined
       ? undefined
@@ -57,6 +60,16 @@ export function resolvePostgresOptions(
     table: new TableSetup(table === undefined ? undefined : checkTable(table, warnings), prefix, warnings),
     create,
     prefix,
+  }
+}
+
+/** Warns once for each store. `warnOnce()` would warn once for all locksmiths that have no `onWarning`. */
+function createForeignReplyReporter(warnings: Warnings): () => void {
+  let hasWarned = false
+  return () => {
+    if (hasWarned) return
+    hasWarned = true
+    warnings.warn('FOREIGN_REPLY', FOREIGN_REPLY_MESSAGE)
   }
 }
 

@@ -7,9 +7,9 @@ import { AbortController } from '../../../util/time/native-timers.js'
 import { setReplyTimer } from '../../../util/time/reply-timer.js'
 import { waitForAbandonedStatement, waitForLastReply } from '../../abandoned-statement.js'
 import { ReplyTimes } from '../../reply-times.js'
-import { closedFailure, type StoreFailure } from '../../store.js'
+import { closedFailure, StoreFailure } from '../../store.js'
 import type { ConnectFunction, DriverConnection, PostgresRow, SqlParameters } from '../drivers/driver-connection.js'
-import { isPoolerError, needsNewConnection, toRejectedLogin } from '../failures.js'
+import { isPoolerError, isUnconfirmed, needsNewConnection, toRejectedLogin } from '../failures.js'
 import { StatementTracker } from './statement-tracker.js'
 
 /** Statements take a few milliseconds. After this long without a reply, the connection is considered dead. */
@@ -68,7 +68,8 @@ export class ReconnectingConnection {
   }
 
   /**
-   * Runs a task that is safe to repeat. If it is lost with its connection, it runs once more on a new one.
+   * Runs a task that is safe to repeat. If it is lost with its connection, it runs once more on a new one. It also runs once more after a
+   * refusal that may belong to another query.
    *
    * @param onRetry called before the second attempt. The first may have been executed
    */
@@ -80,7 +81,10 @@ export class ReconnectingConnection {
       return await this.runOn(connection, task)
     } catch (error) {
       const failure = this.translateError(error)
-      if (connection === undefined || failure.kind !== 'unreachable' || !needsNewConnection(failure)) throw failure
+      if (connection === undefined) throw failure
+      // A refusal tells the caller that the task had no effect.
+      if (failure.kind === 'refused' && isUnconfirmed(failure)) return await this.confirmFailure(task, failure, onRetry)
+      if (failure.kind !== 'unreachable' || !needsNewConnection(failure)) throw failure
       onRetry?.(failure)
       return await this.retry(task, failure)
     } finally {
@@ -183,6 +187,19 @@ export class ReconnectingConnection {
       const failure = this.translateError(error)
       // A refusal would tell the caller that the task had no effect.
       throw failure.kind === 'unreachable' ? failure : firstFailure
+    }
+  }
+
+  /** Treats a refusal without the ID of its request as a lost reply, unless the second attempt fails with the same code. */
+  private async confirmFailure<T>(task: Task<T>, failure: StoreFailure, onRetry?: (failure: StoreFailure) => void): Promise<T> {
+    const lostReply = new StoreFailure('unreachable', failure.message, failure.cause)
+    onRetry?.(lostReply)
+    try {
+      return await this.runOn(await this.open(), task)
+    } catch (error) {
+      const secondFailure = this.translateError(error)
+      const isConfirmed = secondFailure.replyCode === failure.replyCode
+      throw isConfirmed || secondFailure.kind === 'unreachable' ? secondFailure : lostReply
     }
   }
 

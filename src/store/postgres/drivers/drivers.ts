@@ -7,8 +7,8 @@ import { createPgDriver, isPgPool, type PgPool } from './pg-driver.js'
 import { createPostgresJsDriver, isPostgresJs } from './postgres-js-driver.js'
 
 /** Returns a driver that connects with the settings of the application's client, or undefined if the client is of neither library. */
-export function createDriverForClient(client: unknown): PostgresDriver | undefined {
-  if (isPostgresJs(client)) return createPostgresJsDriver(client)
+export function createDriverForClient(client: unknown, onForeignReply = () => {}): PostgresDriver | undefined {
+  if (isPostgresJs(client)) return createPostgresJsDriver(client, onForeignReply)
   return isPgPool(client) ? createPgDriver(() => client) : undefined
 }
 

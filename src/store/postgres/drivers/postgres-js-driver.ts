@@ -40,7 +40,8 @@ export function isPostgresJs(client: unknown): client is PostgresJs {
   return typeof client === 'function' && typeof candidate.unsafe === 'function' && Array.isArray(candidate.options?.host)
 }
 
-export function createPostgresJsDriver(client: PostgresJs): PostgresDriver {
+/** @param onForeignReply called when the application's instance is shared, and has returned the reply to another query */
+export function createPostgresJsDriver(client: PostgresJs, onForeignReply: () => void): PostgresDriver {
   const { host, port, database, connect_timeout } = client.options
   const address = host.map((hostname, i) => `${hostname}:${port[i] ?? port[0]}`).join()
   const hostTimeoutMs = 1_000 * (connect_timeout || 30)
@@ -54,7 +55,7 @@ export function createPostgresJsDriver(client: PostgresJs): PostgresDriver {
       const options = { ...client.options, ...selectHosts(client.options, attemptCount++), connect_timeout: timeoutMs / 1_000 }
       return openDedicated(createClient, options, address, events, signal)
     }
-    const shared = createSharedConnection(client, events)
+    const shared = createSharedConnection(client, events, onForeignReply)
     signal.addEventListener('abort', shared.close)
     await shared.query('SELECT 1', '')
     return shared

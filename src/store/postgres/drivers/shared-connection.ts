@@ -1,5 +1,12 @@
-/** A connection that shares the application's postgres.js instance: statements use its pool, and notifications use `sql.listen`. */
+/**
+ * A connection that shares the application's postgres.js instance: statements use its pool, and notifications use `sql.listen`.
+ *
+ * The driver pairs replies with queries by their order, and a fault in any query of the application can shift them. So a reply counts only
+ * if it repeats the ID of its request.
+ */
 
+import { randomUUID } from 'node:crypto'
+import { markUnconfirmed } from '../failures.js'
 import {
   type DriverConnection,
   type DriverConnectionEvents,
@@ -8,20 +15,31 @@ import {
   serializeQueries,
   toValues,
 } from './driver-connection.js'
+import { addRequestId } from './request-id.js'
 
 const TEXT_OID = 25
+
+export const FOREIGN_REPLY_MESSAGE =
+  "postgres.js returned the reply to another query, so the application's own queries may receive wrong rows too. Install postgres 3.4.11 or later, and create a new postgres.js instance and a new locksmith"
 
 interface PostgresJsSubscription {
   unlisten(): Promise<void>
 }
 
 type Result = PostgresRow[] & { readonly state?: { readonly pid: number } | null }
-type RawResult = (Buffer | null)[][] & { readonly columns?: readonly { readonly name: string }[] | null }
+type RawRow = readonly (Buffer | null)[]
+
+interface RawQuery {
+  /** Set when the query is given to a connection that has logged in. */
+  readonly state?: object | null
+  /** Unlike the result, this also provides the rows that precede an error. */
+  forEach(onRow: (row: RawRow) => void): Promise<{ readonly command?: string | null }>
+}
 
 /** The members of a postgres.js instance that are used here. */
 export interface PostgresJsClient {
   readonly options: Readonly<Record<string, unknown>>
-  unsafe(text: string, values: unknown[], options?: object): Promise<Result> & { raw(): Promise<RawResult> }
+  unsafe(text: string, values: unknown[], options?: object): Promise<Result> & { raw(): RawQuery }
   /** A wrapper around an instance may lack it. */
   typed?(value: unknown, oid: number): unknown
   listen(channel: string, onNotify: (payload: string) => void, onListen: () => void): Promise<PostgresJsSubscription>
@@ -32,7 +50,11 @@ export function toTypedValues(sql: PostgresJsClient, text: string, parameters: S
   return toValues(text, parameters).map((value) => sql.typed?.(value, TEXT_OID) ?? value)
 }
 
-export function createSharedConnection(sql: PostgresJsClient, events: DriverConnectionEvents): DriverConnection {
+export function createSharedConnection(
+  sql: PostgresJsClient,
+  events: DriverConnectionEvents,
+  onForeignReply: () => void,
+): DriverConnection {
   const subscriptions = new Map<string, Promise<PostgresJsSubscription>>()
 
   const subscribe = (channel: string): Promise<PostgresJsSubscription> => {
@@ -60,9 +82,7 @@ export function createSharedConnection(sql: PostgresJsClient, events: DriverConn
 
   return {
     isDirect: false,
-    query: serializeQueries(async (text, parameters) =>
-      toRows(await sql.unsafe(text, toTypedValues(sql, text, parameters), { prepare: sql.options.prepare === true }).raw()),
-    ),
+    query: serializeQueries((text, parameters) => runChecked(sql, text, parameters, onForeignReply)),
     channels: { listen, unlisten: async (channel) => unlisten(channel) },
     close: () => {
       for (const channel of [...subscriptions.keys()]) unlisten(channel)
@@ -70,8 +90,50 @@ export function createSharedConnection(sql: PostgresJsClient, events: DriverConn
   }
 }
 
-/** Raw values bypass the application's `transform`, but column names do not. Ours are single words, so only their case can change. */
-function toRows(result: RawResult): PostgresRow[] {
-  const names = (result.columns ?? []).map(({ name }) => name.toLowerCase())
-  return Array.from(result, (values) => Object.fromEntries(names.map((name, i) => [name, values[i]?.toString() ?? null])))
+/** Rejects as for a lost connection if the reply is to another query, because the statement may have been executed. */
+async function runChecked(
+  sql: PostgresJsClient,
+  text: string,
+  parameters: SqlParameters,
+  onForeignReply: () => void,
+): Promise<PostgresRow[]> {
+  const id = randomUUID()
+  const values = toValues(text, parameters)
+  // A first parameter would cost postgres.js 3 a round trip to describe the statement. Any other statement must keep its text to stay prepared.
+  const hasParameters = values.length > 0
+  const textWithId = addRequestId(text, hasParameters ? `$${values.length + 1}` : `'${id}'`)
+  const allValues = toTypedValues(sql, text, hasParameters ? [...values, id] : [])
+
+  // Raw values bypass the application's `transform`.
+  const received: (string | undefined)[] = []
+  const query = sql.unsafe(textWithId ?? text, allValues, { prepare: sql.options.prepare === true }).raw()
+  const reply = await query
+    .forEach((row) => void received.push(row[0]?.toString()))
+    .then(
+      ({ command }) => ({ command }),
+      (error: unknown) => ({ error }),
+    )
+
+  const [receivedId, ...rows] = received
+  const hasFailed = 'error' in reply
+  if (receivedId === id) {
+    if (hasFailed) throw reply.error
+    return rows.map((row) => JSON.parse(row as string))
+  }
+
+  // The `DO` blocks that create and probe the table have no result.
+  const isBlock = textWithId === undefined
+  if (received.length === 0) {
+    if (hasFailed && !isDecodingError(reply.error, query)) throw markUnconfirmed(reply.error)
+    if (!hasFailed && isBlock && reply.command === 'DO') return []
+  }
+
+  onForeignReply()
+  throw new Error(FOREIGN_REPLY_MESSAGE)
+}
+
+/** Whether the driver has failed to read a reply, which happens if it does not have the columns that the query expects. */
+function isDecodingError(error: unknown, { state }: RawQuery): boolean {
+  const { name } = Object(error) as { name?: string }
+  return Boolean(state) && (name === 'TypeError' || name === 'RangeError')
 }
