@@ -92,9 +92,14 @@ export class Commands {
    * Runs statements in a transaction that is never committed. A transaction outlives its connection, so it must not depend on a second
    * command: a last statement fails, which makes the server abort it.
    */
-  updateAndAbort(updates: readonly Update[], transaction: object): Promise<Reply> {
+  async updateAndAbort(updates: readonly Update[], transaction: object): Promise<Reply> {
     const { statement, isAnswer } = createEcho(updates)
-    return this.run({ command: { update: this.collection, updates: [...updates, statement] }, transaction, isAnswer })
+    const reply = await this.run({ command: { update: this.collection, updates: [...updates, statement] }, transaction, isAnswer })
+
+    // The server stops at the first error. After an earlier one, some statements have not run.
+    const [error] = reply.writeErrors
+    if (error.index < updates.length) throw translateMongodbError(error, this.label)
+    return reply
   }
 
   /** `$facet` returns one document even if nothing matches, so an empty result has the ID too. */

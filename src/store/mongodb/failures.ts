@@ -9,8 +9,8 @@ export const DUPLICATE_KEY = 11_000
 export const PATH_NOT_VIABLE = 28
 export const TIME_LIMIT_EXCEEDED = 50
 export const WRITE_CONFLICT = 112
-/** The result of a pipeline exceeds the limit of a document, of a buffer, or of `$facet`, whose code depends on the version. */
-export const RESULT_TOO_LARGE = [10_334, 13_548, 146, 4_031_700]
+/** The result of a pipeline exceeds the limit of `$facet`, which has two codes, of a buffer, or of a document. */
+export const RESULT_TOO_LARGE = [146, 4_031_700, 13_548, 10_334]
 const UNAUTHORIZED = 13
 
 /** By the codes of the server or of Node.js, or the names of the driver's error classes. The first match applies. */
