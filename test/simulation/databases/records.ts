@@ -60,8 +60,11 @@ export class RecordDatabase extends Database {
 
   toDriverTransaction(transaction: Transaction, execute: Execute): object {
     if (this.dialect === 'mysql') return { query: (sql: string) => execute(this.runSql(transaction, sql)) }
-    const updateOne = ({ _id }: { _id: string }) => execute(atomically(() => this.updateDocument(transaction, _id)))
-    return { inTransaction: () => true, client: { db: () => ({ collection: () => ({ updateOne }) }) } }
+    const findOneAndUpdate = async ({ _id }: { _id: string }, { $set }: { $set: object }) => {
+      await execute(atomically(() => this.updateDocument(transaction, _id)))
+      return { value: $set }
+    }
+    return { inTransaction: () => true, client: { db: () => ({ collection: () => ({ findOneAndUpdate }) }) } }
   }
 
   /** The clock is read before or after the records. */
