@@ -1,9 +1,9 @@
 /** Executes a fenced script on Redis: waits for the connection, handles the client's key prefix, and applies timeouts and retries. */
 
-import { createHash } from 'node:crypto'
 import { LockOptionError, LockUnavailableError } from '../api.js'
 import { createView } from '../store/deprecated-names.js'
 import { ClientError, type RedisClient } from '../store/redis/clients/index.js'
+import { createCallId, describeForeignReply, ForeignReplyError } from '../store/redis/clients/shared/call-id.js'
 import { withTimeout } from '../util/async/timeout.js'
 import { withProcessAlive } from '../util/process/keep-alive.js'
 import { systemClock } from '../util/time/clock.js'
@@ -11,6 +11,7 @@ import { monotonicMs, setTimeout } from '../util/time/native-timers.js'
 import { withAdapter } from './adapter-cache.js'
 import { getFenceKey } from './keys.js'
 import { wrapWithFence } from './script.js'
+import { FencedScriptCall } from './script-call.js'
 
 /** The result of `Fence.eval()`. `applied` is false if the script did not run, because a later holder has used one of its keys. */
 export type FencedReply = { applied: true; reply: unknown } | { applied: false }
@@ -26,8 +27,6 @@ export interface FencedCall {
   /** Whether the client library may resend the script after a lost reply. Default: false. */
   readonly isIdempotent?: boolean
 }
-
-type SendCommand = (command: readonly string[]) => Promise<unknown>
 
 /** The timeout for connecting, for each reply, and for retries after `TRYAGAIN`. */
 const TIMEOUT_MS = 10_000
@@ -47,12 +46,20 @@ export function applyFenced(client: object, { script, keys, args, token, allowsO
     const isPrefixAdded = prefix !== '' && (await addsPrefix(client, adapter, firstKey))
     const scriptKeys = [...fullKeys, ...fullKeys.map(getFenceKey)].map((key) => (isPrefixAdded ? key.slice(prefix.length) : key))
 
-    const send: SendCommand = (command) => sendCommand(adapter, command, firstKey, !isIdempotent)
-    const reply = await retryOnTryAgain(() =>
-      evalScript(send, wrapWithFence(script, allowsOom), [String(scriptKeys.length), ...scriptKeys, String(token), ...args]),
-    )
-    if (!Array.isArray(reply)) throw new TypeError('The Redis client did not return the raw array reply of the fenced script')
-    return Number(reply[0]) === 1 ? { applied: true, reply: reply[1] ?? null } : { applied: false }
+    const call = new FencedScriptCall({
+      client,
+      script: wrapWithFence(script, allowsOom),
+      keys: scriptKeys,
+      token,
+      args,
+      isIdempotent: isIdempotent === true,
+      send: (command, atMostOnce) => sendCommand(adapter, command, firstKey, atMostOnce),
+      checkKey: adapter.isCluster === true ? undefined : scriptKeys[0],
+    })
+    const [isApplied, reply = null] = await retryOnTryAgain(() => call.run()).catch((error) => {
+      throw explainFailure(adapter, error)
+    })
+    return Number(isApplied) === 1 ? { applied: true, reply } : { applied: false }
   })
 }
 
@@ -69,24 +76,6 @@ async function retryOnTryAgain<T>(send: () => Promise<T>): Promise<T> {
   }
 }
 
-/**
- * Matches the error of hosted servers that do not support `EVALSHA`. An error from the application's script may also contain that word, but
- * is excluded by its `user_script:` marker, because the script must not run twice.
- */
-const NO_EVALSHA = /^ERR (?!.*\buser_script:).*\bevalsha\b/i
-
-/** Runs a script with `EVALSHA`, and falls back to `EVAL` if the server has not cached it. */
-async function evalScript(send: SendCommand, source: string, args: readonly string[]): Promise<unknown> {
-  const hash = createHash('sha1').update(source).digest('hex')
-  try {
-    return await send(['EVALSHA', hash, ...args])
-  } catch (error) {
-    const needsSource = (error as ClientError).replyCode === 'NOSCRIPT' || NO_EVALSHA.test((error as Error).message)
-    if (!needsSource) throw error
-    return send(['EVAL', source, ...args])
-  }
-}
-
 /** Probes once per client whether script keys get the prefix. Libraries differ, and some even differ between ways to send one command. */
 async function addsPrefix(client: object, adapter: RedisClient, key: string): Promise<boolean> {
   // If the prefix has bytes that are not valid UTF-8, decoding has replaced them with U+FFFD, and the real keys are unknown.
@@ -94,7 +83,13 @@ async function addsPrefix(client: object, adapter: RedisClient, key: string): Pr
 
   const cached = addsPrefixCache.get(client)
   if (cached !== undefined) return cached
-  const isPrefixAdded = (await sendCommand(adapter, ['EVAL', 'return KEYS[1]', '1', key], key)) !== key
+  const id = createCallId()
+  const reply = await sendCommand(adapter, ['EVAL', 'return ARGV[1] .. KEYS[1]', '1', key, id], key).catch((error) => {
+    throw explainFailure(adapter, error)
+  })
+  if (typeof reply !== 'string' || !reply.startsWith(id)) throw explainFailure(adapter, new ForeignReplyError())
+
+  const isPrefixAdded = reply !== id + key
   addsPrefixCache.set(client, isPrefixAdded)
   return isPrefixAdded
 }
@@ -124,13 +119,19 @@ function waitForConnection(adapter: RedisClient): Promise<void> | undefined {
     .finally(unwatch)
 }
 
-/** Sends a command with a timeout. Error replies are rethrown unchanged. */
+/** Sends a command with a timeout. */
 function sendCommand(adapter: RedisClient, args: readonly string[], key: string, atMostOnce = false): Promise<unknown> {
-  return withDeadline(adapter.command(args, key, atMostOnce), () => `no reply within ${TIMEOUT_MS} ms`).catch((error) => {
-    if ((error as ClientError).code === 'REPLY') throw error
-    const message = `Failed to confirm the fenced write: ${(error as Error).message}. It may have been applied. Check the Redis connection`
-    throw new LockUnavailableError(message, { cause: error })
-  })
+  return withDeadline(adapter.command(args, key, atMostOnce), () => `no reply within ${TIMEOUT_MS} ms`)
+}
+
+/** Returns the error for the caller. An error reply stays unchanged. */
+function explainFailure(adapter: RedisClient, error: ClientError): Error {
+  if (error.code === 'REPLY') return error
+  const message =
+    error instanceof ForeignReplyError
+      ? `Failed to confirm the fenced write, which may have been applied: ${describeForeignReply(adapter)}`
+      : `Failed to confirm the fenced write: ${error.message}. It may have been applied. Check the Redis connection`
+  return new LockUnavailableError(message, { cause: error })
 }
 
 function withDeadline<T>(promise: Promise<T>, getMessage: () => string): Promise<T> {

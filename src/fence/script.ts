@@ -4,8 +4,9 @@
 const PROLOGUE = 'local run = function(KEYS, ARGV, ...) '
 
 /**
- * - KEYS: the data keys, then their fence keys in the same order. ARGV: the token, then the arguments of the wrapped script.
- * - Returns `{ 0 }` if any fence is larger than the token, otherwise `{ 1, reply }`. Error replies of the wrapped script pass through.
+ * - KEYS: the data keys, then their fence keys in the same order. ARGV: the token, the arguments of the wrapped script, and the call ID.
+ * - Returns `{ id, 0 }` if any fence is larger than the token, otherwise `{ id, 1, reply }`. Error replies of the wrapped script pass
+ *   through.
  *
  * The fences are raised before the wrapped script runs, because its writes persist even if it fails. A fence key expires a week after its
  * data key, or after a year if the data key has no TTL, because a client that is unaware of the fence may delete the data key.
@@ -13,28 +14,28 @@ const PROLOGUE = 'local run = function(KEYS, ARGV, ...) '
  * When out of memory, Redis rejects the first write of a script unless the command allocates nothing, like `PEXPIRE`, and after that allows
  * all writes. A script that allocates no memory therefore starts with `PEXPIRE`. Other scripts must not, or they could write without limit.
  */
-const createEpilogue = (yearMs: number, weekMs: number, firstWrite = ''): string => `
+const createEpilogue = (firstWrite: string, takeId: string, returnId: string): string => `
 end
-local count, keys, args = #KEYS / 2, {}, {}
+${takeId}local count, keys, args = #KEYS / 2, {}, {}
 for i = 1, count do
   keys[i] = KEYS[i]
-  if tonumber(ARGV[1]) < tonumber(redis.call('GET', KEYS[count + i]) or 0) then return { 0 } end
+  if tonumber(ARGV[1]) < tonumber(redis.call('GET', KEYS[count + i]) or 0) then return { ${returnId}0 } end
 end
 for i = 2, #ARGV do args[i - 1] = ARGV[i] end
-${firstWrite}for i = 1, count do redis.call('SET', KEYS[count + i], ARGV[1], 'PX', ${yearMs}) end
+${firstWrite}for i = 1, count do redis.call('SET', KEYS[count + i], ARGV[1], 'PX', ${YEAR_MS}) end
 local reply = run(keys, args)
 for i = 1, count do
   local left = redis.call('PTTL', KEYS[i])
-  if left ~= -1 then redis.call('PEXPIRE', KEYS[count + i], math.max(left, 0) + ${weekMs}) end
+  if left ~= -1 then redis.call('PEXPIRE', KEYS[count + i], math.max(left, 0) + ${WEEK_MS}) end
 end
 if type(reply) == 'table' and reply.err then return reply end
-return { 1, reply }`
+return { ${returnId}1, reply }`
 
 const DAY_MS = 24 * 3_600_000
 /** The maximum lease duration, so no earlier holder remains after this time. */
 const YEAR_MS = 366 * DAY_MS
-const EPILOGUE = createEpilogue(YEAR_MS, 7 * DAY_MS)
-const OOM_EPILOGUE = createEpilogue(YEAR_MS, 7 * DAY_MS, `redis.call('PEXPIRE', KEYS[count + 1], ${YEAR_MS})\n`)
+const WEEK_MS = 7 * DAY_MS
+const OOM_FIRST_WRITE = `redis.call('PEXPIRE', KEYS[count + 1], ${YEAR_MS})\n`
 
 /** The line that declares a script's flags, such as `#!lua flags=allow-oom,no-writes`. */
 const SHEBANG = /^#![^\n]*/
@@ -45,9 +46,23 @@ export function hasNoWritesFlag(script: string): boolean {
   return NO_WRITES.test(SHEBANG.exec(script)?.[0] ?? '')
 }
 
+/** The two forms of a fenced script. */
+export interface FencedScript {
+  readonly withId: string
+  /**
+   * The script of 3.5.2 and earlier, which neither takes nor returns a call ID. It must not change by a single character: a user who may
+   * not call EVAL finds it by its hash, once a process of another user has cached it.
+   */
+  readonly withoutId: string
+}
+
 /** A shebang line stays first, as the server requires. @param allowsOom whether the wrapped script allocates no memory */
-export function wrapWithFence(script: string, allowsOom = false): string {
+export function wrapWithFence(script: string, allowsOom = false): FencedScript {
   const [shebang] = SHEBANG.exec(script) ?? []
   const body = shebang === undefined ? PROLOGUE + script : `${shebang}\n${PROLOGUE}${script.slice(shebang.length + 1)}`
-  return body + (allowsOom ? OOM_EPILOGUE : EPILOGUE)
+  const firstWrite = allowsOom ? OOM_FIRST_WRITE : ''
+  return {
+    withId: body + createEpilogue(firstWrite, 'local id = table.remove(ARGV)\n', 'id, '),
+    withoutId: body + createEpilogue(firstWrite, '', ''),
+  }
 }

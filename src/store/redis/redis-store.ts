@@ -52,6 +52,8 @@ export interface RedisStoreOptions {
   voter?: { readonly key: string; getProposedUs(): number } | undefined
   /** Default `queue`. */
   protocol?: LockProtocol
+  /** Warns the locksmith, even before it has subscribed. Default: its session gets the warning when it subscribes. */
+  warnOnce?: ((code: string, message: string) => void) | undefined
 }
 
 /** How many names a query inspects at a time. With many more, the last replies would time out and other requests would be delayed. */
@@ -104,9 +106,12 @@ export class RedisStore implements LockStore {
     })
     this.client.pinDatabase?.(script.source)
     this.voter = options.voter
-    const explainConflict = (key: string, failure: StoreFailure) => this.explainConflict(key, failure)
-    this.pipeline = new ScriptPipeline(this.client, this.clock, script, options.batchLimit, explainConflict)
     const warn = (code: string, message: string) => this.warn(code, message)
+    const { warnOnce = warn } = options
+    this.pipeline = new ScriptPipeline(this.client, this.clock, script, options.batchLimit, {
+      explainConflict: (key, failure) => this.explainConflict(key, failure),
+      onForeignReply: (message) => warnOnce('FOREIGN_REPLY', `A reply was ignored, because ${message}`),
+    })
     this.subscriber = new Subscriber(this.client, this.clock, this.keys, this.pipeline, hasNotifications, warn)
     this.unwatch = this.client.watch({
       up: () => this.subscriber.listeners.forEach((listener) => listener.restored()),
@@ -300,7 +305,8 @@ export class RedisStore implements LockStore {
 
   /** Finds all names with SCAN and passes them to `visit` in chunks, to bound memory use. */
   private async scanNames(namePrefix: string, visit: (names: readonly string[]) => Promise<void>): Promise<void> {
-    const nodes = await this.pipeline.commands.getNodeSenders()
+    // The reply to the application's own SCAN would make a part of the listing look like the whole.
+    const nodes = await this.pipeline.commands.getNodeSenders(true)
     await Promise.all(this.scannedKeyspaces.flatMap((keyspace) => nodes.map((send) => this.scanNode(send, keyspace, namePrefix, visit))))
   }
 

@@ -11,7 +11,7 @@ import { BoundedMap } from '../../util/collections/bounded-map.js'
 import type { Clock } from '../../util/time/clock.js'
 import { type ClaimReply, type ClaimRequest, OptionFailure, type ReleaseOptions, type ReleaseReply } from '../store.js'
 import type { RedisClient } from './clients/client.js'
-import { RedisStore } from './redis-store.js'
+import { RedisStore, type RedisStoreOptions } from './redis-store.js'
 
 export interface SetnxStoreOptions {
   /** A client of a single server. */
@@ -21,6 +21,7 @@ export interface SetnxStoreOptions {
   /** The polling interval of a waiter in ms. Jitter shortens it by up to 20%. Default 1,000. */
   pollMs?: number | undefined
   batchLimit?: number | undefined
+  warnOnce?: RedisStoreOptions['warnOnce']
 }
 
 /** The same default as in halocksmith 2. */

@@ -21,9 +21,11 @@ const NOW_US = 1_700_000_000_000_000
 
 test('rejects arbitrary replies with LOCK_UNAVAILABLE and a cause', async () => {
   let nextReply: unknown
-  const locksmith = await open(() => nextReply)
-  const property = fc.asyncProperty(hostileReply, fc.boolean(), async (reply, isWrapped) => {
-    nextReply = isWrapped ? [NOW_US, reply] : reply
+  let isWrapped = false
+  const locksmith = await open((_, args) => (isWrapped ? [`${args.at(-1)}${NOW_US}`, nextReply] : nextReply))
+  const property = fc.asyncProperty(hostileReply, fc.boolean(), async (reply, hasCallId) => {
+    nextReply = reply
+    isWrapped = hasCallId
     const error = await getRejection(locksmith.tryAcquire('a'))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: 'a', cause: expect.any(Error) })
   })
@@ -32,7 +34,7 @@ test('rejects arbitrary replies with LOCK_UNAVAILABLE and a cause', async () => 
 
 test('accepts only a well-formed grant, and for no longer than the requested lease', async () => {
   let nextReply = ''
-  const locksmith = await open(() => `${NOW_US}\n${nextReply}`)
+  const locksmith = await open((_, args) => `${args.at(-1)}${NOW_US}\n${nextReply}`)
   nextReply = `1 7 ${Number.MAX_SAFE_INTEGER} 0`
   const lock = await locksmith.acquire('a', { ttlMs: 5_000 })
   expect(lock.fencingToken).toBe(7)

@@ -67,7 +67,7 @@ describe('a server', () => {
     const settings = { inboxPrefix: 'p:inbox:', claimWindowMs: 5_000, waiterLifeMs: 10_000, oldPrefix: undefined, voterKey: KEY }
     const { source } = scriptFor({ ...settings, protocol: 'queue' })
     const operations = Array.from({ length: count }, (_, i) => proposing(PROPOSED_US, acquireOperation(`h.${i}`)))
-    const reply: string = await redis.command('EVAL', source, count, ...operations.map((_, i) => `p:{${i}}`), ...operations)
+    const reply: string = await redis.command('EVAL', source, count, ...operations.map((_, i) => `p:{${i}}`), ...operations, '')
     expect(Math.abs(Number(reply.split('\n')[0]) / 1e6 - (await seconds()))).toBeLessThan(60)
   })
 

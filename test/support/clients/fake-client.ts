@@ -1,13 +1,22 @@
 import type { ChannelListener, ClientWarning, ConnectionListener, RedisClient, WakeKind } from '../../../src/store/redis/clients/client.js'
 import { ClientError } from '../../../src/store/redis/clients/client.js'
+import { replyToString } from '../../../src/store/redis/protocol/replies.js'
 import { flushPromises } from '../store/fake-store.js'
 
 /** A command that the client received and that the test must reply to. */
 export interface PendingCommand {
   readonly args: readonly string[]
-  /** Resolves after the microtasks triggered by the reply have run. */
+  /** Resolves after the microtasks triggered by the reply have run. The reply to a script call begins with its call ID, as a server's does. */
   reply(reply: unknown): Promise<void>
   fail(error: unknown): Promise<void>
+}
+
+/** Puts the ID of a script call before the server time in its reply. */
+export function addCallId(args: readonly string[], reply: unknown): unknown {
+  const callId = args.at(-1) ?? ''
+  if (!args[0]?.startsWith('EVAL') || !callId.endsWith(':')) return reply
+  if (Array.isArray(reply)) return [callId + replyToString(reply[0]), ...reply.slice(1)]
+  return callId + replyToString(reply)
 }
 
 /** A client adapter whose replies the test supplies manually. */
@@ -15,6 +24,7 @@ export class FakeClient implements RedisClient {
   readonly library = 'fake'
   wake: WakeKind = 'publish'
   warnings: ClientWarning[] = []
+  hasDedicatedConnection = true
   isUp = true
   wantsHeartbeat = false
   connectCount = 0
@@ -63,7 +73,12 @@ export class FakeClient implements RedisClient {
         return flushPromises()
       }
       // Copied because the caller reuses the array with different contents.
-      this.sent.push({ args: [...args], reply: (reply) => settle(() => resolve(reply)), fail: (error) => settle(() => reject(error)) })
+      const sentArgs = [...args]
+      this.sent.push({
+        args: sentArgs,
+        reply: (reply) => settle(() => resolve(addCallId(sentArgs, reply))),
+        fail: (error) => settle(() => reject(error)),
+      })
     })
   }
 

@@ -21,7 +21,7 @@ export function createScriptRunner(
   })
   return async (...operations) => {
     const keys = operations.map(() => STATE_KEY)
-    const reply: unknown = await redis.command('EVAL', source, keys.length, ...keys, ...operations)
+    const reply: unknown = await redis.command('EVAL', source, keys.length, ...keys, ...operations, 'id:')
     return (typeof reply === 'string' ? reply.split('\n') : (reply as unknown[])).slice(1)
   }
 }

@@ -30,9 +30,11 @@ test.each([
   const [, hash, ...args] = sent.args
   await sent.fail(replyError(errorReply))
   expect(hash).toMatch(/^[0-9a-f]{40}$/)
+  // This one only caches the script without a call ID.
+  await client.take('EVAL').reply([0])
   const retry = client.take('EVAL')
   expect(retry.args.slice(2)).toEqual(args)
-  await retry.reply([1, 'OK'])
+  await retry.reply(['', 1, 'OK'])
   expect(await written).toBe(true)
 })
 
@@ -50,7 +52,7 @@ test('does not retry a write that may have been applied', async () => {
 test('does not close an external client', async () => {
   const written = fenced.del('a')
   await flushPromises()
-  await client.take('EVALSHA').reply([0])
+  await client.take('EVALSHA').reply(['', 0])
   expect(await written).toBe(false)
   await flushPromises()
   expect([client.closeCount, client.watchers.size]).toEqual([0, 0])

@@ -147,6 +147,18 @@ export interface RedisClient {
 
   // Sharing the application's connection
 
+  /**
+   * Whether only this adapter sends commands on the connection, and replaces the connection after any error other than an error reply.
+   * Otherwise an error reply or the reply to `WAIT` may belong to another command, and the store takes precautions. @default false
+   */
+  readonly hasDedicatedConnection?: boolean
+  /**
+   * Called when a command has received the reply to another. Continues on a new connection of the adapter's own, and resolves when that is
+   * in use or has failed to open. Never rejects. Without this method, `reconnect` is called.
+   *
+   * @param key on Redis Cluster, the key of that command
+   */
+  abandonConnection?(key?: string): Promise<void>
   /** The prefix that the library adds to the keys of the application's commands, if one is set. Some libraries also add it in `command`. */
   readonly keyPrefix?: string | undefined
   /**

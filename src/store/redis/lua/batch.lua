@@ -6,9 +6,10 @@
 --           all keys of a lock or is rejected
 -- ARGV[i]   operation i: a one-letter opcode and its fields, separated by spaces (see ops/). On a quorum node it is prefixed with the
 --           proposed time in us, from which tokens and tickets are derived. A reply budget may precede all of this
--- Returns   the server time in us, followed by the reply of each operation: a newline-separated string, or an array if any reply is an
---           array. Each reply starts with a status code, documented in the file of its operation. An array that starts with -1 is a failure
---           and contains the server's error message
+--           The last argument is not an operation, but the ID of the call: see clients/shared/call-id.ts
+-- Returns   the call ID joined with the server time in us, followed by the reply of each operation: a newline-separated string, or an array
+--           if any reply is an array. Each reply starts with a status code, documented in the file of its operation. An array that starts
+--           with -1 is a failure and contains the server's error message
 
 --- @include "includes/settings"
 
@@ -86,8 +87,8 @@ for i = 1, #ARGV do
   end
   has_array = has_array or type(reply) == 'table'
   -- Most batches contain one operation and need no reply table.
-  if #ARGV == 1 and not has_array and not misses then return server_us_text .. '\n' .. reply end
-  replies = replies or { server_us_text }
+  if #ARGV == 1 and not has_array and not misses then return reply_head .. '\n' .. reply end
+  replies = replies or { reply_head }
   replies[i + 1] = reply
 end
 -- A replica rejects even a deletion that deletes nothing. It comes last, so that it admits no claim: see bypass_oom.

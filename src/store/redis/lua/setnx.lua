@@ -2,12 +2,12 @@
 -- protocols exclude each other, and also writes the halocksmith 2 lock key. script.ts prepends the same settings; V2_PREFIX is always set.
 --
 -- KEYS[i]   the state key of operation i
--- ARGV[i]   operation i, as in batch.lua
+-- ARGV[i]   operation i, as in batch.lua. The call ID follows the last one
 -- Returns   the same replies as batch.lua, but always as an array
 
 --- @include "includes/settings"
 
-local replies = { server_us_text }
+local replies = { reply_head }
 local reply_budget = math.huge
 --- @include "includes/state"
 --- @include "includes/queue"

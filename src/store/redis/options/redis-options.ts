@@ -98,6 +98,8 @@ export interface RedisSettings {
   /** Undefined if an external client is used. */
   readonly servers: RedisServers | undefined
   readonly client: unknown
+  /** Warns about the external client, if one is used. */
+  readonly warnOnce?: ((code: string, message: string) => void) | undefined
   readonly sentinelName: string | undefined
   readonly promoteAfterMs: number | undefined
 }
@@ -129,7 +131,8 @@ export function resolveRedisOptions(options: RedisOptions, prefix: string, warni
     throw new LockOptionError('sentinelName', sentinelName, 'has no effect without sentinels')
   }
   warnIfDefaultServerUnintended(options, servers?.nodes[0]?.label, warnings)
-  return { prefix, batchLimit, protocol, pollMs, servers, client, sentinelName, promoteAfterMs }
+  const warnOnce = client === undefined ? undefined : (code: string, message: string) => warnings.warnOnce(code, message)
+  return { prefix, batchLimit, protocol, pollMs, servers, client, warnOnce, sentinelName, promoteAfterMs }
 }
 
 function resolveServers({ url, nodes, sentinels, redis: rawOptions = {} }: RedisOptions, detectClient: ClientDetector): RedisServers {

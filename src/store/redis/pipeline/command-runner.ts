@@ -5,6 +5,7 @@ import type { Clock } from '../../../util/time/clock.js'
 import { withNativeTimers } from '../../../util/time/with-native-timers.js'
 import { StoreFailure } from '../../store.js'
 import type { NodeCommand, RedisClient } from '../clients/client.js'
+import { ForeignReplyError, withOrderCheck } from '../clients/shared/call-id.js'
 import { isConnectionError } from '../clients/shared/library-errors.js'
 import { toStoreFailure } from '../protocol/replies.js'
 
@@ -15,6 +16,8 @@ export interface CommandRunnerHost {
   connect(): void
   onInFlightChange(): void
   onFailure(failure: StoreFailure): void
+  /** Reports a foreign reply, and leaves its connection if possible. Resolves to the failure that describes it. */
+  onForeignReply(): Promise<StoreFailure>
 }
 
 export class CommandRunner {
@@ -33,12 +36,21 @@ export class CommandRunner {
     return this.run(() => this.client.command(args, key), String(args[0]))
   }
 
-  /** Returns a function that sends commands for each primary. */
-  async getNodeSenders(): Promise<NodeCommand[]> {
-    if (this.client.primaries === undefined) return [(args) => this.command(args)]
+  /**
+   * Returns a function that sends commands for each primary.
+   *
+   * @param checksOrder whether the reply to another command would do harm
+   */
+  async getNodeSenders(checksOrder = false): Promise<NodeCommand[]> {
+    const needsCheck = checksOrder && this.client.hasDedicatedConnection !== true
+    const toSender = (node: NodeCommand): NodeCommand => {
+      const send = needsCheck ? withOrderCheck(node) : node
+      return (args) => this.run(() => send(args), String(args[0]))
+    }
+    if (this.client.primaries === undefined) return [toSender((args) => this.client.command(args))]
     // The client knows its primaries only once it is connected.
     const primaries = await this.run(async () => this.client.primaries?.() ?? [], 'the list of primaries')
-    return primaries.map((send) => (args) => this.run(() => send(args), String(args[0])))
+    return primaries.map(toSender)
   }
 
   /** Runs a request as soon as there is a connection, and retries it once if that connection is lost. */
@@ -59,8 +71,8 @@ export class CommandRunner {
     try {
       return await withTimeout(deadlineMs - this.clock.now(), this.clock, reply, timeoutError)
     } catch (error) {
+      const failure = error instanceof ForeignReplyError ? await this.host.onForeignReply() : toStoreFailure(error)
       if (isSent && !isRepeated && isConnectionError(error)) return await this.run(request, description, deadlineMs, true)
-      const failure = toStoreFailure(error)
       this.host.onFailure(failure)
       throw failure
     } finally {

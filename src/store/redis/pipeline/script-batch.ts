@@ -2,6 +2,7 @@
 
 import type { ListNode } from '../../../util/collections/linked-list.js'
 import type { RedisClient } from '../clients/client.js'
+import { createCallId } from '../clients/shared/call-id.js'
 import { getKeyTypes, resultKey } from '../protocol/keys.js'
 import type { Operation } from '../protocol/operations.js'
 import type { ServerQuirks } from '../protocol/server-quirks.js'
@@ -28,12 +29,18 @@ export interface ScriptOperation extends Operation<unknown> {
 /** Operations that were sent in one script call. */
 export interface ScriptBatch extends ListNode<ScriptBatch> {
   readonly operations: readonly ScriptOperation[]
+  readonly callId: string
   readonly sentAtMs: number
   /** The WAIT that follows the call, if any. */
   readonly replicaAck: ReplicaAck | undefined
   readonly connectionId: number
   /** The server quirks that the call was built for. */
   readonly quirks: ServerQuirks
+}
+
+/** On a Cluster, this key selects the node of a batch. Each node has its own connection and script cache. */
+export function getRoutingKey({ operations }: ScriptBatch): string {
+  return (operations[0] as ScriptOperation).key
 }
 
 /** An operation is resent once after a lost connection, or on a Cluster until it times out: the next connection may reach another node. */
@@ -56,9 +63,10 @@ export function buildScriptCommand(
   operations: readonly ScriptOperation[],
   script: LuaScript,
   { declareAllKeys, sendFullScript }: ServerQuirks,
+  callId: string,
 ): string[] {
   const count = operations.length
-  const args = new Array<string>(3 + 2 * count)
+  const args = new Array<string>(4 + 2 * count)
   args[0] = sendFullScript ? 'EVAL' : 'EVALSHA'
   args[1] = sendFullScript ? script.source : script.sha1
   args[2] = String(count)
@@ -67,6 +75,7 @@ export function buildScriptCommand(
     args[3 + i] = key
     args[3 + count + i] = getText?.() ?? text
   }
+  args[3 + 2 * count] = callId
   const budgetBytes = getReplyBudgetBytes(operations)
   if (budgetBytes > 0) args[3 + count] = `<${budgetBytes} ${args[3 + count]}`
   if (declareAllKeys) declareKeys(args, operations, script)
@@ -116,7 +125,7 @@ const ALL_QUIRKS = { oneNamePerCall: true, declareAllKeys: true, sendFullScript:
 export function flushReleasesOnExit(client: RedisClient, script: LuaScript, operations: readonly ScriptOperation[]): void {
   const releases = operations.filter(({ kind }) => kind === 'release' || kind === 'releaseWithResult')
   for (const group of groupByKey(releases)) {
-    const args = buildScriptCommand(group, script, ALL_QUIRKS)
+    const args = buildScriptCommand(group, script, ALL_QUIRKS, createCallId())
     const key = group[0]?.key
     if (client.sendOnExit === undefined) client.command(args, key).catch(() => {})
     else client.sendOnExit(args, key)

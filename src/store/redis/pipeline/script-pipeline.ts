@@ -11,36 +11,28 @@ import { type Clock, missedMs, type Timer } from '../../../util/time/clock.js'
 import { DRIFT } from '../../../util/time/lease-timing.js'
 import { nextTick } from '../../../util/time/native-timers.js'
 import { setReplyTimer } from '../../../util/time/reply-timer.js'
-import { withNativeTimers } from '../../../util/time/with-native-timers.js'
 import { closedFailure, StoreFailure } from '../../store.js'
 import { ClientError, type RedisClient } from '../clients/client.js'
+import { createCallId, describeForeignReply, ForeignReplyError, rethrowIfForeign } from '../clients/shared/call-id.js'
 import { isAuthError, isConnectionError, isNotPrimaryCode } from '../clients/shared/library-errors.js'
 import type { Operation } from '../protocol/operations.js'
-import { mustNotRepeat } from '../protocol/operations.js'
-import {
-  fastSplit,
-  getReplyFailure,
-  parseBatchReply,
-  type RawReply,
-  replyToString,
-  toStoreFailure,
-  unexpectedReplyFailure,
-} from '../protocol/replies.js'
+import { fastSplit, getReplyFailure, parseBatchReply, type RawReply, toStoreFailure, unexpectedReplyFailure } from '../protocol/replies.js'
 import { detectQuirks, getDefaultQuirks, mergeQuirks, type ServerQuirks } from '../protocol/server-quirks.js'
 import type { LuaScript } from '../script.js'
 import { AdaptiveTimeout } from './adaptive-timeout.js'
 import { Backlog } from './backlog.js'
 import { CommandRunner } from './command-runner.js'
-import { MIN_WAIT_MS, type ReplicaAck, ReplicaAckQueue } from './replica-ack-queue.js'
+import { type ReplicaAck, ReplicaAckQueue } from './replica-ack-queue.js'
 import {
-  buildScriptCommand,
   findBatchEnd,
   flushReleasesOnExit,
+  getRoutingKey,
   groupByKey,
   type ScriptBatch,
   type ScriptOperation,
   shouldRetry,
 } from './script-batch.js'
+import { ScriptCaller } from './script-caller.js'
 
 /** The maximum number of operations per script call, so that no call blocks the server for long. */
 const DEFAULT_BATCH_LIMIT = 128
@@ -51,9 +43,16 @@ const MIN_LONE_OPERATIONS = 16
 /** The connection is replaced after this many consecutive timeouts. */
 const MAX_CONSECUTIVE_TIMEOUTS = 2
 
-/** Whether a call failed because the server restarted or its script cache was flushed. */
-function isScriptMissing([command]: readonly string[], error: unknown): boolean {
-  return command === 'EVALSHA' && error instanceof ClientError && error.replyCode === 'NOSCRIPT'
+/** Whether an error is an error reply that concerns one command. A missing login or permission would deny an order check too. */
+function isCommandSpecific(error: unknown): boolean {
+  return error instanceof ClientError && error.code === 'REPLY' && !isAuthError(error)
+}
+
+export interface ScriptPipelineHooks {
+  /** Adds details that the server's error lacks to a conflict. */
+  explainConflict?(key: string, conflict: StoreFailure): Promise<StoreFailure>
+  /** Called for each reply that belongs to another command. The message names the cause and the remedy. */
+  onForeignReply?(message: string): void
 }
 
 /** The safety margin of a lease covers a smaller change of the server's clock. */
@@ -73,6 +72,7 @@ export class ScriptPipeline {
   private pending: ScriptOperation[] = []
   private readonly ackQueue: ReplicaAckQueue<ScriptOperation>
   private readonly backlog: Backlog
+  private readonly caller: ScriptCaller
   /** Oldest first. */
   private readonly inFlight = new LinkedList<ScriptBatch>()
   private isFlushScheduled = false
@@ -104,8 +104,7 @@ export class ScriptPipeline {
     private readonly clock: Clock,
     private readonly script: LuaScript,
     private readonly batchLimit = DEFAULT_BATCH_LIMIT,
-    /** Adds details that the server's error lacks to a conflict. */
-    private readonly explainConflict: (key: string, conflict: StoreFailure) => Promise<StoreFailure> = async (_, conflict) => conflict,
+    private readonly hooks: ScriptPipelineHooks = {},
   ) {
     this.keepAlive = new KeepAlive(clock, (active) => {
       client.keepProcessAlive(active)
@@ -115,11 +114,21 @@ export class ScriptPipeline {
     this.quirks = { ...getDefaultQuirks(this.isCluster), oneNamePerCall: this.isCluster || client.isShardingProxy === true }
     this.ackQueue = new ReplicaAckQueue(batchLimit, this.isCluster)
     this.backlog = new Backlog(clock)
+    this.caller = new ScriptCaller(client, script, {
+      onReply: (batch, reply, ackedReplicas) => this.deliver(batch, reply, ackedReplicas),
+      onError: (batch, error) => this.onCommandError(batch, error),
+    })
     this.commands = new CommandRunner(client, clock, {
       getTimeoutMs: () => this.timeoutMs,
       connect: () => this.connect(),
       onInFlightChange: () => this.updateKeepAlive(),
       onFailure: (failure) => this.refreshIfNotPrimary(failure),
+      onForeignReply: async () => {
+        const failure = this.reportForeignReply()
+        // On a Cluster, only a key tells which connection it was.
+        if (!this.isCluster) await this.abandonConnection()
+        return failure
+      },
     })
     // An external client calls back in the async context in which the application created its connection.
     this.unwatch = client.watch(bindOutsideContext({ up: () => this.onUp(), down: (error: Error) => this.onDown(error) }))
@@ -257,56 +266,62 @@ export class ScriptPipeline {
     const quirks = replicaAck === undefined ? this.quirks : this.ackQueue.getQuirksFor(operations, this.quirks)
     const sentAtMs = this.clock.now()
     const { connectionId } = this
-    const batch: ScriptBatch = { operations, sentAtMs, replicaAck, connectionId, quirks, prev: undefined, next: undefined }
+    const callId = createCallId()
+    const batch: ScriptBatch = { operations, callId, sentAtMs, replicaAck, connectionId, quirks, prev: undefined, next: undefined }
     this.inFlight.add(batch)
     this.backlog.recordSent(operations.length)
-    this.execute(batch, buildScriptCommand(operations, this.script, quirks))
+    this.caller.call(batch)
   }
 
-  private execute(batch: ScriptBatch, args: readonly string[], replicaAck = batch.replicaAck): void {
-    // On a Cluster, the key selects the node. Each node has its own connection and script cache.
-    const key = (batch.operations[0] as ScriptOperation).key
-    const call = () => this.client.command(args, key, batch.operations.some(mustNotRepeat))
-    if (replicaAck === undefined) {
-      // Both handlers in one `then`: an extra promise would cost as much as parsing the reply.
-      withNativeTimers(call).then(
-        (reply) => this.deliver(batch, reply),
-        (error) => this.onCommandError(batch, args, error),
-      )
-      return
-    }
-    // WAIT must use the same connection, because it waits for that connection's writes.
-    const wait = ['WAIT', String(replicaAck.replicas), String(replicaAck.timeoutMs)]
-    const [called, waited] = withNativeTimers(() => [call(), this.client.command(wait, key)] as const)
-    const acked = waited.then((reply) => Number(replyToString(reply)))
-    Promise.all([called, acked]).then(
-      ([reply, ackedReplicas]) => this.deliver(batch, reply, ackedReplicas),
-      (error) => {
-        if (!isScriptMissing(args, error)) return this.onCommandError(batch, args, error)
-        // The WAIT runs anyway, for earlier writes. If it times out, the replicas have had their time, and the next one must not block again.
-        acked.then(
-          (count) => this.executeSource(batch, args, count < replicaAck.replicas ? { ...replicaAck, timeoutMs: MIN_WAIT_MS } : replicaAck),
-          (waitError) => this.onCommandError(batch, wait, waitError),
-        )
-      },
-    )
-  }
-
-  /** Repeats a call with EVAL, which also caches the script again. */
-  private executeSource(batch: ScriptBatch, args: readonly string[], replicaAck?: ReplicaAck): void {
-    this.execute(batch, ['EVAL', this.script.source, ...args.slice(2)], replicaAck)
-  }
-
-  private onCommandError(batch: ScriptBatch, args: readonly string[], error: unknown): void {
-    if (isScriptMissing(args, error)) return this.executeSource(batch, args)
-    const key = batch.operations[0]?.key
+  private onCommandError(batch: ScriptBatch, error: unknown): void {
+    if (error instanceof ForeignReplyError) return void this.onForeignReply(batch)
+    const key = getRoutingKey(batch)
     const failure = toStoreFailure(error, key)
     const quirks = detectQuirks(failure.message, batch.quirks)
     this.refreshIfNotPrimary(failure, key)
+    if (quirks !== undefined) {
+      this.resend(batch, batch.operations, quirks)
+      return this.completeBatch(batch)
+    }
+
+    // A permanent failure tells the caller that nothing has happened, so its error reply has to be ours.
+    const needsCheck = failure.kind !== 'unreachable' && this.caller.isShared && isCommandSpecific(error)
     // On a Cluster, `down` does not report the loss of a single node, so these operations are retried here.
-    if (quirks === undefined) return this.failBatch(batch, failure, this.isCluster && isConnectionError(error))
-    this.resend(batch, batch.operations, quirks)
-    this.completeBatch(batch)
+    if (!needsCheck) return this.failBatch(batch, failure, this.isCluster && isConnectionError(error))
+    const checked = this.caller.checkOrder(batch).catch(rethrowIfForeign)
+    checked.then(
+      () => this.failBatch(batch, failure),
+      () => this.onForeignReply(batch),
+    )
+  }
+
+  /** Treats the batch as if its connection had been lost. */
+  private async onForeignReply(batch: ScriptBatch): Promise<void> {
+    const failure = this.reportForeignReply()
+    // The batch has already failed, possibly because its connection was replaced.
+    if (!this.inFlight.has(batch)) return
+
+    await this.abandonConnection(getRoutingKey(batch))
+    if (!this.inFlight.has(batch)) return
+    // There may be no other connection, so once is enough.
+    const mayRetry = !batch.operations.some(({ isRepeated }) => isRepeated)
+    this.failBatch(batch, failure, mayRetry)
+    this.flush()
+  }
+
+  private reportForeignReply(): StoreFailure {
+    const failure = new StoreFailure('unreachable', describeForeignReply(this.client))
+    this.lastError = failure
+    if (!this.closed) this.hooks.onForeignReply?.(failure.message)
+    return failure
+  }
+
+  private async abandonConnection(key?: string): Promise<void> {
+    if (this.client.abandonConnection === undefined) {
+      this.client.reconnect(key)
+    } else {
+      await this.client.abandonConnection(key)
+    }
   }
 
   /** Resends operations that the server rejected, without executing any of them, because of a newly detected quirk. */
@@ -319,7 +334,7 @@ export class ScriptPipeline {
   private deliver(batch: ScriptBatch, reply: unknown, ackedReplicas?: number): void {
     const receivedAtMs = this.clock.now()
     const { operations } = batch
-    const parsed = parseBatchReply(reply, operations.length)
+    const parsed = parseBatchReply(reply, operations.length, batch.callId)
     if (parsed === undefined) return this.failBatch(batch, unexpectedReplyFailure(reply))
     const { serverNowMs, replies } = parsed
     // A shorter timeout applies after the first reply.
@@ -356,7 +371,9 @@ export class ScriptPipeline {
   ): void {
     const { key, isRepeated } = operation
     const failure = getReplyFailure(reply, key)
-    if (failure?.kind === 'conflict') return void this.explainConflict(key, failure).then(operation.reject, operation.reject)
+    if (failure?.kind === 'conflict' && this.hooks.explainConflict !== undefined) {
+      return void this.hooks.explainConflict(key, failure).then(operation.reject, operation.reject)
+    }
     if (failure !== undefined) {
       const quirks = detectQuirks(failure.message, batch.quirks)
       if (quirks !== undefined) return this.resend(batch, [operation], quirks)
@@ -415,8 +432,10 @@ export class ScriptPipeline {
     this.lastSentAtMs = Number.NaN
     this.commands.onDisconnect(error)
     const failure = toStoreFailure(error)
-    // A Cluster may report its nodes as down one at a time. Operations that are being retried stay pending through all these reports.
-    const staysPending = ({ isRepeated }: ScriptOperation): boolean => this.isCluster && isRepeated === true
+    // A Cluster may report its nodes as down one at a time. Operations that are being retried stay pending through all these reports,
+    // unless the client is closed: it would answer each `connect()` with another report.
+    const isClosed = error instanceof ClientError && error.code === 'CLOSED'
+    const staysPending = ({ isRepeated }: ScriptOperation): boolean => this.isCluster && isRepeated === true && !isClosed
     const unsent = [...this.pending.filter((operation) => !staysPending(operation)), ...this.ackQueue.onDisconnect()]
     const backlogged = this.backlog.drop()
     this.pending = this.pending.filter(staysPending)

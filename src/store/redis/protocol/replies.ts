@@ -104,12 +104,22 @@ function getMissingCommandHint(text: string, key: string | undefined): string {
 /** The script's reply to one operation: a line or an array. */
 export type RawReply = string | readonly unknown[]
 
+/** Whether a value is what the script returns to the call with this ID. */
+export function isReplyTo(callId: string, returned: unknown): boolean {
+  const head: unknown = Array.isArray(returned) ? returned[0] : returned
+  return replyToString(head).startsWith(callId)
+}
+
 /** Splits the script's return value into the server time and the replies. Returns undefined if it is malformed. */
-export function parseBatchReply(returned: unknown, count: number): { serverNowMs: number; replies: readonly unknown[] } | undefined {
+export function parseBatchReply(
+  returned: unknown,
+  count: number,
+  callId: string,
+): { serverNowMs: number; replies: readonly unknown[] } | undefined {
   const replies: unknown = typeof returned === 'string' ? fastSplit(returned, '\n') : returned
   if (!Array.isArray(replies) || replies.length !== count + 1) return undefined
   // Drop the last three digits before parsing: if the server's date is off by centuries, its time in µs is not a safe integer.
-  const serverNowMs = parseDigits(replyToString(replies[0]).slice(0, -3))
+  const serverNowMs = parseDigits(replyToString(replies[0]).slice(callId.length, -3))
   return isNatural(serverNowMs) ? { serverNowMs, replies } : undefined
 }
 

@@ -17,7 +17,10 @@ const CROSS_SLOT_ERROR = /\bCROSSSLOT\b|\bsame slot\b/
 /** Dragonfly's error for undeclared keys, unless a server option allows them. */
 const UNDECLARED_KEY_ERROR = /undeclared key/
 
-/** Returns `known` plus the quirk that a server error reveals, or undefined if the error has another cause. */
+/**
+ * Returns `known` plus the quirk that a server error reveals, or undefined if the error has another cause. These errors describe the
+ * server, so they apply to our call even if they are the reply to another command.
+ */
 export function detectQuirks(message: string, known: ServerQuirks): ServerQuirks | undefined {
   if (!known.oneNamePerCall && CROSS_SLOT_ERROR.test(message)) return { ...known, oneNamePerCall: true, declareAllKeys: true }
   if (!known.declareAllKeys && UNDECLARED_KEY_ERROR.test(message)) return { ...known, declareAllKeys: true }

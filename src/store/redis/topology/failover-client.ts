@@ -24,6 +24,7 @@ export class FailoverClient implements RedisClient {
   readonly wake = 'publish'
   readonly followsPrimary = true
   readonly warnings = []
+  readonly hasDedicatedConnection = true
   private readonly inner: BuiltinRedisClient
   private readonly monitor: PrimaryMonitor
 

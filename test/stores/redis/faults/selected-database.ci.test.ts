@@ -96,7 +96,7 @@ test.concurrent.for(ONE_PER_ADAPTER)(
     context.onTestFinished(dispose)
     const locksmith = await fixture.createLocksmith({ client: raw })
     // The adapter has recorded the id of the connection.
-    await until(async () => (await fixture.redis.clientList()).some(({ fields }) => /^client/.test(fields.cmd ?? '')))
+    await until(async () => /^cmdstat_client(\|info)?:/m.test(await fixture.redis.command('INFO', 'commandstats')))
     await (getSelectMethods(name)['a plain command'] as SelectDatabase)(raw, SELECTED_DATABASE)
     blockOn(raw, 'no job')
     const lock = await locksmith.acquire(fixture.name)

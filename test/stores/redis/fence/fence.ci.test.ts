@@ -231,14 +231,23 @@ describe('a script', () => {
     }
   })
 
-  test('is sent in full only once', async () => {
+  test('is sent in full with each call, so that no error reply repeats it, but only in one form', async () => {
     await run('return 1')
     const { calls } = await redis.countCommands(() => run('return 1'))
-    expect(calls).toMatchObject({ evalsha: 1 })
-    expect(calls).not.toHaveProperty('eval')
+    expect(calls).toMatchObject({ eval: 1, evalsha: 1 })
     await redis.command('SCRIPT', 'FLUSH')
     expect(await run('return 1')).toEqual({ applied: true, reply: 1 })
   })
+})
+
+test('the script of a plain write is sent in full only once', async () => {
+  const write = () => fence(1, client).set('k', 'v')
+  await write()
+  const { calls } = await redis.countCommands(write)
+  expect(calls).toMatchObject({ evalsha: 1 })
+  expect(calls).not.toHaveProperty('eval')
+  await redis.command('SCRIPT', 'FLUSH')
+  expect(await write()).toBe(true)
 })
 
 describe.each(LIBRARIES)('$name', ({ connect, skip }) => {

@@ -247,5 +247,5 @@ test.each([
   void createStore(options).release('k', 's.1', { keepMs: 3_000, outcome: { text: 'done', keepMs: 9_000 } })
   await clock.advance(1_000)
   await client.up()
-  expect(client.take('EVALSHA').args.at(-1)).toBe(`${prefix}D 8010 12 s.1 2010 0 0done`)
+  expect(client.take('EVALSHA').args.at(-2)).toBe(`${prefix}D 8010 12 s.1 2010 0 0done`)
 })

@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import type { RoutingClient } from '../../../../src/store/redis/clients/builtin/cluster.js'
 import { RedisStore } from '../../../../src/store/redis/redis-store.js'
+import { addCallId } from '../../../support/clients/fake-client.js'
 import { flushPromises } from '../../../support/store/fake-store.js'
 
 const CLAIM = { id: 's.1', mode: 'exclusive', permits: 1, limit: 1, ttlMs: 1_000, priority: 0, ticket: 0, queue: true, info: '[]' } as const
@@ -22,10 +23,10 @@ function setUp(fetchReply: unknown = [6, 'result']) {
     close: async () => {},
     getNodeAddress: (key) => (key.includes('{hung') ? 'hung:1' : 'healthy:1'),
     command: async (args, key) => {
-      const opcode = /[A-Z]/.exec(args.at(-1) ?? '')?.[0] ?? ''
+      const opcode = /[A-Z]/.exec(args.at(-2) ?? '')?.[0] ?? ''
       opcodes.push(opcode)
-      if (opcode === 'O') return ['1000', '7 1000000']
-      return key?.includes('{hung') ? new Promise(() => {}) : ['1000', fetchReply]
+      if (opcode === 'O') return addCallId(args, ['1000', '7 1000000'])
+      return key?.includes('{hung') ? new Promise(() => {}) : addCallId(args, ['1000', fetchReply])
     },
   }
   const store = new RedisStore({ client, prefix: 'p:' })

@@ -62,6 +62,7 @@ class BuiltinClient implements BuiltinRedisClient {
   readonly library = 'own connection'
   readonly wake = 'publish'
   readonly warnings = []
+  readonly hasDedicatedConnection = true
   private readonly connection: RedisConnection<BuiltinTransport>
   /** The separate Pub/Sub connection, needed only with RESP2. */
   private subscriber: RedisConnection<BuiltinTransport> | undefined

@@ -50,6 +50,7 @@ class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
   readonly wake = 'spublish'
   readonly isCluster = true
   readonly warnings = []
+  readonly hasDedicatedConnection = true
   private readonly clock: Clock
   private readonly nodes = new Map<string, BuiltinClusterNode>()
   private owners: SlotOwners = []
@@ -93,6 +94,10 @@ class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
   /** Only reloads the slot map, because the slots may have moved. Each connection has its own watchdog to detect that it is dead. */
   reconnect(): void {
     void this.refresh()
+  }
+
+  async abandonConnection(key = ''): Promise<void> {
+    this.nodes.get(this.getPrimary(slotOf(key))?.address ?? '')?.client.reconnect()
   }
 
   command(args: readonly string[], key?: string): Promise<unknown> {

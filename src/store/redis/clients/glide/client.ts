@@ -97,6 +97,10 @@ export class GlideAdapter extends ExternalClient {
     this.startProbing(undefined)
   }
 
+  abandonConnection(): Promise<void> {
+    return this.tryFallback()
+  }
+
   refreshTopology(replyCode?: string): void {
     const nowMs = this.clock.now()
     // A server that is loading its dataset will serve as the primary again. Rate-limited, because during a failover a new client may reach

@@ -3,7 +3,6 @@
 import { identifyTlsError } from '../../../tls-settings.js'
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { ExternalServerClient } from '../shared/external/external-server-client.js'
-import { sendChecked } from './reply-check.js'
 import { COMMAND_OPTIONS, createTransport, getEmitter, getSelectedDatabase, type NodeRedisClient } from './transport.js'
 
 /** A version 4 client with `legacyMode: true`. Its methods take callbacks, and the promise API is under `v4`. */
@@ -43,7 +42,7 @@ export class NodeRedisAdapter extends ExternalServerClient {
   }
 
   protected send(args: readonly string[]): Promise<unknown> {
-    return sendChecked({ client: this.client, view: this.sender }, args)
+    return this.sender.sendCommand(args, COMMAND_OPTIONS)
   }
 
   protected get configuredDatabase(): number {

@@ -15,7 +15,6 @@ import { getHost, parseClusterSlots, type SlotOwners } from '../shared/cluster/c
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { ExternalClusterClient } from '../shared/external/external-cluster-client.js'
 import { withReplyTimeout } from '../shared/reply-timeout.js'
-import { sendChecked } from './reply-check.js'
 import {
   COMMAND_OPTIONS,
   createTransport,
@@ -197,7 +196,7 @@ class NodeRedisClusterNode implements ClusterNode {
 
   send(args: readonly string[]): Promise<unknown> {
     const client = this.readyClient
-    return client === undefined ? this.openAndSend(args) : sendChecked({ client, isClusterNode: true }, args)
+    return client === undefined ? this.openAndSend(args) : client.sendCommand(args, COMMAND_OPTIONS)
   }
 
   private get readyClient(): NodeRedisClient | undefined {

@@ -7,7 +7,6 @@
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { ExternalServerClient } from '../shared/external/external-server-client.js'
 import { addSharedListener } from '../shared/external/shared-listeners.js'
-import { sendChecked } from './reply-check.js'
 import { COMMAND_OPTIONS, createTransport, getEmitter, getSelectedDatabase, type NodeRedisBase, type NodeRedisClient } from './transport.js'
 
 /** The subset of a node-redis Sentinel client that the adapter uses. */
@@ -68,7 +67,7 @@ export class NodeRedisSentinelAdapter extends ExternalServerClient {
   }
 
   protected send(args: readonly string[]): Promise<unknown> {
-    return sendChecked({ client: this.primary as NodeRedisClient }, args)
+    return (this.primary as NodeRedisClient).sendCommand(args, COMMAND_OPTIONS)
   }
 
   override async close(): Promise<void> {

@@ -22,10 +22,6 @@ export interface NodeRedisBase<Self> {
 /** The subset of a node-redis client that the adapters use. The package's own types differ between versions. */
 export interface NodeRedisClient extends NodeRedisBase<NodeRedisClient> {
   readonly isReady: boolean
-  /** Since version 5.1: how many connections the client has opened. */
-  readonly socketEpoch?: number
-  /** Since version 6.0. It is never called: a client does not report its version, so this command identifies it. */
-  readonly xNack?: unknown
   readonly options?: NodeRedisOptions
   connect(): Promise<unknown>
   sendCommand(args: readonly string[], options?: object): Promise<unknown>

@@ -1,5 +1,5 @@
--- Defines the server time (server_us_text in us, now in ms), the time from which tokens and tickets are derived (now_us, now_us_text), and
--- shared constants.
+-- Defines the server time (server_us_text in us, now in ms), the time from which tokens and tickets are derived (now_us, now_us_text), the
+-- beginning of the reply (reply_head), and shared constants. Removes the call ID from ARGV.
 
 -- How long the last token is retained after a lock's last use, so that tokens keep increasing if the server clock is set back slightly.
 local TOKEN_TTL_MS = 3600000
@@ -33,6 +33,7 @@ local oom_error
 
 local time = redis.call('TIME')
 local server_us_text = time[1] .. (#time[2] == 6 and time[2] or string.sub('00000' .. time[2], -6))
+local reply_head = table.remove(ARGV) .. server_us_text
 local now_us_text, now_us = server_us_text, tonumber(server_us_text)
 local now = math.floor(now_us / 1000)
 -- Tokens and tickets must have 16 digits and be safe integers in JavaScript. A date before 2001 or after 2255 is wrong in any case, and is

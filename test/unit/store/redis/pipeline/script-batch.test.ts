@@ -42,7 +42,7 @@ test('only operations that are safe to run twice are retryable', () => {
 })
 
 test('declares the result key only for operations that access it', () => {
-  const resultKeys = buildScriptCommand(OPERATIONS, SCRIPT, getDefaultQuirks(true)).filter((arg) => arg.endsWith(':outcome'))
+  const resultKeys = buildScriptCommand(OPERATIONS, SCRIPT, getDefaultQuirks(true), 'id:').filter((arg) => arg.endsWith(':outcome'))
   expect(resultKeys).toEqual(['tryOnce:outcome', 'releaseWithResult:outcome', 'forget:outcome'])
 })
 
@@ -51,5 +51,5 @@ test('sends pending releases at process exit, one call per name', () => {
   flushReleasesOnExit(client, SCRIPT, OPERATIONS)
   const sent = client.pending.map(() => client.take('EVAL').args)
   const releases = ['L s.2 0 0 7', 'D 0 9 s.4 0 0 0r1', 'L s.5 0 1 0']
-  expect(sent.map((args) => [args[1], args.at(-1)])).toEqual(releases.map((text) => [SCRIPT.source, text]))
+  expect(sent.map((args) => [args[1], args.at(-2)])).toEqual(releases.map((text) => [SCRIPT.source, text]))
 })

@@ -1,8 +1,11 @@
 import { beforeEach, describe, expect, test } from 'vitest'
 import { ClientError, replyError } from '../../../../../src/store/redis/clients/client.js'
 import { REQUEST_TIMEOUT_MS } from '../../../../../src/store/redis/pipeline/adaptive-timeout.js'
+import { ScriptPipeline } from '../../../../../src/store/redis/pipeline/script-pipeline.js'
+import { FakeClock } from '../../../../../src/testing/fake-clock.js'
+import { FakeClient } from '../../../../support/clients/fake-client.js'
 import { flushPromises } from '../../../../support/store/fake-store.js'
-import { ScriptPipelineFixture } from './script-pipeline-fixture.js'
+import { rawOperation, SCRIPT, ScriptPipelineFixture } from './script-pipeline-fixture.js'
 
 let { clock, client, pipeline, send, expectIdle, completeFirstRequest } = new ScriptPipelineFixture()
 beforeEach(() => {
@@ -56,6 +59,21 @@ describe('a failure', () => {
     expect(sent.error).toMatchObject({ kind: 'refused' })
     await expectIdle()
   })
+})
+
+test('on a Cluster, an operation that is being retried fails when the application closes its client', async () => {
+  const cluster = Object.assign(new FakeClient(), { isCluster: true })
+  const closed = new ClientError('CLOSED', 'the client was closed by the application')
+  const reply = new ScriptPipeline(cluster, new FakeClock(), SCRIPT).submit('k', rawOperation('Q'))
+  const outcome = reply.catch((error) => error)
+  await flushPromises()
+  await cluster.take('EVALSHA').fail(new ClientError('CONNECTION', 'reset'))
+
+  // An external client reports that it is closed whenever it is asked to connect.
+  cluster.isUp = false
+  cluster.connect = () => cluster.watchers.forEach((watcher) => watcher.down(closed))
+  cluster.connect()
+  expect(await outcome).toMatchObject({ kind: 'refused', message: closed.message })
 })
 
 describe('while disconnected', () => {

@@ -1,5 +1,5 @@
 import { expect } from 'vitest'
-import { ScriptPipeline } from '../../../../../src/store/redis/pipeline/script-pipeline.js'
+import { ScriptPipeline, type ScriptPipelineHooks } from '../../../../../src/store/redis/pipeline/script-pipeline.js'
 import type { Operation } from '../../../../../src/store/redis/protocol/operations.js'
 import type { OperationReply } from '../../../../../src/store/redis/protocol/replies.js'
 import { FakeClock } from '../../../../../src/testing/fake-clock.js'
@@ -20,8 +20,8 @@ export class ScriptPipelineFixture {
   readonly client = new FakeClient()
   readonly pipeline: ScriptPipeline
 
-  constructor(explain?: ConstructorParameters<typeof ScriptPipeline>[4], script = SCRIPT) {
-    this.pipeline = new ScriptPipeline(this.client, this.clock, script, undefined, explain)
+  constructor(explainConflict?: ScriptPipelineHooks['explainConflict'], script = SCRIPT) {
+    this.pipeline = new ScriptPipeline(this.client, this.clock, script, undefined, explainConflict && { explainConflict })
   }
 
   /** Sends an operation and returns an object that receives its reply or error. */

@@ -9,7 +9,7 @@ import { type ProbeReply, parseInfo } from '../../../../../src/store/redis/topol
 import { SentinelResolver } from '../../../../../src/store/redis/topology/sentinel-resolver.js'
 import { type LockStore, StoreFailure } from '../../../../../src/store/store.js'
 import { FakeClock } from '../../../../../src/testing/fake-clock.js'
-import { FakeClient } from '../../../../support/clients/fake-client.js'
+import { addCallId, FakeClient } from '../../../../support/clients/fake-client.js'
 import { fuzzParams, hostileReply } from '../../../../support/util/fuzz.js'
 
 /** For any server reply, the store promptly returns a valid result or throws a StoreFailure. */
@@ -45,12 +45,12 @@ class HostileClient extends FakeClient {
   constructor(private readonly replies: readonly unknown[]) {
     super()
   }
-  override async command(): Promise<unknown> {
+  override async command(args: readonly string[]): Promise<unknown> {
     // Ends the scan, which would otherwise continue for 10,000 iterations.
     const next = this.replyCount < 20 ? this.replies[this.replyCount % this.replies.length] : ['0', []]
     this.replyCount += 1
     if (next instanceof Error) throw next
-    return next
+    return addCallId(args, next)
   }
 }
 

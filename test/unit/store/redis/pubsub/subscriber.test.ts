@@ -246,7 +246,7 @@ describe('a heartbeat', () => {
     await subscriber.addSession(SESSION, createSpyListener())
     expect(await requestHeartbeat('1')).toBeUndefined()
     client.wantsHeartbeat = true
-    expect(await requestHeartbeat('1')).toEqual(['1', 'p:{n}', `H ${CHANNEL}`])
+    expect(await requestHeartbeat('1')).toEqual(['1', 'p:{n}', `H ${CHANNEL}`, expect.stringMatching(/:$/)])
     client.channels.get(CHANNEL)?.message(HEARTBEAT_MESSAGE)
     expect(subscriber.ignoredMessageCount).toBe(0)
     expect(await requestHeartbeat('1')).toBeDefined()

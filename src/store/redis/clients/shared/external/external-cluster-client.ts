@@ -4,9 +4,10 @@
  */
 
 import { systemClock, type Timer } from '../../../../../util/time/clock.js'
-import { type ChannelListener, closedError, type NodeCommand, type WakeKind } from '../../client.js'
-import { markAtMostOnce } from '../at-most-once.js'
-import { type ClusterMap, type ClusterNode, getPrimarySenders, sendRouted } from '../cluster/cluster-map.js'
+import { type ChannelListener, type ClientError, closedError, type NodeCommand, type WakeKind } from '../../client.js'
+import { isAtMostOnce, markAtMostOnce } from '../at-most-once.js'
+import { checkReplyOrderWithoutEval, ForeignReplyError } from '../call-id.js'
+import { type ClusterMap, type ClusterNode, getPrimarySenders, sendRouted, slotOf } from '../cluster/cluster-map.js'
 import { ClusterSubscriptions, type SubscriptionNodes } from '../cluster/cluster-subscriptions.js'
 import { RedisConnection } from '../connection/redis-connection.js'
 import type { Transport, TransportEvents } from '../connection/transport.js'
@@ -84,6 +85,11 @@ export abstract class ExternalClusterClient extends ExternalClient implements Su
     void this.refresh()
   }
 
+  async abandonConnection(key = ''): Promise<void> {
+    const node = this.map.getPrimary(slotOf(key))
+    if (node instanceof FallbackNode && !this.closed) await node.abandonConnection()
+  }
+
   override async close(): Promise<void> {
     this.refreshTimer?.cancel()
     this.unsharded.close()
@@ -133,7 +139,7 @@ export abstract class ExternalClusterClient extends ExternalClient implements Su
     if (existing?.libraryNode === node) return existing
     existing?.close()
     const createConnection = () => this.createConnection(address, `fallback connection to ${address}`)
-    const fallbackNode = new FallbackNode(node, adapt(node), createConnection, () => this.emitUp())
+    const fallbackNode = new FallbackNode(node, adapt(node), this.keyPrefix ?? '', createConnection, () => this.emitUp())
     this.fallbackNodes.set(address, fallbackNode)
     // A command that is still in flight may get here after `close()`.
     if (this.closed) fallbackNode.close()
@@ -179,6 +185,7 @@ class FallbackNode implements ClusterNode {
   constructor(
     readonly libraryNode: object,
     external: ClusterNode,
+    private readonly keyPrefix: string,
     createConnection: () => RedisConnection<Transport>,
     /** Called after each switch to another connection. */
     up: () => void,
@@ -197,6 +204,27 @@ class FallbackNode implements ClusterNode {
   }
 
   send(args: readonly string[]): Promise<unknown> {
+    const reply = this.sendOnCurrentConnection(args)
+    return isAtMostOnce(args) ? reply.catch((error) => this.checkRedirection(args, error)) : reply
+  }
+
+  abandonConnection(): Promise<void> {
+    return this.fallback.abandon()
+  }
+
+  /** A redirection makes the caller repeat the command. If it is the reply to another command, ours may have run. */
+  private async checkRedirection([, , , firstKey = '']: readonly string[], error: ClientError): Promise<never> {
+    if (error.replyCode !== 'MOVED' && error.replyCode !== 'ASK') throw error
+
+    const redirectedSlot = Number(error.message.split(' ').at(-2))
+    // Whether a library adds its key prefix depends on its version.
+    const isOurSlot = redirectedSlot === slotOf(firstKey) || redirectedSlot === slotOf(this.keyPrefix + firstKey)
+    if (!isOurSlot) throw new ForeignReplyError()
+    await checkReplyOrderWithoutEval((args) => this.sendOnCurrentConnection(args))
+    throw error
+  }
+
+  private sendOnCurrentConnection(args: readonly string[]): Promise<unknown> {
     return new Promise((resolve, reject) => {
       this.inFlight.add(reject)
       const reply = this.fallback.send(args)

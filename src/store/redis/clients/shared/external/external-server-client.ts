@@ -100,6 +100,10 @@ export abstract class ExternalServerClient extends ExternalClient {
     this.subscriber?.reconnect()
   }
 
+  async abandonConnection(): Promise<void> {
+    if (!this.closed) await this.fallback.abandon()
+  }
+
   refreshTopology(replyCode = 'that it is not the primary', _key?: string): void {
     // The server is only loading its dataset and will serve as the primary again.
     if (replyCode === 'LOADING') return

@@ -1,7 +1,7 @@
 /**
  * Switches from the application's connection to a dedicated one when the former becomes unusable for locks: it stops responding, which most
- * libraries never notice, or its server is no longer the primary. The application's connection is left untouched, and is used again once
- * the library has reconnected or the fallback connection fails.
+ * libraries never notice, it returns the replies to other commands, or its server is no longer the primary. The application's connection is
+ * left untouched, and is used again once the library has reconnected or the fallback connection fails.
  */
 
 import type { Clock } from '../../../../../util/time/clock.js'
@@ -31,6 +31,10 @@ export class FallbackConnection {
   /** The fallback connection, while it is in use. */
   private active: RedisConnection<Transport> | undefined
   private pending: RedisConnection<Transport> | undefined
+  /** Resolves when `pending` is in use or has been discarded. It is not kept longer, because a promise retains its async context. */
+  private activation: Promise<void> | undefined
+  /** Whether the external connection works again, so that `pending` is not needed. */
+  private hasRecovered: () => boolean = () => false
   private readonly watchdog: ResponseWatchdog
 
   constructor(private readonly options: FallbackConnectionOptions) {
@@ -59,7 +63,23 @@ export class FallbackConnection {
 
   /** Opens a fallback connection and switches to it, unless `hasRecovered` shows by then that the external connection works again. */
   async activate(reason: string, hasRecovered: () => boolean = () => false): Promise<void> {
-    if (this.pending !== undefined || this.active !== undefined) return
+    if (this.pending === undefined && this.active === undefined) {
+      this.hasRecovered = hasRecovered
+      this.activation = this.openAndSwitch(reason)
+    }
+    await this.activation
+    if (this.pending === undefined) this.activation = undefined
+  }
+
+  /** Leaves the current connection, which has returned the reply to another command. */
+  async abandon(): Promise<void> {
+    if (this.active !== undefined) return this.active.reconnect()
+    // The watchdog may be opening a connection already. It would take that reply for a recovery.
+    this.hasRecovered = () => false
+    return this.activate("the client's connection returns the replies to other commands, switching to a fallback connection")
+  }
+
+  private async openAndSwitch(reason: string): Promise<void> {
     const { createConnection, listener } = this.options
     const connection = createConnection()
     this.pending = connection
@@ -67,7 +87,7 @@ export class FallbackConnection {
       () => true,
       () => false,
     )
-    if (this.pending !== connection || !isOpen || hasRecovered()) {
+    if (this.pending !== connection || !isOpen || this.hasRecovered()) {
       if (this.pending === connection) this.pending = undefined
       return connection.close()
     }
@@ -111,7 +131,7 @@ export class FallbackConnection {
   close(): void {
     const { active, pending } = this
     this.watchdog.close()
-    // A pending `activate` checks these fields once its connection has opened.
+    // A pending `openAndSwitch` checks these fields once its connection has opened.
     this.active = undefined
     this.pending = undefined
     pending?.close()

@@ -7,6 +7,7 @@
 import { hash } from 'node:crypto'
 import type { ClientError, NodeCommand } from '../../client.js'
 import { isAtMostOnce, markAtMostOnce } from '../at-most-once.js'
+import { rethrowIfForeign, withOrderCheck } from '../call-id.js'
 import { isCommandDenied, toClientError } from '../library-errors.js'
 
 /** The adapter whose commands are pinned. */
@@ -75,7 +76,7 @@ export class PinnedDatabase {
   /** Records the id of the external connection, so that the server can report its database even after the connection stops responding. */
   identifyConnection(): void {
     if (this.isDetected || this.disconnects === MAX_DISCONNECTS) return
-    const { sendExternal } = this.host
+    const sendExternal = withOrderCheck(this.host.sendExternal)
     // Send synchronously: the application may be about to send a blocking command.
     const query = sendExternal(SUPPORT_QUERY).then((reply) => (Number(reply) === 2 ? getConnectionInfo(sendExternal) : undefined))
     this.trackQuery(query).then(
@@ -155,7 +156,9 @@ export class PinnedDatabase {
   }
 
   private async detectDatabase(): Promise<number | undefined> {
-    const { send, getSelectedDatabase } = this.host
+    const { getSelectedDatabase } = this.host
+    // With the reply to another command, the locks could end up in the wrong database.
+    const send = withOrderCheck(this.host.send)
     if (this.disconnects === MAX_DISCONNECTS) return getSelectedDatabase()
     const supportLevel = await this.getSupportLevel(send)
     if (supportLevel === 0) return undefined
@@ -199,8 +202,8 @@ async function getConnectionInfo(send: NodeCommand): Promise<ConnectionInfo | un
     if (!isCommandDenied(toClientError(error))) throw error
   }
   // CLIENT INFO requires Redis 6.2.
-  const id = await send(['CLIENT', 'ID']).catch(() => undefined)
-  return id === undefined ? undefined : findConnection(String(id), send).catch(() => undefined)
+  const id = await send(['CLIENT', 'ID']).catch(rethrowIfForeign)
+  return id === undefined ? undefined : findConnection(String(id), send).catch(rethrowIfForeign)
 }
 
 /** Looks up a connection in CLIENT LIST. Returns undefined if the connection is closed. */

@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto'
 import { expect, test } from 'vitest'
 import { ClientError, type NodeCommand, replyError } from '../../../../../../../src/store/redis/clients/client.js'
+import { ForeignReplyError } from '../../../../../../../src/store/redis/clients/shared/call-id.js'
 import { PinnedDatabase } from '../../../../../../../src/store/redis/clients/shared/external/pinned-database.js'
 import { flushPromises } from '../../../../../../support/store/fake-store.js'
 
@@ -14,6 +15,7 @@ function createServer(overrides: Record<string, unknown> = {}, selected?: number
   const sent: string[] = []
   const send: NodeCommand = async (args) => {
     const [name, firstArg = ''] = args
+    if (firstArg === 'return ARGV[1]') return overrides['order check'] ?? args.at(-1)
     const isPermissionCheck = firstArg.startsWith('local may =')
     const command = name === 'CLIENT' ? `CLIENT ${firstArg}` : isPermissionCheck ? 'permission check' : args.join(' ')
     sent.push(command)
@@ -78,6 +80,12 @@ test('finds the connection in CLIENT LIST before Redis 6.2', async () => {
   const server = createServer({ 'CLIENT INFO': unknown, 'CLIENT ID': 7, 'CLIENT LIST': list })
   await new PinnedDatabase(server).send(['EVAL', 'a', '0'])
   expect(server.sent.at(-1)).toBe(`EVAL ${withSelect('a')} 0`)
+})
+
+test('sends no command if a reply of the detection may belong to another command', async () => {
+  const server = createServer({ 'order check': 'OK' })
+  await expect(new PinnedDatabase(server).send(['EVAL', 'a', '0'])).rejects.toBeInstanceOf(ForeignReplyError)
+  expect(server.sent).toEqual(['permission check'])
 })
 
 test('retries detection after the server replies LOADING', async () => {
