@@ -1,6 +1,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, inject } from 'vitest'
 import type { RedisServer } from '../../../scripts/servers/redis-server.mjs'
 import type { Counts } from '../util/leaks.js'
+import { until } from '../util/until.js'
 import { type ClientInfo, type Leftover, TestRedis } from './redis.js'
 import { type ClusterOptions, type RedisCluster, startCluster } from './redis-cluster.mjs'
 
@@ -82,6 +83,22 @@ export class TestCluster {
 
   async primaries(): Promise<TestRedis[]> {
     return (await this.servers.primaries()).map((node) => this.on(node))
+  }
+
+  /** Sets the announced ports, with 0 for a node's own, and resolves when every node reports them. */
+  async announce(ports: readonly number[]): Promise<void> {
+    const { nodes } = this.servers
+    await Promise.all(nodes.map((node, i) => node.command('CONFIG', 'SET', 'cluster-announce-port', ports[i] as number)))
+    const expected = nodes.map(({ port }, i) => ports[i] || port).sort()
+    await until(
+      async () => {
+        const announced = await Promise.all(
+          nodes.map(async (node) => (await node.command('CLUSTER', 'SLOTS')).map(([, , [, port]]: [0, 0, [0, number]]) => port)),
+        )
+        return announced.every((nodePorts) => JSON.stringify([...new Set(nodePorts)].sort()) === JSON.stringify(expected))
+      },
+      { description: 'all nodes announce the new ports' },
+    )
   }
 
   /** Restores the cluster to health and deletes all keys. */

@@ -23,30 +23,14 @@ let proxies: RedisProxy[]
 
 beforeEach(async () => {
   proxies = await Promise.all(cluster.servers.nodes.map((node) => startProxy(node)))
-  await announce(proxies.map(({ port }) => port))
-  cleanups.push(() => announce(cluster.servers.nodes.map(() => 0)))
+  await cluster.announce(proxies.map(({ port }) => port))
+  cleanups.push(() => cluster.announce(cluster.servers.nodes.map(() => 0)))
 })
 
 afterEach(async () => {
   for (const close of cleanups.splice(0).reverse()) await close()
   for (const proxy of proxies) proxy.close()
 })
-
-/** Sets the announced ports, and resolves when every node reports them. */
-async function announce(ports: readonly number[]): Promise<void> {
-  const { nodes } = cluster.servers
-  await Promise.all(nodes.map((node, i) => node.command('CONFIG', 'SET', 'cluster-announce-port', ports[i] as number)))
-  const expected = nodes.map(({ port }, i) => ports[i] || port).sort()
-  await until(
-    async () => {
-      const announced = await Promise.all(
-        nodes.map(async (node) => (await node.command('CLUSTER', 'SLOTS')).map(([, , [, port]]: [0, 0, [0, number]]) => port)),
-      )
-      return announced.every((nodePorts) => JSON.stringify([...new Set(nodePorts)].sort()) === JSON.stringify(expected))
-    },
-    { description: 'all nodes announce the new ports' },
-  )
-}
 
 const LIBRARIES = [BUILTIN_CLUSTER_LIBRARY, ...CLUSTER_LIBRARIES.filter(representsAdapter)].map(
   (library) => [library.name, library] as const,

@@ -1,13 +1,15 @@
-/** C14: after a lost connection, node-redis 5 can give each command the reply to a later one. */
+/** C14 with the versions of node-redis that give a command the reply to another by themselves. */
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
-import { afterAll, describe, expect, onTestFinished, test } from 'vitest'
+import { afterAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { fence } from '../../../../src/fence/index.js'
-import { createLocksmith, type Locksmith } from '../../../../src/index.js'
+import { createLocksmith, type Locksmith, type LockWarning } from '../../../../src/index.js'
 import { CLUSTER_LIBRARIES, connectNodeRedis, getLibrary, type RawClient, SENTINEL_LIBRARIES } from '../../../support/clients/libraries.js'
 import { useCluster } from '../../../support/servers/cluster.js'
+import { startProxy } from '../../../support/servers/proxy.js'
 import { useRedis } from '../../../support/servers/redis.js'
+import { RedisReplyProxy } from '../../../support/servers/redis-reply-proxy.js'
 import { useReplicaSet } from '../../../support/servers/replicas.js'
 import { until } from '../../../support/util/until.js'
 
@@ -20,8 +22,12 @@ const onSocket = (message: unknown) => void sockets.push((message as { socket: S
 subscribe('net.client.socket', onSocket)
 afterAll(() => void unsubscribe('net.client.socket', onSocket))
 
+const FOREIGN_REPLY_WARNING = { code: 'FOREIGN_REPLY', message: expect.stringMatching(/\(node-redis\).*Create a new client.*6\.4/) }
+const warnings: LockWarning[] = []
+beforeEach(() => void warnings.splice(0))
+
 function open(client: RawClient): Locksmith {
-  const locksmith = createLocksmith({ client, onWarning() {} })
+  const locksmith = createLocksmith({ client, onWarning: (warning) => warning.code === 'FOREIGN_REPLY' && warnings.push(warning) })
   onTestFinished(async () => void (await locksmith.close()))
   return locksmith
 }
@@ -76,10 +82,8 @@ async function tryBusyLock(client: RawClient, connection: RawClient, holder: Loc
 
 test('a busy lock is not granted by the reply to another request', async () => {
   const client = await connect('redis-5')
-  expect(await tryBusyLock(client, client, open(await connect('redis-6')), 'free')).toMatchObject({
-    code: 'LOCK_UNAVAILABLE',
-    message: expect.stringContaining('the replies to other commands'),
-  })
+  expect(await tryBusyLock(client, client, open(await connect('redis-6')), 'free')).toBeNull()
+  expect(warnings).toEqual([FOREIGN_REPLY_WARNING])
 })
 
 test('on a Cluster, a busy lock is not granted by the reply to another request', async () => {
@@ -133,22 +137,86 @@ test('with version 6, a fenced write that meets the loss of the connection succe
   expect([await writing, client.socketEpoch]).toEqual([true, 2])
 })
 
-test('with version 6, which is not checked, the same loss of the connection shifts no reply', async () => {
+test('with version 6, the same loss of the connection shifts no reply', async () => {
   const client = await connect('redis-6')
   expect(await tryBusyLock(client, client, open(await connect('redis-6')), 'free')).toBeNull()
 })
 
-test('a connection with correct replies is checked once, and the first connection never', async () => {
+test('a correct client gets no further command, also after a reconnect', async () => {
   const client = await connect('redis-5')
   const locksmith = open(client)
-  const countEvals = async () => {
-    const { calls } = await redis.countCommands(() => locksmith.using('sound', () => {}))
-    return calls.eval ?? 0
-  }
-  await countEvals()
-  expect(await countEvals()).toBe(0)
+  await locksmith.using('sound', () => {})
   await reconnect(client)
-  expect([await countEvals(), await countEvals()]).toEqual([1, 0])
+  const { calls } = await redis.countCommands(() => locksmith.using('sound', () => {}))
+  expect([calls.eval, warnings]).toEqual([undefined, []])
+})
+
+test('a fenced write that is queued behind large writes when the connection is lost is completed on the next one', async () => {
+  const client = await connect('redis-5')
+  await fence(1, client).set('queued', 'old')
+  const socket = await findSocket(client)
+
+  // The client stops writing while its socket is congested, and keeps the remaining commands for the next connection.
+  socket.cork()
+  client.set('large', 'x'.repeat(1_000_000)).catch(() => {})
+  const writing = fence(2, client).set('queued', 'new')
+  await until(() => socket.writableNeedDrain)
+  socket.destroy(new Error('the connection was reset'))
+  expect([await writing, await redis.command('GET', 'queued')]).toEqual([true, 'new'])
+})
+
+test('with version 6.3, a subscriber that throws does not get a busy lock granted', async () => {
+  await open(await connect('redis-6')).acquire('payout')
+  const proxy = await startProxy(redis)
+  const client = await connect('redis-6', { socket: { host: proxy.host, port: proxy.port }, RESP: 3 })
+  await client.subscribe('events', (text: string) => JSON.parse(text))
+  const locksmith = open(client)
+  await locksmith.using('start', () => {})
+
+  // The client discards the rest of the packet after the message, which is the reply to the request for the busy lock.
+  const socket = await findSocket(client)
+  socket.pause()
+  await redis.command('PUBLISH', 'events', 'not JSON')
+  await until(() => socket.readableLength > 0)
+  const messageBytes = socket.readableLength
+  const busy = locksmith.tryAcquire('payout')
+  await until(() => socket.readableLength > messageBytes)
+  socket.read()
+  socket.resume()
+
+  const free = locksmith.tryAcquire('report')
+  expect([await busy, await free]).toEqual([null, expect.objectContaining({ name: 'report' })])
+  expect(warnings).toEqual([FOREIGN_REPLY_WARNING])
+})
+
+test('with version 4, a connection that is cut at any byte of a reply gets no busy lock granted', async () => {
+  // Its parser continues the old reply on the next connection, and may then throw from its socket's listener.
+  process.setUncaughtExceptionCaptureCallback(() => {})
+  onTestFinished(() => process.setUncaughtExceptionCaptureCallback(null))
+  await open(await connect('redis-6')).acquire('taken')
+
+  const tryAfterCut = async (cutAt: number): Promise<unknown> => {
+    const proxy = await RedisReplyProxy.start(redis)
+    const client = await connectNodeRedis('redis-4', { socket: { host: '127.0.0.1', port: proxy.port }, disableClientInfo: true })
+    onTestFinished(() => client.disconnect())
+    const locksmith = open(client)
+    await locksmith.using(`start ${cutAt}`, () => {})
+
+    const reconnected = new Promise((resolve) => client.once('ready', resolve))
+    void proxy.once(({ command }) => command[0] === 'ECHO', { cutAt })
+    client.echo('x'.repeat(80)).catch(() => {})
+    await reconnected
+    const outcome = locksmith.tryAcquire('taken').catch(() => null)
+    for (let i = 0; i < 4; i++) {
+      await new Promise(setImmediate)
+      locksmith.tryAcquire(`free ${cutAt} ${i}`).catch(() => {})
+    }
+    return outcome
+  }
+  const positions = Array.from({ length: 86 }, (_, i) => i + 1)
+  const outcomes = await Promise.all(positions.map(tryAfterCut))
+  expect(positions.filter((_, i) => outcomes[i] !== null)).toEqual([])
+  expect(warnings).toContainEqual(FOREIGN_REPLY_WARNING)
 })
 
 describe('with a user who may call EVALSHA, but not EVAL', () => {
