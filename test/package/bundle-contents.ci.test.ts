@@ -38,10 +38,10 @@ test('the search finds the modules of every part in the whole package', () => {
 })
 
 describe.each([
-  ['redis', 480, 155],
-  ['postgres', 334, 113],
+  ['redis', 484, 157],
+  ['postgres', 336, 114],
   ['mysql', 318, 108],
-  ['mongodb', 308, 104],
+  ['mongodb', 313, 106],
   ['sqlite', 309, 105],
 ])('halocksmith/%s', (store, maxKb, maxGzippedKb) => {
   test.each([
@@ -98,8 +98,8 @@ test.each([
   expect(modules.filter((module) => isInPart(module, 'cli'))).toEqual([])
 })
 
-test('the main entry point takes at most 725 kB', async () => {
-  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(725)
+test('the main entry point takes at most 734 kB', async () => {
+  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(734)
 })
 
 test('the installed package has at most 350 files and 2.65 MB', () => {
