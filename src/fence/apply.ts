@@ -4,6 +4,7 @@ import { LockOptionError, LockUnavailableError } from '../api.js'
 import { createView } from '../store/deprecated-names.js'
 import { ClientError, type RedisClient } from '../store/redis/clients/index.js'
 import { createCallId, describeForeignReply, ForeignReplyError } from '../store/redis/clients/shared/call-id.js'
+import { isProxyOutage } from '../store/redis/clients/shared/library-errors.js'
 import { withTimeout } from '../util/async/timeout.js'
 import { withProcessAlive } from '../util/process/keep-alive.js'
 import { systemClock } from '../util/time/clock.js'
@@ -124,9 +125,9 @@ function sendCommand(adapter: RedisClient, args: readonly string[], key: string,
   return withDeadline(adapter.command(args, key, atMostOnce), () => `no reply within ${TIMEOUT_MS} ms`)
 }
 
-/** Returns the error for the caller. An error reply stays unchanged. */
+/** Returns the error for the caller. An error reply of the server stays unchanged. */
 function explainFailure(adapter: RedisClient, error: ClientError): Error {
-  if (error.code === 'REPLY') return error
+  if (error.code === 'REPLY' && !isProxyOutage(error.message)) return error
   const message =
     error instanceof ForeignReplyError
       ? `Failed to confirm the fenced write, which may have been applied: ${describeForeignReply(adapter)}`

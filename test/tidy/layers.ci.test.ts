@@ -56,7 +56,7 @@ const OUTER_RING = ['dashboard/', 'fence/', 'nestjs/', 'opentelemetry/', 'rate-l
 /** The only import of the outer ring: the CLI serves the dashboard. */
 const CLI_EXCEPTIONS = ['dashboard/index.ts']
 const PUBLIC_API = ['index.ts', 'api.ts', 'memory.ts', 'store/index.ts', 'store/redis/clients/index.ts']
-/** Internals that the outer ring may also import: timers, yielding, validation and labels (for consistent messages), the version, aliases and call IDs. */
+/** Internals that the outer ring may also import: timers, yielding, validation and labels (for consistent messages), the version, aliases, and the checks of Redis replies. */
 const SHARED_INTERNALS = [
   'util/time/native-timers.ts',
   'util/time/clock.ts',
@@ -77,6 +77,7 @@ const SHARED_INTERNALS = [
   'version.generated.ts',
   'store/deprecated-names.ts',
   'store/redis/clients/shared/call-id.ts',
+  'store/redis/clients/shared/library-errors.ts',
 ]
 
 /** The core gets its stores from an entry point. */

@@ -95,7 +95,7 @@ export class RedisServer {
       return
     }
     const reply = this.getReply(socket, command, args)
-    const isLockReply = command.startsWith('EVAL') && args[2] !== VOTER_KEY && !(reply instanceof Error)
+    const isLockReply = command.startsWith('EVAL') && args[1] !== '0' && args[2] !== VOTER_KEY && !(reply instanceof Error)
     socket.reply(encode(reply), isLockReply ? socket.onScriptReply : undefined)
   }
 
@@ -167,6 +167,7 @@ function encode(value: unknown): string {
 
 /** Shows each operation with its reply. `src/store/redis/lua/ops/` documents both. */
 function describe(keys: readonly string[], args: readonly string[], reply: unknown): string {
+  if (keys.length === 0) return 'asks whether this is a single server'
   if (keys[0] === VOTER_KEY) return `marks the voter record with ${args.join(', ')}: was ${reply}`
   const replies = typeof reply === 'string' ? reply.split('\n') : reply
   const operations = keys.map((key, i) => {

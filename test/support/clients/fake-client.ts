@@ -25,6 +25,7 @@ export class FakeClient implements RedisClient {
   wake: WakeKind = 'publish'
   warnings: ClientWarning[] = []
   hasDedicatedConnection = true
+  isSingleServer = true
   isUp = true
   wantsHeartbeat = false
   connectCount = 0

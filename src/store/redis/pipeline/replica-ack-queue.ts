@@ -66,6 +66,10 @@ export class ReplicaAckQueue<T extends QueuedOperation> {
     return this.waiting.length
   }
 
+  get hasSeveralNames(): boolean {
+    return hasSeveralNames(this.waiting)
+  }
+
   get first(): T | undefined {
     return this.waiting[0]
   }
@@ -86,18 +90,23 @@ export class ReplicaAckQueue<T extends QueuedOperation> {
     this.waiting.push(operation)
   }
 
-  /** Takes the oldest operation and all others with its WAIT timeout, if they can be sent now. They are in flight until `completeBatch`. */
-  takeBatch(): { operations: readonly T[]; replicaAck: ReplicaAck } | undefined {
+  /**
+   * Takes the oldest operation and all others with its WAIT timeout, if they can be sent now. They are in flight until `completeBatch`.
+   *
+   * @param canMixNames whether the operations of several locks may share a call
+   */
+  takeBatch(canMixNames = !this.isCluster): { operations: readonly T[]; replicaAck: ReplicaAck } | undefined {
     if (this.inFlight.length >= (this.isCluster ? MAX_CLUSTER_IN_FLIGHT : 1)) return undefined
     const first = this.waiting.find((operation) => !this.isKeyInFlight(operation))
     if (first === undefined) return undefined
-    const timeoutMs = this.waiting.find(({ replicaAck, key }) => replicaAck && this.canShareCall(key, first))?.replicaAck?.timeoutMs
+    const canShareCall = (key: string): boolean => canMixNames || key === first.key
+    const timeoutMs = this.waiting.find(({ replicaAck, key }) => replicaAck && canShareCall(key))?.replicaAck?.timeoutMs
     const operations: T[] = []
     const remaining: T[] = []
     for (const operation of this.waiting) {
       const isCompatible =
         operation.replicaAck === undefined ? !hasKey(remaining, operation.key) : operation.replicaAck.timeoutMs === timeoutMs
-      const mayJoin = isCompatible && this.canShareCall(operation.key, first) && operations.length < this.batchLimit
+      const mayJoin = isCompatible && canShareCall(operation.key) && operations.length < this.batchLimit
       if (mayJoin) operations.push(operation)
       else remaining.push(operation)
     }
@@ -142,13 +151,13 @@ export class ReplicaAckQueue<T extends QueuedOperation> {
     return this.isCluster ? slotOf(key) : 0
   }
 
-  private canShareCall(key: string, first: T): boolean {
-    return !this.isCluster || key === first.key
-  }
-
   private isKeyInFlight({ key }: T): boolean {
     return this.inFlight.some(({ operations }) => hasKey(operations, key))
   }
+}
+
+export function hasSeveralNames(operations: readonly QueuedOperation[]): boolean {
+  return operations.length > 1 && operations.some(({ key }) => key !== operations[0]?.key)
 }
 
 function hasKey(operations: readonly QueuedOperation[], key: string): boolean {

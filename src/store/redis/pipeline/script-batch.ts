@@ -36,6 +36,10 @@ export interface ScriptBatch extends ListNode<ScriptBatch> {
   readonly connectionId: number
   /** The server quirks that the call was built for. */
   readonly quirks: ServerQuirks
+  /** The position of its latest command among the script calls of the pipeline. */
+  callNumber: number
+  /** Whether it has been sent again after NOSCRIPT. */
+  isScriptRetried: boolean
 }
 
 /** On a Cluster, this key selects the node of a batch. Each node has its own connection and script cache. */

@@ -31,6 +31,9 @@ export class ScriptCaller {
   readonly isShared: boolean
   /** The error with which the server has denied EVAL to a call that must not be repeated. */
   private evalDenial: unknown
+  /** The number of the latest call, and of the latest that has included the source. */
+  private callCount = 0
+  private lastSourceCall = 0
 
   constructor(
     private readonly client: RedisClient,
@@ -59,6 +62,10 @@ export class ScriptCaller {
   }
 
   private execute(batch: ScriptBatch, args: readonly string[], replicaAck = batch.replicaAck): void {
+    this.callCount += 1
+    batch.callNumber = this.callCount
+    if (args[0] === 'EVAL') this.lastSourceCall = this.callCount
+
     const key = getRoutingKey(batch)
     const call = () => this.client.command(args, key, batch.operations.some(mustNotRepeat))
     if (replicaAck === undefined) {
@@ -110,12 +117,18 @@ export class ScriptCaller {
   }
 
   private onScriptMissing(batch: ScriptBatch, args: readonly string[], error: unknown, replicaAck?: ReplicaAck): void {
-    if (!this.mustNotRetry(batch)) return this.execute(batch, this.withSource(args), replicaAck)
+    if (this.mustNotRetry(batch)) {
+      // The next call tries EVAL again, in case it has been granted.
+      const denial = this.evalDenial ?? error
+      this.evalDenial = undefined
+      return this.host.onError(batch, denial)
+    }
 
-    // The next call tries EVAL again, in case it has been granted.
-    const denial = this.evalDenial ?? error
-    this.evalDenial = undefined
-    this.host.onError(batch, denial)
+    // Of many calls that have failed together, one sends the source, and the others follow it. One that fails again has another server.
+    const isSourceAhead = this.lastSourceCall > batch.callNumber && !batch.quirks.oneNamePerCall
+    const canFollow = isSourceAhead && !batch.isScriptRetried && batch.replicaAck === undefined
+    batch.isScriptRetried = true
+    this.execute(batch, canFollow ? args : this.withSource(args), replicaAck)
   }
 
   /** Converts a call to EVAL, which also caches the script. */

@@ -1,6 +1,7 @@
 /**
- * Sends lock operations to Redis and delivers their replies. The operations of one event loop tick are batched into one script call. Every
- * request gets a reply or times out. Each reply includes the server's current time.
+ * Sends lock operations to Redis and delivers their replies. The operations of one event loop tick are batched into one script call, or
+ * without evidence of a single server, into one for each lock. Every request gets a reply or times out.
+ * Each reply includes the server's current time.
  */
 
 import { bindOutsideContext, runOutsideContext } from '../../../util/async/context.js'
@@ -22,7 +23,7 @@ import type { LuaScript } from '../script.js'
 import { AdaptiveTimeout } from './adaptive-timeout.js'
 import { Backlog } from './backlog.js'
 import { CommandRunner } from './command-runner.js'
-import { type ReplicaAck, ReplicaAckQueue } from './replica-ack-queue.js'
+import { hasSeveralNames, type ReplicaAck, ReplicaAckQueue } from './replica-ack-queue.js'
 import {
   findBatchEnd,
   flushReleasesOnExit,
@@ -33,6 +34,7 @@ import {
   shouldRetry,
 } from './script-batch.js'
 import { ScriptCaller } from './script-caller.js'
+import { SingleServerEvidence } from './single-server-evidence.js'
 
 /** The maximum number of operations per script call, so that no call blocks the server for long. */
 const DEFAULT_BATCH_LIMIT = 128
@@ -73,6 +75,7 @@ export class ScriptPipeline {
   private readonly ackQueue: ReplicaAckQueue<ScriptOperation>
   private readonly backlog: Backlog
   private readonly caller: ScriptCaller
+  private readonly evidence: SingleServerEvidence
   /** Oldest first. */
   private readonly inFlight = new LinkedList<ScriptBatch>()
   private isFlushScheduled = false
@@ -114,6 +117,7 @@ export class ScriptPipeline {
     this.quirks = { ...getDefaultQuirks(this.isCluster), oneNamePerCall: this.isCluster || client.isShardingProxy === true }
     this.ackQueue = new ReplicaAckQueue(batchLimit, this.isCluster)
     this.backlog = new Backlog(clock)
+    this.evidence = new SingleServerEvidence(client, clock, () => this.onEvidenceSettled())
     this.caller = new ScriptCaller(client, script, {
       onReply: (batch, reply, ackedReplicas) => this.deliver(batch, reply, ackedReplicas),
       onError: (batch, error) => this.onCommandError(batch, error),
@@ -141,6 +145,17 @@ export class ScriptPipeline {
 
   get hasAnswered(): boolean {
     return this.timeout.hasAnswered
+  }
+
+  /** Whether the operations of several locks may share a call. A node of a quorum needs its voter record in each, so it is one server. */
+  private get canMixNames(): boolean {
+    return !this.quirks.oneNamePerCall && (this.script.voterKey !== undefined || this.evidence.isConfirmed)
+  }
+
+  /** Looks for evidence of a single server, unless it would change nothing. No operation waits for it. */
+  seekEvidence(): void {
+    const isUseful = !this.closed && !this.quirks.oneNamePerCall && this.batchLimit > 1 && !this.canMixNames
+    if (isUseful) this.evidence.ask()
   }
 
   /**
@@ -230,6 +245,12 @@ export class ScriptPipeline {
 
   private sendAll(): void {
     if (!this.client.isUp) return this.connect()
+    // Before the operations, so that a WAIT does not delay the answer.
+    const needsEvidence = !this.canMixNames && (hasSeveralNames(this.pending) || this.ackQueue.hasSeveralNames)
+    if (needsEvidence) this.seekEvidence()
+    // With the script's source in each call, sending them one by one would take longer than the round trip for the answer.
+    if (needsEvidence && this.quirks.sendFullScript && this.evidence.isAsking) return
+
     const operations = this.pending
     this.pending = []
     this.dispatchAdmitted(operations)
@@ -240,8 +261,8 @@ export class ScriptPipeline {
   /** Sends as many backlogged and new operations as the in-flight limit allows. */
   private dispatchAdmitted(operations: readonly ScriptOperation[]): void {
     const next = this.backlog.admit(operations)
-    if (this.quirks.oneNamePerCall) for (const group of groupByKey(next)) this.dispatchInBatches(group)
-    else this.dispatchInBatches(next)
+    if (next.length < 2 || this.canMixNames) return this.dispatchInBatches(next)
+    for (const group of groupByKey(next)) this.dispatchInBatches(group)
   }
 
   private dispatchInBatches(operations: readonly ScriptOperation[]): void {
@@ -255,7 +276,7 @@ export class ScriptPipeline {
   /** @param nowMs restarts the timeout of the operations, because they had to wait for an earlier WAIT. Default: no restart */
   private dispatchAckQueue(nowMs?: number): void {
     while (this.client.isUp) {
-      const next = this.ackQueue.takeBatch()
+      const next = this.ackQueue.takeBatch(this.canMixNames)
       if (next === undefined) return
       if (nowMs !== undefined) for (const operation of next.operations) operation.startedAtMs = nowMs
       this.dispatch(next.operations, next.replicaAck)
@@ -267,7 +288,18 @@ export class ScriptPipeline {
     const sentAtMs = this.clock.now()
     const { connectionId } = this
     const callId = createCallId()
-    const batch: ScriptBatch = { operations, callId, sentAtMs, replicaAck, connectionId, quirks, prev: undefined, next: undefined }
+    const batch: ScriptBatch = {
+      operations,
+      callId,
+      sentAtMs,
+      replicaAck,
+      connectionId,
+      quirks,
+      callNumber: 0,
+      isScriptRetried: false,
+      prev: undefined,
+      next: undefined,
+    }
     this.inFlight.add(batch)
     this.backlog.recordSent(operations.length)
     this.caller.call(batch)
@@ -327,7 +359,17 @@ export class ScriptPipeline {
   /** Resends operations that the server rejected, without executing any of them, because of a newly detected quirk. */
   private resend({ replicaAck }: ScriptBatch, operations: readonly ScriptOperation[], quirks: ServerQuirks): void {
     this.quirks = mergeQuirks(this.quirks, quirks)
-    for (const group of groupByKey(operations)) this.dispatch(group, replicaAck)
+    const canRebatch = replicaAck === undefined && !this.quirks.oneNamePerCall && !this.closed
+    if (!canRebatch) {
+      for (const group of groupByKey(operations)) this.dispatch(group, replicaAck)
+      return
+    }
+
+    // The other calls of a burst are being rejected too, and each may now include the script's source.
+    this.pending.push(...operations)
+    if (this.isFlushScheduled) return
+    this.isFlushScheduled = true
+    nextTick(this.flush)
   }
 
   /** @param ackedReplicas the reply to WAIT, if one was sent */
@@ -421,15 +463,25 @@ export class ScriptPipeline {
   }
 
   private onUp(): void {
-    this.quirks = { ...this.quirks, oneNamePerCall: this.quirks.oneNamePerCall || this.client.isShardingProxy === true }
+    this.noteShardingProxy()
     this.commands.onConnect()
     this.flush()
+  }
+
+  private onEvidenceSettled(): void {
+    this.noteShardingProxy()
+    if (!this.isFlushScheduled) this.flush()
+  }
+
+  private noteShardingProxy(): void {
+    if (this.client.isShardingProxy === true) this.quirks = { ...this.quirks, oneNamePerCall: true }
   }
 
   private onDown(error: Error): void {
     this.lastError = error
     this.connectionId += 1
     this.lastSentAtMs = Number.NaN
+    this.evidence.onDisconnect()
     this.commands.onDisconnect(error)
     const failure = toStoreFailure(error)
     // A Cluster may report its nodes as down one at a time. Operations that are being retried stay pending through all these reports,

@@ -14,7 +14,7 @@ import type {
 } from '../../store.js'
 import { StoreFailure } from '../../store.js'
 import { ClientError } from '../clients/client.js'
-import { hasUnusableSettings } from '../clients/shared/library-errors.js'
+import { hasUnusableSettings, isProxyOutage } from '../clients/shared/library-errors.js'
 import { batch } from '../scripts.generated.js'
 import { removeOnceMarker } from './once-marker.js'
 import { listShares } from './pool-records.js'
@@ -70,6 +70,7 @@ export function classifyServerError(code: string, text: string, key?: string): S
     return new StoreFailure('conflict', `${foreignKey} holds a ${type} not written by halocksmith. Use another prefix or lock name`)
   if (code === 'WRONGTYPE') return new StoreFailure('conflict', `${key ?? 'a key'} or a related key holds the wrong type: ${text}`)
   if (TRANSIENT_CODE.test(code) || TRANSIENT_MESSAGE.test(text)) return new StoreFailure('unreachable', text, undefined, code)
+  if (isProxyOutage(text)) return new StoreFailure('unreachable', `the proxy cannot reach the server: ${text}`, undefined, code)
   return new StoreFailure('refused', text + getMissingCommandHint(text, key), undefined, code)
 }
 

@@ -23,6 +23,7 @@ export class FailoverClient implements RedisClient {
   readonly library: string
   readonly wake = 'publish'
   readonly followsPrimary = true
+  readonly isSingleServer = true
   readonly warnings = []
   readonly hasDedicatedConnection = true
   private readonly inner: BuiltinRedisClient

@@ -81,6 +81,12 @@ export class IoredisAdapter extends ExternalServerClient {
     return this.client.status !== 'end'
   }
 
+  protected get hasKeylessHandshake(): boolean {
+    const { enableReadyCheck, disableClientInfo, protocol, sentinels } = this.client.options
+    const isBehindSentinel = Boolean(sentinels)
+    return enableReadyCheck === true || disableClientInfo === false || protocol === 3 || this.configuredDatabase !== 0 || isBehindSentinel
+  }
+
   protected get configuredDatabase(): number {
     return this.client.options.db ?? 0
   }

@@ -14,6 +14,11 @@ export interface IoredisClient extends EventEmitterLike {
     readonly failoverDetector?: boolean
     readonly reconnectOnError?: unknown
     readonly db?: number
+    readonly enableReadyCheck?: boolean
+    /** Absent in the versions that send no client information. */
+    readonly disableClientInfo?: boolean
+    /** Since version 6. */
+    readonly protocol?: number
     readonly tls?: unknown
   }
   /** Undocumented: the connection state that the library restores after a reconnect. */

@@ -21,6 +21,7 @@ export interface LegacyClient extends EventEmitterLike {
   readonly closing?: boolean
   readonly options?: {
     readonly prefix?: string
+    readonly no_ready_check?: boolean
     readonly return_buffers?: boolean
     readonly detect_buffers?: boolean
     readonly retry_unfulfilled_commands?: boolean
@@ -92,6 +93,10 @@ export class LegacyAdapter extends ExternalServerClient {
 
   protected get isOpen(): boolean {
     return !this.client.closing
+  }
+
+  protected get hasKeylessHandshake(): boolean {
+    return !this.client.options?.no_ready_check || this.selectedDatabase !== 0
   }
 
   protected get configuredDatabase(): number {

@@ -45,6 +45,12 @@ export class NodeRedisAdapter extends ExternalServerClient {
     return this.sender.sendCommand(args, COMMAND_OPTIONS)
   }
 
+  protected get hasKeylessHandshake(): boolean {
+    const { options, hExpire } = this.client
+    const sendsClientInfo = hExpire !== undefined && !options?.disableClientInfo
+    return sendsClientInfo || options?.RESP === 3 || this.configuredDatabase !== 0
+  }
+
   protected get configuredDatabase(): number {
     return this.client.options?.database ?? 0
   }

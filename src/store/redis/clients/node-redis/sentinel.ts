@@ -79,6 +79,11 @@ export class NodeRedisSentinelAdapter extends ExternalServerClient {
     return this.sentinel.isOpen
   }
 
+  /** The sentinels name a server, which answers any command. */
+  protected get hasKeylessHandshake(): boolean {
+    return true
+  }
+
   protected get configuredDatabase(): number {
     return this.primary?.options?.database ?? 0
   }

@@ -22,6 +22,8 @@ export interface NodeRedisBase<Self> {
 /** The subset of a node-redis client that the adapters use. The package's own types differ between versions. */
 export interface NodeRedisClient extends NodeRedisBase<NodeRedisClient> {
   readonly isReady: boolean
+  /** Since version 4.7. It is never called, but shows that the library sends its name on each connection, as it has since a late 4.6. */
+  readonly hExpire?: unknown
   readonly options?: NodeRedisOptions
   connect(): Promise<unknown>
   sendCommand(args: readonly string[], options?: object): Promise<unknown>

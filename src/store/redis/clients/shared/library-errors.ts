@@ -23,8 +23,8 @@ export function hasUnusableSettings({ code, replyCode }: ClientError): boolean {
 /** The old node_redis adds this prefix to error replies that it receives while connecting. */
 const HANDSHAKE_PREFIX = /^(?:Ready check failed|Auth error|Auth failed): /
 
-/** An error reply starts with an upper-case word. System errors such as `connect ECONNREFUSED …` do not. */
-const ERROR_REPLY = /^[A-Z][A-Z0-9_]+:? /
+/** An error reply starts with an upper-case word, except for Envoy's refusals. System errors such as `connect ECONNREFUSED …` do not. */
+const ERROR_REPLY = /^(?:[A-Z][A-Z0-9_]+:? |invalid request$|un(?:known|supported) command ')/
 
 function isReply(error: unknown, message: string): boolean {
   const name = isError(error) ? error.name : ''
@@ -67,6 +67,18 @@ const UNAVAILABLE_COMMAND =
 /** Whether a command is unavailable, because an ACL rule denies it or the server does not implement it. */
 export function isCommandDenied({ code, replyCode, message }: ClientError): boolean {
   return code === 'REPLY' && (replyCode === 'NOPERM' || (replyCode === 'ERR' && UNAVAILABLE_COMMAND.test(message)))
+}
+
+/**
+ * The replies with which a proxy reports that it cannot reach a server, or has lost it during the command. They have no code of their own.
+ * twemproxy sends `ERR` and the system's text for its `errno`, or `unknown` if the server has closed the connection. The rest are Envoy's.
+ */
+const PROXY_OUTAGE =
+  /^(?:ERR )?(?:Connection (?:refused|reset by peer)|(?:Connection|Operation) timed out|Broken pipe|No route to host|Host is down|Network is (?:down|unreachable)|unknown|upstream failure|no upstream host)$/
+
+/** Whether the text of an error reply reports an outage behind a proxy. The command may have run. */
+export function isProxyOutage(text: string): boolean {
+  return PROXY_OUTAGE.test(text)
 }
 
 /** Whether the connection was lost or never established, so that a retry on the next connection may succeed. */

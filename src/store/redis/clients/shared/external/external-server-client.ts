@@ -8,6 +8,7 @@ import type { Transport, TransportEvents } from '../connection/transport.js'
 import { isAuthError, isLoginError, toClientError, toSubscriberLoginError } from '../library-errors.js'
 import { ExternalClient } from './external-client.js'
 import { FallbackConnection } from './fallback-connection.js'
+import { KeylessCommands } from './keyless-commands.js'
 import { PinnedDatabase } from './pinned-database.js'
 import type { EventEmitterLike } from './shared-listeners.js'
 
@@ -21,13 +22,20 @@ export abstract class ExternalServerClient extends ExternalClient {
   private hasSubscribed = false
   /** The server has shown that it is not the primary, so the next connection may reach another server. */
   private isDemoted = false
+  private readonly keyless: KeylessCommands
   private readonly database: PinnedDatabase
   private isDatabasePinned = false
 
   constructor(emitter: EventEmitterLike, keyPrefix: unknown) {
     super(emitter, keyPrefix)
     const adapter = this
+    this.keyless = new KeylessCommands({
+      hasKeylessHandshake: () => this.hasKeylessHandshake,
+      createConnection: () => this.createConnection('trial connection'),
+      clock: systemClock,
+    })
     this.database = new PinnedDatabase({
+      keyless: this.keyless,
       send: (args) => this.fallback.send(args),
       sendExternal: (args) => this.send(args),
       getSelectedDatabase: () => this.selectedDatabase,
@@ -52,6 +60,8 @@ export abstract class ExternalServerClient extends ExternalClient {
   protected abstract send(args: readonly string[]): Promise<unknown>
   /** Creates a transport with the options of the external connection. */
   protected abstract createTransport(events: TransportEvents, connectTimeoutMs: number): Transport | Promise<Transport>
+  /** Whether the library sends a command without a key on each new connection, such as HELLO, INFO, CLIENT or SELECT. */
+  protected abstract get hasKeylessHandshake(): boolean
   /** The database that a new transport starts in. */
   protected abstract get configuredDatabase(): number
   /** The database of the external connection according to the library, if the library exposes it. */
@@ -67,6 +77,10 @@ export abstract class ExternalServerClient extends ExternalClient {
 
   get followsPrimary(): boolean {
     return this.isDemoted
+  }
+
+  get isShardingProxy(): boolean {
+    return this.keyless.knownOutcome === 'closed'
   }
 
   get wantsHeartbeat(): boolean {
@@ -92,7 +106,8 @@ export abstract class ExternalServerClient extends ExternalClient {
    */
   sendOnExit(args: readonly string[]): void {
     const transport = this.subscriber?.transport
-    if (transport?.writeOnExit === undefined) this.command(args).catch(() => {})
+    // Such a proxy would close the connection on UNSUBSCRIBE.
+    if (transport?.writeOnExit === undefined || this.isShardingProxy) this.command(args).catch(() => {})
     else for (const command of [['UNSUBSCRIBE'], this.database.rewriteCommand(args)]) transport.writeOnExit(command)
   }
 
@@ -134,6 +149,7 @@ export abstract class ExternalServerClient extends ExternalClient {
   }
 
   override async close(): Promise<void> {
+    this.keyless.close()
     this.fallback.close()
     this.subscriber?.close()
     await super.close()
@@ -150,6 +166,7 @@ export abstract class ExternalServerClient extends ExternalClient {
 
   /** Call when the external connection was lost or failed to open. */
   protected onDisconnected(): void {
+    this.keyless.onConnectionLost()
     this.database.onConnectionLost()
     if (this.hasEnded) this.fallback.deactivate(this.downReason)
     if (!this.fallback.isActive) this.emitDown()
@@ -176,7 +193,8 @@ export abstract class ExternalServerClient extends ExternalClient {
   private withFallbackSetup(transport: Transport): Transport {
     const connect = transport.connect.bind(transport)
     transport.connect = async () => {
-      await connect()
+      const [outcome] = await Promise.all([this.keyless.getOutcome(), connect()])
+      if (outcome === 'closed') return
       // The transport uses the credentials in the client's options, which are of no use if the client has authenticated differently since.
       await transport.send(['EVAL', 'return 1', '0']).catch((error) => {
         if (isAuthError(toClientError(error))) throw error

@@ -8,7 +8,8 @@ import { hash } from 'node:crypto'
 import type { ClientError, NodeCommand } from '../../client.js'
 import { isAtMostOnce, markAtMostOnce } from '../at-most-once.js'
 import { rethrowIfForeign, withOrderCheck } from '../call-id.js'
-import { isCommandDenied, toClientError } from '../library-errors.js'
+import { isCommandDenied, isProxyOutage, toClientError } from '../library-errors.js'
+import { isKeyless, type KeylessCommands } from './keyless-commands.js'
 
 /** The adapter whose commands are pinned. */
 export interface PinnedDatabaseHost {
@@ -18,6 +19,8 @@ export interface PinnedDatabaseHost {
   readonly sendExternal: NodeCommand
   /** The database of the external connection according to the library, if the library exposes it. */
   getSelectedDatabase(): number | undefined
+  /** The detection needs commands without a key. Absent if the library cannot connect through a proxy that closes the connection on them. */
+  readonly keyless?: KeylessCommands
 }
 
 /** A connection as described by CLIENT INFO or CLIENT LIST. */
@@ -76,6 +79,12 @@ export class PinnedDatabase {
   /** Records the id of the external connection, so that the server can report its database even after the connection stops responding. */
   identifyConnection(): void {
     if (this.isDetected || this.disconnects === MAX_DISCONNECTS) return
+    const { keyless } = this.host
+    if (keyless !== undefined && keyless.knownOutcome !== 'answered') {
+      void keyless.getOutcome().then((outcome) => outcome === 'answered' && this.identifyConnection())
+      return
+    }
+
     const sendExternal = withOrderCheck(this.host.sendExternal)
     // Send synchronously: the application may be about to send a blocking command.
     const query = sendExternal(SUPPORT_QUERY).then((reply) => (Number(reply) === 2 ? getConnectionInfo(sendExternal) : undefined))
@@ -140,6 +149,12 @@ export class PinnedDatabase {
   }
 
   private sendPinned(args: readonly string[]): Promise<unknown> {
+    const { keyless } = this.host
+    if (keyless === undefined || !isKeyless(args)) return this.sendRewritten(args)
+    return keyless.sendIfHarmless(args, (harmless) => this.sendRewritten(harmless))
+  }
+
+  private sendRewritten(args: readonly string[]): Promise<unknown> {
     // The rewritten script cannot be derived from a hash. Send a hash that no server knows instead: the error reply tells the caller how
     // to proceed, even if the server does not accept EVALSHA at all.
     if (this.database !== undefined && args[0] === 'EVALSHA' && !this.hashes.has(args[1] ?? '')) return this.host.send(UNKNOWN_SCRIPT)
@@ -156,10 +171,15 @@ export class PinnedDatabase {
   }
 
   private async detectDatabase(): Promise<number | undefined> {
-    const { getSelectedDatabase } = this.host
+    const { getSelectedDatabase, keyless } = this.host
+    // No `await` if the outcome is known: the application may be about to select another database.
+    const outcome = keyless === undefined ? 'answered' : (keyless.knownOutcome ?? (await keyless.getOutcome()))
+    // Such a proxy does not forward SELECT either. It chooses the database itself, which the library does not know.
+    if (outcome === 'closed') return undefined
+    if (outcome === 'unknown' || this.disconnects === MAX_DISCONNECTS) return getSelectedDatabase()
+
     // With the reply to another command, the locks could end up in the wrong database.
     const send = withOrderCheck(this.host.send)
-    if (this.disconnects === MAX_DISCONNECTS) return getSelectedDatabase()
     const supportLevel = await this.getSupportLevel(send)
     if (supportLevel === 0) return undefined
     const info = supportLevel === 1 ? undefined : await getConnectionInfo(send)
@@ -177,7 +197,8 @@ export class PinnedDatabase {
     this.supportLevel ??= await send(SUPPORT_QUERY).then(Number, (error) => {
       const clientError = toClientError(error)
       // Other errors are transient, such as LOADING.
-      if (clientError.code !== 'REPLY' || (clientError.replyCode !== 'ERR' && clientError.replyCode !== 'NOPERM')) throw clientError
+      const isRefusal = clientError.replyCode === 'NOPERM' || (clientError.replyCode === 'ERR' && !isProxyOutage(clientError.message))
+      if (clientError.code !== 'REPLY' || !isRefusal) throw clientError
       return 0
     })
     return this.supportLevel
