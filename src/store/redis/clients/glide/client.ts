@@ -49,6 +49,7 @@ export class GlideAdapter extends ExternalClient {
   /** A duplicate that replaces the external client if that stops responding or its server is no longer the primary. */
   private fallback: GlideClient | undefined
   private replacing = false
+  private abandoning: Promise<void> | undefined
   /** When {@link refreshTopology} last tried a fallback client. */
   private lastRefreshMs = Number.NEGATIVE_INFINITY
   private readonly watchdog: ResponseWatchdog
@@ -98,7 +99,11 @@ export class GlideAdapter extends ExternalClient {
   }
 
   abandonConnection(): Promise<void> {
-    return this.tryFallback()
+    // Each command in flight reports the same connection, and has to wait for the same replacement.
+    this.abandoning ??= this.tryFallback().finally(() => {
+      this.abandoning = undefined
+    })
+    return this.abandoning
   }
 
   refreshTopology(replyCode?: string): void {
