@@ -152,8 +152,6 @@ export class RedisStore implements LockStore {
     const earlierWarnings = [...this.warnings]
     const unsubscribe = await this.subscriber.addSession(session, listener)
     for (const [code, message] of earlierWarnings) listener.warning(code, message)
-    // A locksmith that subscribes is likely to last, so its first burst should find the evidence.
-    this.pipeline.seekEvidence()
     void this.checkEvictionPolicy()
     return unsubscribe
   }

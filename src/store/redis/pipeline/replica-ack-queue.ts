@@ -66,10 +66,6 @@ export class ReplicaAckQueue<T extends QueuedOperation> {
     return this.waiting.length
   }
 
-  get hasSeveralNames(): boolean {
-    return hasSeveralNames(this.waiting)
-  }
-
   get first(): T | undefined {
     return this.waiting[0]
   }
@@ -154,10 +150,6 @@ export class ReplicaAckQueue<T extends QueuedOperation> {
   private isKeyInFlight({ key }: T): boolean {
     return this.inFlight.some(({ operations }) => hasKey(operations, key))
   }
-}
-
-export function hasSeveralNames(operations: readonly QueuedOperation[]): boolean {
-  return operations.length > 1 && operations.some(({ key }) => key !== operations[0]?.key)
 }
 
 function hasKey(operations: readonly QueuedOperation[], key: string): boolean {

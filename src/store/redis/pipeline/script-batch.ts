@@ -93,6 +93,10 @@ function getReplyBudgetBytes(operations: readonly ScriptOperation[]): number {
   return totalBytes
 }
 
+export function hasSeveralNames(operations: readonly ScriptOperation[]): boolean {
+  return operations.length > 1 && operations.some(({ key }) => key !== operations[0]?.key)
+}
+
 /** Groups operations by lock, preserving their order. A call to a Cluster must not contain the keys of two locks. */
 export function groupByKey(operations: readonly ScriptOperation[]): Iterable<ScriptOperation[]> {
   const groups = new Map<string, ScriptOperation[]>()

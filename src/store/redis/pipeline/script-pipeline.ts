@@ -23,12 +23,13 @@ import type { LuaScript } from '../script.js'
 import { AdaptiveTimeout } from './adaptive-timeout.js'
 import { Backlog } from './backlog.js'
 import { CommandRunner } from './command-runner.js'
-import { hasSeveralNames, type ReplicaAck, ReplicaAckQueue } from './replica-ack-queue.js'
+import { type ReplicaAck, ReplicaAckQueue } from './replica-ack-queue.js'
 import {
   findBatchEnd,
   flushReleasesOnExit,
   getRoutingKey,
   groupByKey,
+  hasSeveralNames,
   type ScriptBatch,
   type ScriptOperation,
   shouldRetry,
@@ -152,10 +153,11 @@ export class ScriptPipeline {
     return !this.quirks.oneNamePerCall && (this.script.voterKey !== undefined || this.evidence.isConfirmed)
   }
 
-  /** Looks for evidence of a single server, unless it would change nothing. No operation waits for it. */
-  seekEvidence(): void {
-    const isUseful = !this.closed && !this.quirks.oneNamePerCall && this.batchLimit > 1 && !this.canMixNames
-    if (isUseful) this.evidence.ask()
+  /** Whether evidence of a single server would let the unsent operations share a call. */
+  private get needsEvidence(): boolean {
+    if (this.canMixNames || this.quirks.oneNamePerCall || this.batchLimit === 1) return false
+    // Calls with a WAIT run one after another, so the answer should be there before the first burst of those.
+    return hasSeveralNames(this.pending) || this.ackQueue.size > 0
   }
 
   /**
@@ -245,11 +247,13 @@ export class ScriptPipeline {
 
   private sendAll(): void {
     if (!this.client.isUp) return this.connect()
-    // Before the operations, so that a WAIT does not delay the answer.
-    const needsEvidence = !this.canMixNames && (hasSeveralNames(this.pending) || this.ackQueue.hasSeveralNames)
-    if (needsEvidence) this.seekEvidence()
-    // With the script's source in each call, sending them one by one would take longer than the round trip for the answer.
-    if (needsEvidence && this.quirks.sendFullScript && this.evidence.isAsking) return
+    if (this.needsEvidence) {
+      // Before the operations, so that a WAIT does not delay the answer.
+      this.evidence.ask()
+      // With the script's source in each call, sending them one by one would take longer than the round trip for the answer.
+      const shouldWait = this.quirks.sendFullScript && this.evidence.isAsking && hasSeveralNames(this.pending)
+      if (shouldWait) return
+    }
 
     const operations = this.pending
     this.pending = []
