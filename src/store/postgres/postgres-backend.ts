@@ -14,6 +14,7 @@ import { RowUpdater } from '../engine/optimistic/row-updater.js'
 import { ServerClock } from '../engine/optimistic/server-clock.js'
 import { type GuardRow, StoreFailure, type StoreFilter } from '../store.js'
 import { type PostgresSettings, StoreConnections } from './connection/store-connections.js'
+import { requireErrorId } from './drivers/shared-connection.js'
 import { isTransactionConflict, isUnconfirmed, isValueError, mayBeQueueFull } from './failures.js'
 import { SharedReads } from './shared-reads.js'
 import { getColumn, groupOmittedRequests, isOmitted, LIST_PAGE_SIZE } from './table/lock-table.js'
@@ -165,6 +166,7 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
     let sentMs = 0
     const send = (sent: readonly RowWrite[]) => {
       const [statement, parameters] = encodeWrites(sent, versionStep)
+      if (sent.some(({ mustNotRepeat }) => mustNotRepeat)) requireErrorId(parameters)
       const sql = () => {
         sentMs = systemClock.now()
         return this.settings.table.current.writeSql[statement]
@@ -213,7 +215,8 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
 
 /**
  * After a conflict or a rejected value, the operations of a write are applied again. If that error may belong to another query, the write
- * may have been executed. For operations that must not run twice, this returns the failure of a lost reply instead.
+ * may have been executed. For operations that must not run twice, this returns the failure of a lost reply instead. Their own errors have
+ * an ID, so a correct driver never causes that.
  */
 function preventRepeat(error: unknown, writes: readonly RowWrite[]): unknown {
   const causesRepeat = isTransactionConflict(error) || isValueError(error)

@@ -18,6 +18,8 @@ import {
 import { addRequestId } from './request-id.js'
 
 const TEXT_OID = 25
+/** Quoted text, or a placeholder with its number. */
+const PLACEHOLDERS = /'[^']*'|"[^"]*"|\$(\d+)/g
 
 export const FOREIGN_REPLY_MESSAGE =
   "postgres.js returned the reply to another query, so the application's own queries may receive wrong rows too. Install postgres 3.4.11 or later, and create a new postgres.js instance and a new locksmith"
@@ -48,6 +50,13 @@ export interface PostgresJsClient {
 /** Declares the types of the parameters, which saves postgres.js 4 a round trip to ask the server for them. */
 export function toTypedValues(sql: PostgresJsClient, text: string, parameters: SqlParameters): unknown[] {
   return toValues(text, parameters).map((value) => sql.typed?.(value, TEXT_OID) ?? value)
+}
+
+const parametersWithErrorId = new WeakSet<object>()
+
+/** Asks a shared connection to send the statement with these parameters so that its error has the ID of the request too. */
+export function requireErrorId(parameters: SqlParameters): void {
+  parametersWithErrorId.add(Object(parameters))
 }
 
 export function createSharedConnection(
@@ -102,11 +111,16 @@ async function runChecked(
   // A first parameter would cost postgres.js 3 a round trip to describe the statement. Any other statement must keep its text to stay prepared.
   const hasParameters = values.length > 0
   const textWithId = addRequestId(text, hasParameters ? `$${values.length + 1}` : `'${id}'`)
-  const allValues = toTypedValues(sql, text, hasParameters ? [...values, id] : [])
+  const allValues = hasParameters ? [...values, id] : []
+  // The server sends no row of a write that fails, but it does send those of an earlier statement in the same query.
+  const needsErrorId = textWithId !== undefined && parametersWithErrorId.has(Object(parameters))
+  const request = needsErrorId
+    ? sql.unsafe(`SELECT '${id}'; ${inlineValues(textWithId, allValues)}`, [], { simple: true, prepare: false })
+    : sql.unsafe(textWithId ?? text, toTypedValues(sql, text, allValues), { prepare: sql.options.prepare === true })
 
   // Raw values bypass the application's `transform`.
   const received: (string | undefined)[] = []
-  const query = sql.unsafe(textWithId ?? text, allValues, { prepare: sql.options.prepare === true }).raw()
+  const query = request.raw()
   const reply = await query
     .forEach((row) => void received.push(row[0]?.toString()))
     .then(
@@ -118,7 +132,7 @@ async function runChecked(
   const hasFailed = 'error' in reply
   if (receivedId === id) {
     if (hasFailed) throw reply.error
-    return rows.map((row) => JSON.parse(row as string))
+    return rows.slice(needsErrorId ? 1 : 0).map((row) => JSON.parse(row as string))
   }
 
   // The `DO` blocks that create and probe the table have no result.
@@ -130,6 +144,18 @@ async function runChecked(
 
   onForeignReply()
   throw new Error(FOREIGN_REPLY_MESSAGE)
+}
+
+/**
+ * A query with several statements cannot have parameters. Base64 needs no escaping, and a character that the database cannot represent
+ * then fails its own statement instead of the whole query.
+ */
+function inlineValues(text: string, values: readonly (string | null)[]): string {
+  return text.replace(PLACEHOLDERS, (token, number?: string) => {
+    if (number === undefined) return token
+    const value = values[Number(number) - 1]
+    return typeof value === 'string' ? `convert_from(decode('${Buffer.from(value).toString('base64')}', 'base64'), 'UTF8')` : 'NULL'
+  })
 }
 
 /** Whether the driver has failed to read a reply, which happens if it does not have the columns that the query expects. */

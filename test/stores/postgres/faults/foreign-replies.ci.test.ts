@@ -135,6 +135,34 @@ describe.each(Object.entries(SHARED_POSTGRES_JS))('%s', (_, createClient) => {
     expect([(await sharing.query({ name: lock.name })).held, warnings]).toEqual([[], []])
   })
 
+  test.each([
+    ['forget', 'repeatable read', true],
+    ['forget', 'serializable', true],
+    ['forceRelease', 'repeatable read', 1],
+    ['forceRelease', 'serializable', 1],
+  ] as const)('%s() loses a race at %s without an error', async (method, isolation, expected) => {
+    const database = await postgres.createDatabase()
+    const sql = createClient(database.url(), { database: database.name, connection: { default_transaction_isolation: isolation } })
+    const { sharing, getForeignReplyWarnings } = createPair(sql)
+    const name = `$1 a'"\\ ü`
+    await (method === 'forget' ? sharing.once(name, { keepMs: 3_600_000 }, () => 'result') : sharing.acquire(name, LONG_LEASE))
+    const writer = await database.connect()
+    onTestFinished(() => writer.end())
+    await writer.query('BEGIN; UPDATE halocksmith.halocksmith SET number = number + 1 WHERE part = 0')
+    const outcomes = Promise.all([sharing[method](name), sharing.using('same batch', () => 'ran')])
+    await expect.poll(() => database.query('SELECT FROM pg_locks WHERE NOT granted'), { timeout: 30_000 }).toHaveLength(1)
+    await writer.query('COMMIT')
+    expect([await outcomes, getForeignReplyWarnings()]).toEqual([[expected, 'ran'], []])
+  })
+
+  test('a rejected value does not fail a forget() in its batch', async () => {
+    await postgres.server.query(`CREATE DATABASE latin${++prefixCount} ENCODING 'LATIN1' LOCALE 'C' TEMPLATE template0`)
+    const { sharing } = createPair(createClient(postgres.url, { database: `latin${prefixCount}` }))
+    await sharing.once('job ü', { keepMs: 3_600_000 }, () => 'result')
+    const rejected = sharing.tryAcquire('日本').catch((error) => error.cause.kind)
+    expect(await Promise.all([sharing.forget('job ü'), rejected])).toEqual([true, 'refused'])
+  })
+
   test('reports a permanent error that has no ID', async () => {
     const database = await postgres.createDatabase()
     await createLocksmith({ url: database.url() }).using('k', ignore)
