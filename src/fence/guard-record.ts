@@ -80,7 +80,7 @@ function requestFromStore<Result>(lock: HeldLock, reply: Promise<Result>): Promi
 }
 
 function adaptSql(value: object, lock: HeldLock): Transaction {
-  const { run, createNotInTransactionError } = toTransactionAdapter(value)
+  const { run, cachesStatements, createNotInTransactionError } = toTransactionAdapter(value)
   let prefix: string | undefined
   const where = (key: string) => `WHERE name = x'${Buffer.from(key).toString('hex')}'`
   const update = (table: string, key: string, version: string | number) =>
@@ -89,7 +89,9 @@ function adaptSql(value: object, lock: HeldLock): Transaction {
   /** Runs a statement that returns one text: the ID of the request, followed by a space and a number if there is one. */
   const selectNumber = async (toSql: (idSql: string) => string): Promise<number | undefined> => {
     const id = createRequestId()
-    const [row] = await run({ fragments: [toSql(`'${id}'`)], values: [] })
+    // A library that caches statements would otherwise prepare each one, which costs a round trip and evicts those of the application.
+    const statement = cachesStatements ? { fragments: [toSql('?')], values: [id] } : { fragments: [toSql(`'${id}'`)], values: [] }
+    const [row] = await run(statement)
     const [receivedId, number] = toText(row).split(' ')
     if (receivedId !== id) throw createForeignReplyError(lock, 'update the MySQL driver to its latest version')
     return number === undefined ? undefined : Number(number)

@@ -46,3 +46,31 @@ test('never passes for a lost lock or a stale snapshot', { timeout: 60_000 * fuz
   const anyFaults = fc.array(anyFault, { minLength: 5, maxLength: 5 })
   await fc.assert(fc.asyncProperty(anyFaults, fc.boolean(), runWithFaults), { ...fuzzParams(60), endOnFailure: true })
 })
+
+test('keeps the texts of its queries for a library that caches prepared statements', async () => {
+  const connection = await createConnection(target.url)
+  onTestFinished(() => connection.end())
+  const texts: string[] = []
+  // Like a transaction of Prisma.
+  const transaction = {
+    async $queryRawUnsafe(text: string, ...values: string[]) {
+      texts.push(text)
+      return (await connection.execute(text, values))[0]
+    },
+  }
+  const locksmith = createLocksmith()
+  const getQueries = async () => {
+    await locksmith.using('cached', async (lock) => {
+      await connection.beginTransaction()
+      await guard(lock, transaction)
+      await connection.commit()
+    })
+    return texts.splice(0).filter((text) => text.includes('SELECT'))
+  }
+
+  // The first holder has no predecessor whose writes it has to see.
+  await getQueries()
+  const queries = await getQueries()
+  expect(queries).not.toEqual([])
+  expect(await getQueries()).toEqual(queries)
+})
