@@ -112,9 +112,11 @@ async function runChecked(adapter: TransactionAdapter, statement: SqlStatement, 
   }
 
   const rows = await adapter.run({ fragments, values })
-  const isOwnReply = rows.length > 0 && rows.every((row) => row.at(-1) === id)
+  // The application's transforms may add members to a row, or change the case of a text.
+  const isId = (value: unknown) => typeof value === 'string' && value.toLowerCase() === id
+  const isOwnReply = rows.length > 0 && rows.every((row) => row.some(isId))
   if (!isOwnReply) throw createForeignReplyError(lock, 'update the driver (postgres.js to 3.4.11 or later)')
-  return rows.map((row) => row.slice(0, -1)).filter((row) => row.some((value) => typeof value === 'string'))
+  return rows.map((row) => row.slice(0, row.findIndex(isId))).filter((row) => row.some((value) => typeof value === 'string'))
 }
 
 /** The database does not track nested reentrant locks. If one was released before the row was locked, the next may already have started. */

@@ -1129,7 +1129,7 @@ export const FAULTS = {
     {
       name: 'guard() on PostgreSQL accepts the rows of another query',
       file: 'src/fence/guard.ts',
-      code: 'rows.every((row) => row.at(-1) === id)',
+      code: 'rows.every((row) => row.some(isId))',
       replacement: 'true',
       foundBy: { file: 'test/stores/postgres/guard/foreign-replies.ci.test.ts', title: 'never passes' },
     },

@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import pg from 'pg'
 import postgresJs from 'postgres'
 import postgresJs349 from 'postgres-3-4-9'
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import { guard } from '../../../../src/fence/index.js'
 import { getRejection, useLocksmiths } from '../../../support/locksmiths.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
@@ -66,4 +66,18 @@ test.each<[string, (url: string) => Promise<Connection>]>([
   await fc.assert(fc.asyncProperty(anyFaults, runWithFaults), { ...fuzzParams(25), endOnFailure: true })
   expect(lost.state).not.toBe('lost')
   network.heal()
+})
+
+test.each([
+  ['adds a member to each row', { row: { from: (row: object) => ({ ...row, source: 'primary' }) } }],
+  ['changes the case of each text', { value: { from: (value: unknown) => (typeof value === 'string' ? value.toUpperCase() : value) } }],
+])('recognizes its reply if a transform %s', async (name, transform) => {
+  const sql = postgresJs(postgres.url, { transform })
+  onTestFinished(() => sql.end())
+  const lock = await createLocksmith().acquire(name, LONG_LEASE)
+  await sql.begin((transaction) => guard(lock, transaction))
+
+  await postgres.server.query('UPDATE halocksmith.halocksmith SET number = number + 1 WHERE part = 1 AND strpos(name, $1) > 0', [name])
+  const error = await getRejection(sql.begin((transaction) => guard(lock, transaction)))
+  expect(error.code).toBe('LOCK_LOST')
 })
