@@ -1,0 +1,89 @@
+import { beforeEach, expect, test } from 'vitest'
+import { ClientError, replyError } from '../../../../../src/store/redis/clients/client.js'
+import type { PendingCommand } from '../../../../support/clients/fake-client.js'
+import { flushPromises } from '../../../../support/store/fake-store.js'
+import { getBatchOperations, ScriptPipelineFixture } from './script-pipeline-fixture.js'
+
+let { clock, client, send } = new ScriptPipelineFixture()
+beforeEach(() => {
+  ;({ clock, client, send } = new ScriptPipelineFixture())
+  client.isSingleServer = false
+})
+
+/** Sends one operation for each name, and answers their calls. Resolves to the names in each call, and to the question if one was sent. */
+async function sendBurst(...names: string[]): Promise<{ calls: string[]; question: PendingCommand | undefined }> {
+  for (const name of names) send(name)
+  await flushPromises()
+  const question = client.pending[0] === 'EVAL' ? client.take('EVAL') : undefined
+  const calls: string[] = []
+  while (client.pending.length > 0) {
+    const call = client.take('EVALSHA')
+    const keys = getBatchOperations(call.args).map(([key]) => key)
+    calls.push(keys.join(''))
+    await call.reply(['777000', ...keys.map(() => '1')])
+  }
+  return { calls, question }
+}
+
+const runScript = (question: PendingCommand | undefined) => question?.reply(/'(.*)'/.exec(question.args[1] ?? '')?.[1])
+
+test('asks nothing while operations have one name', async () => {
+  expect(await sendBurst('a', 'a')).toEqual({ calls: ['aa'], question: undefined })
+})
+
+test('sends each name separately until a script without keys or arguments has run, and again after a reconnect', async () => {
+  for (let connection = 0; connection < 2; connection++) {
+    const { calls, question } = await sendBurst('a', 'b', 'a')
+    expect([calls, question?.args.slice(2)]).toEqual([['aa', 'b'], ['0']])
+    expect(await sendBurst('a', 'b')).toEqual({ calls: ['a', 'b'], question: undefined })
+
+    await runScript(question)
+    expect(await sendBurst('a', 'b')).toEqual({ calls: ['ab'], question: undefined })
+    await client.down()
+    await client.up()
+  }
+})
+
+test('ignores an answer from an earlier connection', async () => {
+  const { question } = await sendBurst('a', 'b')
+  await client.down()
+  await client.up()
+  await runScript(question)
+  expect((await sendBurst('a', 'b')).calls).toEqual(['a', 'b'])
+})
+
+test.for([
+  ['invalid request', ['a', 'b']],
+  ["NOPERM User app has no permissions to run the 'eval' command", ['ab']],
+] as const)('takes the error %j for a final answer', async ([text, calls]) => {
+  await (await sendBurst('a', 'b')).question?.fail(replyError(text))
+  await clock.advance(3_600_000)
+  expect(await sendBurst('a', 'b')).toEqual({ calls, question: undefined })
+})
+
+test.for([replyError('LOADING Redis is loading'), replyError('ERR Connection refused'), new ClientError('CONNECTION', 'reset')])(
+  'asks again after $message, with a pause that grows',
+  async (error) => {
+    for (const pauseMs of [250, 500, 1_000]) {
+      const { question } = await sendBurst('a', 'b')
+      expect(question).toBeDefined()
+      await question?.fail(error)
+      await clock.advance(pauseMs - 1)
+      expect(await sendBurst('a', 'b')).toEqual({ calls: ['a', 'b'], question: undefined })
+      await clock.advance(1)
+    }
+  },
+)
+
+test('after NOSCRIPT, one call of a burst sends the source, and one that fails again sends it too', async () => {
+  for (const name of ['a', 'b', 'c']) send(name)
+  await flushPromises()
+  client.take('EVAL')
+  const noScript = replyError('NOSCRIPT No matching script.')
+  await Promise.all([0, 1, 2].map(() => client.take('EVALSHA').fail(noScript)))
+  expect(client.pending).toEqual(['EVAL', 'EVALSHA', 'EVALSHA'])
+
+  client.take('EVAL')
+  await client.take('EVALSHA').fail(noScript)
+  expect(client.pending).toEqual(['EVALSHA', 'EVAL'])
+})
