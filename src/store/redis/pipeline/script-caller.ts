@@ -14,8 +14,10 @@ import type { LuaScript } from '../script.js'
 import { MIN_WAIT_MS, type ReplicaAck } from './replica-ack-queue.js'
 import { buildScriptCommand, getRoutingKey, type ScriptBatch } from './script-batch.js'
 
-/** The pipeline that owns the caller. It gets one of these calls for each batch, unless the client never answers. */
+/** The pipeline that owns the caller. It gets a reply or an error for each batch, unless the client never answers. */
 export interface ScriptCallerHost {
+  /** False once the batch has failed, for example because it has timed out. */
+  isInFlight(batch: ScriptBatch): boolean
   /** @param ackedReplicas the reply to WAIT, if one was sent */
   onReply(batch: ScriptBatch, reply: unknown, ackedReplicas: number | undefined): void
   onError(batch: ScriptBatch, error: unknown): void
@@ -29,8 +31,9 @@ function isScriptMissing([command]: readonly string[], error: unknown): boolean 
 export class ScriptCaller {
   /** Whether the application may use the connection too. */
   readonly isShared: boolean
-  /** The error with which the server has denied EVAL to a call that must not be repeated. */
-  private evalDenial: unknown
+  private isEvalDenied = false
+  /** The latest batch that has included the source to avoid NOSCRIPT. */
+  private sourceBatch: ScriptBatch | undefined
   /** The number of the latest call, and of the latest that has included the source. */
   private callCount = 0
   private lastSourceCall = 0
@@ -45,8 +48,14 @@ export class ScriptCaller {
 
   call(batch: ScriptBatch): void {
     const args = buildScriptCommand(batch.operations, this.script, batch.quirks, batch.callId)
-    const needsSource = this.mustNotRetry(batch) && this.evalDenial === undefined
-    this.execute(batch, needsSource ? this.withSource(args) : args)
+    if (!this.shouldAvoidNoScript(batch)) return this.execute(batch, args)
+    this.sourceBatch = batch
+    this.execute(batch, this.withSource(args))
+  }
+
+  /** Called when a batch has been answered or has failed. */
+  onSettled(batch: ScriptBatch): void {
+    if (batch === this.sourceBatch) this.sourceBatch = undefined
   }
 
   /** Sends an order check on the connection of a batch. */
@@ -56,9 +65,15 @@ export class ScriptCaller {
     return checkReplyOrder(send, this.client.isCluster === true ? undefined : key)
   }
 
-  /** Whether a batch must not be sent again after NOSCRIPT: that may be the reply to another command, so the batch may have run. */
-  private mustNotRetry({ operations }: ScriptBatch): boolean {
+  /** Whether NOSCRIPT is not enough to send a batch again: it may be the reply to another command, so the batch may have run. */
+  private distrustsNoScript({ operations }: ScriptBatch): boolean {
     return this.isShared && operations.some(mustNotRepeat)
+  }
+
+  /** A call with the source gets no NOSCRIPT. Only one is in flight, because a burst of them would delay the renewals for seconds. */
+  private shouldAvoidNoScript(batch: ScriptBatch): boolean {
+    if (!this.distrustsNoScript(batch) || this.isEvalDenied) return false
+    return this.sourceBatch === undefined
   }
 
   private execute(batch: ScriptBatch, args: readonly string[], replicaAck = batch.replicaAck): void {
@@ -107,23 +122,25 @@ export class ScriptCaller {
   }
 
   private onError(batch: ScriptBatch, args: readonly string[], error: unknown, replicaAck?: ReplicaAck): void {
-    if (isScriptMissing(args, error)) return this.onScriptMissing(batch, args, error, replicaAck)
+    if (isScriptMissing(args, error)) return this.onScriptMissing(batch, args, replicaAck)
 
     // A user without EVAL relies on the script that another user has cached.
-    const canUseHash = this.mustNotRetry(batch) && !batch.quirks.sendFullScript
+    const canUseHash = batch === this.sourceBatch && !batch.quirks.sendFullScript && !batch.isScriptRetried
     if (!canUseHash || args[0] !== 'EVAL' || !isEvalDenied(error)) return this.host.onError(batch, error)
-    this.evalDenial = error
+    this.isEvalDenied = true
     this.execute(batch, ['EVALSHA', this.script.sha1, ...args.slice(2)])
   }
 
-  private onScriptMissing(batch: ScriptBatch, args: readonly string[], error: unknown, replicaAck?: ReplicaAck): void {
-    if (this.mustNotRetry(batch)) {
-      // The next call tries EVAL again, in case it has been granted.
-      const denial = this.evalDenial ?? error
-      this.evalDenial = undefined
-      return this.host.onError(batch, denial)
-    }
+  private onScriptMissing(batch: ScriptBatch, args: readonly string[], replicaAck?: ReplicaAck): void {
+    if (!this.distrustsNoScript(batch)) return this.retry(batch, args, replicaAck)
+    this.checkOrder(batch).then(
+      // A batch that has failed meanwhile may have lost its connection, so the check may have passed on another.
+      () => this.host.isInFlight(batch) && this.retry(batch, args, replicaAck),
+      (checkError) => this.host.onError(batch, checkError),
+    )
+  }
 
+  private retry(batch: ScriptBatch, args: readonly string[], replicaAck?: ReplicaAck): void {
     // Of many calls that have failed together, one sends the source, and the others follow it. One that fails again has another server.
     const isSourceAhead = this.lastSourceCall > batch.callNumber && !batch.quirks.oneNamePerCall
     const canFollow = isSourceAhead && !batch.isScriptRetried && batch.replicaAck === undefined

@@ -120,6 +120,7 @@ export class ScriptPipeline {
     this.backlog = new Backlog(clock)
     this.evidence = new SingleServerEvidence(client, clock, () => this.onEvidenceSettled())
     this.caller = new ScriptCaller(client, script, {
+      isInFlight: (batch) => this.inFlight.has(batch),
       onReply: (batch, reply, ackedReplicas) => this.deliver(batch, reply, ackedReplicas),
       onError: (batch, error) => this.onCommandError(batch, error),
     })
@@ -456,6 +457,7 @@ export class ScriptPipeline {
   private completeBatch(batch: ScriptBatch): void {
     if (this.inFlight.has(batch)) {
       this.inFlight.remove(batch)
+      this.caller.onSettled(batch)
       this.backlog.recordSettled(batch.operations.length)
       if (this.backlog.size > 0 && this.client.isUp) runOutsideContext(() => this.dispatchAdmitted([]))
       if (batch.replicaAck !== undefined) {

@@ -8,6 +8,7 @@ import { ONE_PER_ADAPTER } from '../../../support/clients/adapters.js'
 import { CLUSTER_LIBRARIES, type ConnectedClient, getLibrary, LIBRARIES, type RawClient } from '../../../support/clients/libraries.js'
 import { RELEASES, requireRelease, SINCE_3_5 } from '../../../support/released.js'
 import { useCluster } from '../../../support/servers/cluster.js'
+import { startProxy } from '../../../support/servers/proxy.js'
 import { useRedis } from '../../../support/servers/redis.js'
 import { type ProxiedReply, RedisReplyProxy } from '../../../support/servers/redis-reply-proxy.js'
 import { until } from '../../../support/util/until.js'
@@ -171,12 +172,48 @@ describe('an error reply that belongs to another command', () => {
     expect(sentCount).toBe(1)
   })
 
+  test('does not repeat a forced release in a burst, whose calls do not all include the script', async () => {
+    const proxy = await RedisReplyProxy.start(redis)
+    const { locksmith } = open({ client: await connect('redis 6', proxy.port), batchLimit: 1 })
+    await locksmith.using('start', () => {})
+
+    const sent: string[] = []
+    let isShifted = false
+    proxy.getFault = ({ command }) => {
+      if (!command.includes('F')) return isShifted ? FOREIGN_OK : undefined
+      sent.push(command[0] as string)
+      isShifted = sent.length > 1
+      return isShifted ? FOREIGN_NOSCRIPT : undefined
+    }
+    const outcomes = await Promise.allSettled(['a', 'b', 'c'].map((name) => locksmith.forceRelease(name)))
+    proxy.getFault = () => undefined
+    expect(outcomes.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'rejected'])
+    expect(sent).toEqual(['EVAL', 'EVALSHA', 'EVALSHA'])
+  })
+
   test('does not reject a request that was granted', async () => {
     const { proxy, locksmith, warnings } = await setUp()
     shiftFrom(proxy, isAcquire, 'WRONGTYPE Operation against a key holding the wrong kind of value')
     expect(await locksmith.tryAcquire('free')).toMatchObject({ state: 'held' })
     expect(warnings).toMatchObject([{ code: 'FOREIGN_REPLY' }])
   })
+})
+
+test('a burst of forget() sends the script once, and is completed if the server loses it meanwhile', async () => {
+  const proxy = await startProxy(redis)
+  const { locksmith, warnings } = open({ client: await connect('redis 6', proxy.port), batchLimit: 1 })
+  const names = Array.from({ length: 200 }, (_, i) => `job ${i}`)
+  const cacheAll = () => Promise.all(names.map((name) => locksmith.once(name, { keepMs: 600_000 }, () => 1)))
+  const forgetAll = () => Promise.all(names.map((name) => locksmith.forget(name)))
+
+  await cacheAll()
+  const { result, calls } = await redis.countCommands(forgetAll)
+  expect([result.every(Boolean), calls.eval]).toEqual([true, 1])
+
+  await cacheAll()
+  const flushFirst = () => redis.command('SCRIPT', 'FLUSH').then(() => 'pass' as const)
+  const flush = proxy.onCommand(({ args }) => args.includes('G') && args.includes('__halocksmith:{job 100}'), flushFirst, { times: 1 })
+  expect([(await forgetAll()).every(Boolean), flush.hits, warnings]).toEqual([true, 1, []])
 })
 
 test("the reply to the application's INCR does not count as the acknowledgment of a replica", async () => {
