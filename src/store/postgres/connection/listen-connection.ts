@@ -36,6 +36,7 @@ export class ListenConnection {
     if (!this.receivesNotifications) return this.second?.close()
     await this.current.run(async (connection) => {
       if (connection.channels !== undefined) return listenTo(connection, channel)
+      connection.expectNotifications?.()
       // A holder or waiter may send nothing on the connection for hours. Servers before version 14 do not have this setting.
       return connection
         .query(`LISTEN ${quote(channel)}; SET idle_session_timeout = 0`, '')
@@ -126,6 +127,7 @@ async function getPid(connection: ReconnectingConnection): Promise<string> {
 }
 
 function listenTo(connection: DriverConnection, channel: string): Promise<unknown> {
+  connection.expectNotifications?.()
   return connection.channels?.listen(channel) ?? connection.query(`LISTEN ${quote(channel)}`, '')
 }
 

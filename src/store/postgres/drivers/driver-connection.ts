@@ -18,11 +18,22 @@ export function toValues(sql: string, parameters: SqlParameters): (string | null
 /** A connection is direct if this returns the pid that was reported during startup. A pooler reports a pid of its own. */
 export const BACKEND_PID_SQL = 'SELECT pg_backend_pid()::text AS pid'
 
+/** Has no effect, because no channel has this name. Pgpool-II always sends it to the primary, unlike a `SELECT` or an empty statement. */
+export const NO_OP_SQL = 'UNLISTEN halocksmith'
+
 export interface DriverConnection {
   /** Whether the connection is known to go directly to the server. Behind a pooler, each statement may use another server connection. */
   readonly isDirect: boolean
   /** Runs a statement. Rejects with the driver's error. */
   query(sql: string, parameters: SqlParameters): Promise<readonly PostgresRow[]>
+  /**
+   * Called before LISTEN is sent as a statement. From then on, {@link NO_OP_SQL} precedes each prepared statement, in the same round trip.
+   *
+   * Pgpool-II reports the server's pid, so it counts as a direct connection. If it reads a notification just after the `Bind` message that
+   * begins a request, it waits for the reply to that message, which the server holds back until it gets the rest. Both then wait forever.
+   * A request that begins with `Parse` is safe, because Pgpool-II makes the server reply to that at once.
+   */
+  expectNotifications?(): void
   /** Present if the driver manages its own LISTEN connection. LISTEN must then not be sent as a statement. */
   readonly channels?: { listen(channel: string): Promise<void>; unlisten(channel: string): Promise<void> }
   /** Closes the connection immediately, even if a statement is in flight. */

@@ -9,6 +9,7 @@ import { CONNECT_TIMEOUT_MS, type ConnectAttempt, withConnectTimeout } from './c
 import {
   BACKEND_PID_SQL,
   type DriverConnection,
+  NO_OP_SQL,
   type PostgresDriver,
   type PostgresRow,
   type SqlParameters,
@@ -21,6 +22,15 @@ const POOL_TIMEOUT_MS = 30_000
 /** The events of `pg`'s connection for the messages with which a server asks for the password. */
 const PASSWORD_REQUESTS = ['authenticationCleartextPassword', 'authenticationMD5Password', 'authenticationSASL']
 
+interface PgStream {
+  readonly destroyed?: boolean
+  destroy(): void
+  unref?(): void
+  cork?(): void
+  uncork?(): void
+  on(event: 'error', listener: () => void): unknown
+}
+
 interface PgClient {
   readonly host?: string
   readonly port?: number
@@ -32,7 +42,9 @@ interface PgClient {
   /** Absent in the client of `pg-native`. A custom stream need not be a socket. */
   readonly connection?: {
     on?(event: string, listener: () => void): unknown
-    readonly stream?: { readonly destroyed?: boolean; destroy(): void; unref?(): void; on(event: 'error', listener: () => void): unknown }
+    parse?(statement: { text: string }): void
+    readonly parsedStatements?: Readonly<Record<string, string>>
+    readonly stream?: PgStream
   }
   /** The pid of the server's backend process, as reported during connection startup. */
   readonly processID: number | null
@@ -102,7 +114,7 @@ export function createPgDriver(getPool: () => PgPool, source: 'client' | 'url' =
     client.connection?.stream?.unref?.()
     // A pooler reports a pid of its own at startup, which differs from that of the server's backend.
     const isDirect = rows[0]?.pid === `${client.processID}`
-    return { isDirect, query: createQueryFunction(client, isDirect) }
+    return { isDirect, ...createQueryMethods(client, isDirect) }
   }
 
   const createConnect = (withHooks: boolean) =>
@@ -202,7 +214,7 @@ async function runHooks(pool: PgPool, client: PgClient, address: string, isBroke
 }
 
 /** @param prepare requires a direct connection: behind a pooler, each statement may run on a different server connection */
-function createQueryFunction(client: PgClient, prepare: boolean): DriverConnection['query'] {
+function createQueryMethods(client: PgClient, prepare: boolean): Pick<DriverConnection, 'query' | 'expectNotifications'> {
   // The names are unique, because a session can outlive its connection: PGlite has one session for all clients.
   const names = new Map<string, string>()
   const getName = (text: string): string => {
@@ -210,9 +222,32 @@ function createQueryFunction(client: PgClient, prepare: boolean): DriverConnecti
     names.set(text, name)
     return name
   }
+  let mayBeNotified = false
+
   const query = async (text: string, parameters: SqlParameters) => {
     const values = toValues(text, parameters)
-    return (await client.query({ text, values, ...(prepare && values.length > 0 && { name: getName(text) }) })).rows
+    if (!prepare || values.length === 0) return (await client.query({ text, values })).rows
+
+    const name = getName(text)
+    const send = () => client.query({ text, values, name })
+    // The first request for a statement already begins with `Parse`.
+    const needsNoOp = mayBeNotified && client.connection?.parsedStatements?.[name] !== undefined
+    const { rows } = await (needsNoOp ? sendAfterNoOp(client, send) : send())
+    return rows
   }
-  return serializeQueries(query)
+  const expectNotifications = () => {
+    mayBeNotified = true
+  }
+  return { query: serializeQueries(query), expectNotifications }
+}
+
+/** See {@link DriverConnection.expectNotifications}. The no-op is only parsed, and never executed. */
+function sendAfterNoOp<T>({ connection }: PgClient, send: () => T): T {
+  connection?.stream?.cork?.()
+  try {
+    connection?.parse?.({ text: NO_OP_SQL })
+    return send()
+  } finally {
+    connection?.stream?.uncork?.()
+  }
 }

@@ -8,7 +8,14 @@ import { optionalRequire } from '../../../util/process/optional-require.js'
 import { findTlsSettingsError, identifyTlsError } from '../../tls-settings.js'
 import { SSL_NOT_SUPPORTED, toLoginFailure } from '../failures.js'
 import { CONNECT_TIMEOUT_MS, type ConnectAttempt, withConnectTimeout } from './connect-timeout.js'
-import { BACKEND_PID_SQL, type DriverConnectionEvents, type PostgresDriver, serializeQueries } from './driver-connection.js'
+import {
+  BACKEND_PID_SQL,
+  type DriverConnection,
+  type DriverConnectionEvents,
+  NO_OP_SQL,
+  type PostgresDriver,
+  serializeQueries,
+} from './driver-connection.js'
 import { createSharedConnection, type PostgresJsClient, toTypedValues } from './shared-connection.js'
 
 /** Error codes with which postgres.js itself aborts authentication. */
@@ -31,6 +38,8 @@ interface PostgresJsOptions extends Readonly<Record<string, unknown>> {
 interface PostgresJs extends PostgresJsClient {
   readonly options: PostgresJsOptions
   end(options?: object): Promise<void>
+  /** Runs the queries in one transaction and one round trip. Absent in version 3. */
+  batch?<Results extends unknown[]>(queries: { [I in keyof Results]: Promise<Results[I]> }): Promise<Results>
 }
 
 type PostgresJsFactory = (options: object) => PostgresJs
@@ -119,6 +128,8 @@ async function openDedicated(
     pass: options.pass && interceptErrors(getPassword),
     max: 1,
     min: 0,
+    // Otherwise, the application's limit could make a statement wait for the no-op that precedes it.
+    max_pipeline: 2,
     idle_timeout: null,
     max_lifetime: null,
     queue_timeout: 0,
@@ -138,7 +149,32 @@ async function openDedicated(
   const isDirect = rows[0]?.pid === `${rows.state?.pid}`
   // Behind a pooler, a prepared statement would stay on a server connection that other clients use.
   const prepare = isDirect && options.prepare === true
-  return { isDirect, query: serializeQueries((text, parameters) => sql.unsafe(text, toTypedValues(sql, text, parameters), { prepare })) }
+  return { isDirect, ...createQueryMethods(sql, prepare) }
+}
+
+function createQueryMethods(sql: PostgresJs, prepare: boolean): Pick<DriverConnection, 'query' | 'expectNotifications'> {
+  let mayBeNotified = false
+  const query: DriverConnection['query'] = (text, parameters) => {
+    const values = toTypedValues(sql, text, parameters)
+    // The driver sends a query only once it is awaited.
+    const statement = sql.unsafe(text, values, { prepare })
+    const needsNoOp = mayBeNotified && prepare && values.length > 0
+    return needsNoOp ? sendAfterNoOp(sql, statement) : statement
+  }
+  const expectNotifications = () => {
+    mayBeNotified = true
+  }
+  return { query: serializeQueries(query), expectNotifications }
+}
+
+/**
+ * See {@link DriverConnection.expectNotifications}. In a batch, the no-op begins the transaction, during which the server sends no
+ * notifications. Version 3 can only pipeline it. Pgpool-II then has the second request in its buffer, and forwards it before it reads on.
+ */
+async function sendAfterNoOp<T>(sql: PostgresJs, statement: Promise<T>): Promise<T> {
+  const noOp = sql.unsafe(NO_OP_SQL, [], { prepare: false, simple: sql.batch === undefined })
+  const [, rows] = await (sql.batch?.<[unknown, T]>([noOp, statement]) ?? Promise.all([noOp, statement]))
+  return rows
 }
 
 /**
