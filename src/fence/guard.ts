@@ -184,7 +184,8 @@ const WRONG_STORE_REASON =
 
 /** The transaction ID is null until the transaction has written something. */
 const SELECT_XID = 'SELECT txid_current_if_assigned()::text AS xid'
-const XID_STATEMENT: SqlStatement = { fragments: [SELECT_XID], values: [] }
+/** Pgpool-II may send a `SELECT` to a standby, where the transaction has no ID, unless it calls a volatile function such as this one. */
+const XID_STATEMENT: SqlStatement = { fragments: [`${SELECT_XID} WHERE NOT pg_is_in_recovery()`], values: [] }
 
 /**
  * Builds the statement that selects the row of each name whose holder has not changed, and locks it until the transaction ends. Rows are
