@@ -144,7 +144,7 @@ describe('doctor', () => {
       code: 1,
       findings: [
         SERVER_NOTE,
-        'note: connected through a pooler in transaction mode',
+        expect.stringMatching(/^note: connected through a pooler in transaction mode\. .*listenUrl.*crashed waiter/),
         expect.stringMatching(/^warning: PostgreSQL notifications are not delivered.*listenUrl/),
         ...SUCCESS_NOTES.slice(0, 2),
       ],

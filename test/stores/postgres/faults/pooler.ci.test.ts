@@ -140,3 +140,15 @@ test('sends one statement at a time with postgres.js, because the pooler leaves 
     expect((await settles(replies)).map(([row]) => row?.value)).toEqual(['first', `${i}`])
   }
 })
+
+test('doctor notes a pooler in session mode, and exits with 0', async () => {
+  const database = await postgres.createDatabase()
+  const sessionPooler = await startPgBouncer(postgres.server, { mode: 'session' })
+  onTestFinished(() => sessionPooler.close())
+  const { code, out } = await cli.start(['doctor', '--json', '--url', database.url({ port: sessionPooler.port })]).exited
+  expect(JSON.parse(out)).toContainEqual({
+    level: 'note',
+    what: expect.stringMatching(/^connected through a pooler or proxy.*crashed waiter/),
+  })
+  expect(code).toBe(0)
+})

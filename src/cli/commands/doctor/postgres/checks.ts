@@ -11,6 +11,7 @@ import { wallMs } from '../../../../util/time/native-timers.js'
 import { type Finding, note, problem, unchecked, warning } from '../finding.js'
 import { checkClockSkew, measureLatency } from '../latency.js'
 import { checkAcquire, checkStuckLocks, collectWarnings } from '../locks.js'
+import { checkPooler } from './pooler.js'
 import { checkOtherRoles, checkPrivileges } from './table.js'
 
 const REMEDY = 'Fix the error above, then run doctor again.'
@@ -21,8 +22,6 @@ const SLOW_WAKEUP = warning(
   'Waiters acquire locks late.',
   'Check the load on the server and on this host.',
 )
-/** A pooler assigns whichever server connection is free, so two client connections may get different ones at first. */
-const POOLER_PROBES = 5
 
 const SETTINGS_SQL = `SELECT current_setting('server_version') AS version, current_database()::text AS database, pg_is_in_recovery()::text AS replica,
   current_setting('synchronous_standby_names') AS standbys, quote_ident(current_user) AS role`
@@ -135,20 +134,4 @@ async function checkClock(connection: DriverConnection): Promise<Finding[]> {
   const beforeMs = wallMs()
   const [row] = await connection.query('SELECT (extract(epoch FROM clock_timestamp()) * 1000)::text AS now', '')
   return checkClockSkew('the server', Number(getColumn(row, 'now')), beforeMs)
-}
-
-/** Detects a pooler by two client connections being served by the same backend process. */
-async function checkPooler(first: DriverConnection, second: DriverConnection | undefined): Promise<Finding[]> {
-  for (let i = 0; i < POOLER_PROBES && second !== undefined; i++) {
-    if ((await getBackendPid(first)) !== (await getBackendPid(second))) continue
-    return [note('connected through a pooler in transaction mode')]
-  }
-  if (second !== undefined) return []
-  const remedy = 'Check max_connections and the connection limit of the role.'
-  return [unchecked('for a connection pooler: failed to open a second connection', 'Locking requires two connections.', remedy)]
-}
-
-async function getBackendPid(connection: DriverConnection): Promise<string> {
-  const [row] = await connection.query('SELECT pg_backend_pid()::text AS pid', '')
-  return getColumn(row, 'pid')
 }
