@@ -219,6 +219,11 @@ function createLibrary<T extends Topology>(
   return { ...support, name: id + (variant && `, ${variant}`), clientId: id, skip, connect: (address) => connect(module, address, options) }
 }
 
+/** Returns a library on a standalone server whose clients are created with these options. */
+export function configureLibrary(id: string, options: object): Library<number> {
+  return createLibrary(id, 'server', getLibrary(LIBRARIES, id), '', options)
+}
+
 const getModuleName = (id: string): string => (id === 'GLIDE' ? '@valkey/valkey-glide' : id.replace(' ', '-').replace('.', ''))
 
 /** Preloads libraries, for tests with request timeouts: loading one blocks the event loop, for seconds on a busy machine. */

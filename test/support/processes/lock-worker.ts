@@ -1,5 +1,6 @@
 import type { RateLimiterOptions } from '../../../src/rate-limit/index.js'
 import { until } from '../util/until.js'
+import type { ExternalClientSpec } from './contender.js'
 import { type Message, type SpawnOptions, spawnWorker, type Worker } from './processes.js'
 import type { CycleJob, CycleReport } from './workers/cycles.mjs'
 import type { LockSpec } from './workers/lock-specs.mjs'
@@ -60,6 +61,8 @@ class RemoteError extends Error {
 export interface LockWorkerArgs {
   /** The locksmith options, such as `{ url: redis.url }`. Must be structured-cloneable. */
   locksmith: Readonly<Record<string, unknown>>
+  /** An external client for the process to create, and to pass as `client`. Default: none. */
+  client?: ExternalClientSpec | undefined
   /** The module to import `createLocksmith` from. Default: `halocksmith`, as built into `dist/`. */
   module?: string
 }

@@ -11,12 +11,15 @@ import { withModeOptions } from '../../mode.mjs'
 import { block } from './block.mjs'
 import { args, disconnect, onMessage, send, serializeError } from './channel.mjs'
 import { runCycles } from './cycles.mjs'
+import { createExternalClient } from './external-client.mjs'
 import { fencedWrite } from './history-writer.mjs'
 import { acquireFrom, getPrimitive } from './lock-specs.mjs'
 import { suspendLongTimers } from './long-timers.mjs'
 
 const { createLocksmith } = await import(args.module ?? 'halocksmith')
-const locksmith = createLocksmith(args.module ? args.locksmith : withModeOptions(args.locksmith))
+const { client } = await createExternalClient(args)
+const locksmithOptions = client === undefined ? args.locksmith : { ...args.locksmith, client }
+const locksmith = createLocksmith(args.module ? locksmithOptions : withModeOptions(locksmithOptions))
 
 /** @type {Map<string, any>} */
 const held = new Map()
