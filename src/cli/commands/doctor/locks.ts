@@ -51,17 +51,15 @@ export async function checkAcquire(locksmith: Locksmith, remedy: string, page: s
   return findings
 }
 
-/** Finds locks and rate limiters that their waiters cannot expect to be released. */
-export async function checkStuckLocks(locksmith: Locksmith, options: LocksmithOptions): Promise<Finding[]> {
+/** Finds locks and rate limiters that their waiters cannot expect to be released. A failed listing suggests `listingRemedy`. */
+export async function checkStuckLocks(
+  locksmith: Locksmith,
+  options: LocksmithOptions,
+  listingRemedy = 'Fix the error above, then run doctor again.',
+): Promise<Finding[]> {
   const snapshot = await locksmith.query().catch(({ message }: Error) => message)
   if (typeof snapshot === 'string')
-    return [
-      unchecked(
-        `which locks are held: ${snapshot}`,
-        'A lock held by a process that has exited would block waiters.',
-        'Fix the error above, then run doctor again.',
-      ),
-    ]
+    return [unchecked(`which locks are held: ${snapshot}`, 'A lock held by a process that has exited would block waiters.', listingRemedy)]
   return [...findExitedHolders(snapshot, options), ...(await findBlockedWaiters(snapshot, supportsGuard(locksmith), options))]
 }
 

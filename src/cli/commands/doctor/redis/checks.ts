@@ -9,32 +9,40 @@ import { type Finding, note, problem, unchecked, warning } from '../finding.js'
 import { CLOCK_SKEW_RISK, checkClockSkew, measureLatency } from '../latency.js'
 import { checkAcquire, checkStuckLocks } from '../locks.js'
 import { createInfoDeniedFinding, createUnavailableFinding, type DiscoveredServer, discoverServers } from './discovery.js'
+import { BEHIND_PROXY_REMEDY } from './proxy.js'
 
 const MAX_REPLICA_LAG_BYTES = 1_000_000
 const MIN_REDIS_VERSION = 6
 const ACL_REMEDY = 'If a permission is missing, grant the ACL rules listed in docs/redis-acl.md.'
+const PROXY_OUTAGE_REMEDY = 'Check that the proxy reaches each of its servers, and that they allow scripts.'
 /** Bounds the scan for halocksmith 2 locks, because the database may contain very many other keys. */
 const SCAN_ROUNDS = 100
 const SCAN_KEYS = 1_000
 const V2_RISK = 'Processes that use halocksmith 2 and processes that use later versions do not exclude each other.'
 
 export async function checkRedis(locksmith: Locksmith, settings: RedisSettings, options: LocksmithOptions): Promise<Finding[]> {
-  const { servers, findings, canLock } = await discoverServers(settings)
+  const { servers, findings, canLock, isProxy = false } = await discoverServers(settings)
   try {
     const checks = servers.map(async (server) => [
       ...(await checkRedisSettings(server)),
       ...(await checkRedisClock(server)),
       ...(await checkV2Keys(server, settings.prefix)),
     ])
-    findings.push(...(await Promise.all(checks)).flat())
+    const serverFindings = (await Promise.all(checks)).flat()
+    findings.push(...(isProxy ? serverFindings.map(withProxyRemedy) : serverFindings))
     if (!canLock) return findings
-    const acquired = await checkAcquire(locksmith, ACL_REMEDY, 'docs/redis.md')
+    const acquired = await checkAcquire(locksmith, isProxy ? PROXY_OUTAGE_REMEDY : ACL_REMEDY, 'docs/redis.md')
     const latency = acquired.some(({ level }) => level === 'problem') ? [] : await measureLatency(locksmith, options)
-    findings.push(...acquired, ...latency, ...(await checkStuckLocks(locksmith, options)))
+    findings.push(...acquired, ...latency, ...(await checkStuckLocks(locksmith, options, isProxy ? BEHIND_PROXY_REMEDY : undefined)))
     return findings
   } finally {
     await Promise.all(servers.map(({ client }) => client.close()))
   }
+}
+
+/** A skipped check advises a permission for its command, which does not help if the proxy is what refuses it. */
+function withProxyRemedy(finding: Finding): Finding {
+  return finding.unchecked ? { ...finding, remedy: BEHIND_PROXY_REMEDY } : finding
 }
 
 async function checkRedisSettings({ client, label, info }: DiscoveredServer): Promise<Finding[]> {

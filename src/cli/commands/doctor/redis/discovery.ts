@@ -12,6 +12,7 @@ import { SentinelResolver } from '../../../../store/redis/topology/sentinel-reso
 import { majoritySize } from '../../../../util/majority.js'
 import { systemClock } from '../../../../util/time/clock.js'
 import { type Finding, note, problem, unchecked, warning } from '../finding.js'
+import { BEHIND_PROXY_REMEDY, describeProxy } from './proxy.js'
 
 export interface DiscoveredServer extends SeedNode {
   /** The reply to `INFO`, or the error. */
@@ -23,9 +24,12 @@ export interface ServerDiscovery {
   readonly findings: Finding[]
   /** Whether a test acquire could succeed. */
   readonly canLock: boolean
+  /** Whether the only address leads to a proxy. `servers` then has the proxy itself, if it answers `INFO`. Default: false. */
+  readonly isProxy?: boolean
 }
 
 const PROBE_TIMEOUT_MS = 5_000
+const SETTINGS_RISK = 'The server may evict locks, or lose them on restart.'
 const TOPOLOGY_NAMES: Record<Topology['kind'], string> = {
   single: 'single server',
   quorum: 'quorum of independent servers',
@@ -34,7 +38,7 @@ const TOPOLOGY_NAMES: Record<Topology['kind'], string> = {
   cluster: 'Redis Cluster',
 }
 
-export async function discoverServers({ servers, sentinelName }: RedisSettings): Promise<ServerDiscovery> {
+export async function discoverServers({ servers, sentinelName, prefix }: RedisSettings): Promise<ServerDiscovery> {
   const { nodes: targets, option } = servers as RedisServers
   const seeds = targets.map(connect)
   const results = await probeNodes(seeds, {
@@ -45,10 +49,15 @@ export async function discoverServers({ servers, sentinelName }: RedisSettings):
   })
   const topology = classifyTopology(results, option === 'sentinels' ? 1 : majoritySize(seeds.length))
   const failures = results.filter(({ reply }) => reply instanceof ClientError)
+  // Locks may still work if the servers only deny INFO.
+  const isInfoDenied = failures.length > 0 && failures.every(({ reply }) => isCommandDenied(reply as ClientError))
+
+  const mayBeProxy = seeds.length === 1 && (topology.kind === 'single' || isInfoDenied)
+  const proxyNotes = mayBeProxy ? await describeProxy(seeds[0] as SeedNode, prefix) : []
+  if (proxyNotes.length > 0) return discoverProxy(seeds[0] as SeedNode, proxyNotes, isInfoDenied)
+
   if (isUnknownTopology(topology)) {
     await closeAll(seeds)
-    // Locks may still work if the servers only deny INFO.
-    const isInfoDenied = failures.length > 0 && failures.every(({ reply }) => isCommandDenied(reply as ClientError))
     const finding = isInfoDenied
       ? createInfoDeniedFinding(topology.reason)
       : problem(`cannot use Redis: ${topology.reason}`, 'Lock requests will block or fail.', 'Check the URL, the password and the network.')
@@ -87,6 +96,14 @@ export async function discoverServers({ servers, sentinelName }: RedisSettings):
   return { servers: await Promise.all(responding.map(withInfo)), findings, canLock: true }
 }
 
+async function discoverProxy(proxy: SeedNode, notes: Finding[], isInfoDenied: boolean): Promise<ServerDiscovery> {
+  if (!isInfoDenied) return { servers: [await withInfo(proxy)], findings: notes, canLock: true, isProxy: true }
+
+  await proxy.client.close()
+  const skipped = unchecked('the settings of the servers behind the proxy', SETTINGS_RISK, BEHIND_PROXY_REMEDY)
+  return { servers: [], findings: [...notes, skipped], canLock: true, isProxy: true }
+}
+
 /** The server may be down, or may have responded with an error. */
 export function createUnavailableFinding(result: ProbeResult, risk: string): Finding {
   const remedy = 'Start the server, or check the network, the password and the ACL rules.'
@@ -94,7 +111,7 @@ export function createUnavailableFinding(result: ProbeResult, risk: string): Fin
 }
 
 export function createInfoDeniedFinding(reason: string): Finding {
-  return unchecked(`the server's settings: ${reason}`, 'The server may evict locks, or lose them on restart.', 'Grant the user +info.')
+  return unchecked(`the server's settings: ${reason}`, SETTINGS_RISK, 'Grant the user +info.')
 }
 
 function connect({ options, label }: RedisTarget): SeedNode {
