@@ -173,7 +173,7 @@ function testFeatures({ id, kind, connect, connectOther }: Fixture): void {
   })
 }
 
-function testUnsupportedRequests({ connect }: Fixture): void {
+function testUnsupportedRequests({ id, plainServer, proxy, connect }: Fixture): void {
   const serve = useHttpServer()
   // After a timeout or a lost connection, the message would not name the command.
   const refusalOf = (command: string) => ({
@@ -194,6 +194,20 @@ function testUnsupportedRequests({ connect }: Fixture): void {
     await application.expectOwnCommandWorks()
     expect(application.reconnectCount).toBe(0)
   })
+
+  // On the single server, the client's database has been pinned, which turns SCAN into a script that a proxy may route to one server.
+  if (id !== URL_OPTION) {
+    test('a listing also fails after the address has moved from a single server to the proxy', async () => {
+      const relay = await startProxy(plainServer)
+      const application = await connect(relay.port)
+      expect((await application.locksmith.query()).held).toEqual([])
+
+      relay.routeTo({ host: relay.host, port: proxy.port })
+      await reconnect(application, relay)
+      await acquireAtOnce(application.locksmith, createNames('order'))
+      expect(await getRejection(settles(application.locksmith.query()))).toMatchObject(refusalOf('SCAN'))
+    })
+  }
 
   test('the dashboard reports that it cannot list the locks, instead of an empty list', async () => {
     const application = await connect()

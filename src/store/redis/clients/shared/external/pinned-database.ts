@@ -122,6 +122,8 @@ export class PinnedDatabase {
   /** Called when the external connection is lost. Must be called before its requests are rejected. */
   onConnectionLost(): void {
     if (this.queriesInFlight > 0 && this.disconnects < MAX_DISCONNECTS) this.disconnects += 1
+    // The next connection may lead to a proxy.
+    if (this.isDetected) this.supportLevel = undefined
   }
 
   /** Returns the database that a fallback connection should select, if known. @param send sends over the fallback connection */
@@ -158,7 +160,19 @@ export class PinnedDatabase {
     // The rewritten script cannot be derived from a hash. Send a hash that no server knows instead: the error reply tells the caller how
     // to proceed, even if the server does not accept EVALSHA at all.
     if (this.database !== undefined && args[0] === 'EVALSHA' && !this.hashes.has(args[1] ?? '')) return this.host.send(UNKNOWN_SCRIPT)
-    return this.host.send(this.rewriteCommand(args))
+    const isUnverifiedScan = this.database !== undefined && args[0] === 'SCAN' && !this.supportLevel
+    return isUnverifiedScan ? this.sendUnverifiedScan(args) : this.host.send(this.rewriteCommand(args))
+  }
+
+  /**
+   * Envoy takes the first argument of the SCAN script for a key, and would return the keys of one server as if they were all. It refuses the
+   * support query, which has no argument. No database can be selected then, so the plain command is right.
+   */
+  private async sendUnverifiedScan(args: readonly string[]): Promise<unknown> {
+    const send = withOrderCheck(this.host.send)
+    // The script is sent synchronously, so that the caller's order check follows it.
+    const [supportLevel, reply] = await Promise.all([this.getSupportLevel(send), this.host.send(this.rewriteCommand(args))])
+    return supportLevel === 0 ? send(args) : reply
   }
 
   private onDetected(database: number | undefined): void {
