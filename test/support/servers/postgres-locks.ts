@@ -34,21 +34,24 @@ export function expectNoSecret(value: unknown, password = PASSWORD): void {
   for (const form of [password, encodeURIComponent(password)]) expect(printed).not.toContain(form)
 }
 
-/** Processes that acquire one lock as often as they can, each with one claim, and record their holds. */
+/** Processes that acquire locks as often as they can, each with as many claims as there are names, and record their holds. */
 export class Contenders {
   readonly #historyFile = createTempFile('history')
   readonly #tail = new HistoryTail(this.#historyFile)
   readonly #cycles: Promise<CycleReport[]>
 
-  private constructor(private readonly workers: readonly LockWorker[]) {
+  private constructor(
+    private readonly workers: readonly LockWorker[],
+    names: string[],
+  ) {
     onTestFinished(() => this.#tail.close())
-    const job = { names: ['k'], forMs: 600_000, workMs: 4, witnessFile: this.#historyFile }
+    const job = { names, claims: names.length, forMs: 600_000, workMs: 4, witnessFile: this.#historyFile }
     this.#cycles = startCycles(workers, () => job)
   }
 
   /** Resolves when all processes have started and one has acquired the lock. */
-  static async start(url: string, options: LocksmithOptions = {}, count = 5): Promise<Contenders> {
-    const contenders = new Contenders(await spawnLockWorkers(url, count, options))
+  static async start(url: string, options: LocksmithOptions = {}, count = 5, names = ['k']): Promise<Contenders> {
+    const contenders = new Contenders(await spawnLockWorkers(url, count, options), names)
     await contenders.measureNextAcquire(0n)
     return contenders
   }

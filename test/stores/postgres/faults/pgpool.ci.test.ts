@@ -83,7 +83,7 @@ test("a fleet stays exclusive through a restart of the server, and the applicati
   const { port } = await startPgpool([postgres.server], KEEP_SERVER)
   const url = database.url({ port })
   const queryApplication = createApplicationQuery(url)
-  const contenders = await Contenders.start(url, { ttlMs: 600_000 }, 4)
+  const contenders = await Contenders.start(url, { ttlMs: 600_000 }, 4, ['a', 'b', 'c'])
   const contend = async () => {
     for (let holds = 0; holds < 100; holds++) {
       await contenders.measureNextAcquire()
@@ -169,6 +169,7 @@ describe('with a standby that gets all balanced reads, and has stopped replaying
     // After a write, Pgpool-II would send the rest of the transaction to the primary anyway.
     await client.query('BEGIN')
     await guard(lock, client)
+    expect((await client.query('SELECT inet_server_port() AS port')).rows).toEqual([{ port: postgres.port }])
     await client.query('COMMIT')
   }
 
