@@ -31,6 +31,14 @@ const NEEDS_NOTIFICATIONS = [
   'full memory: stores, delivers and forgets a cached result',
 ]
 
+/** redis 0.7 cannot open a second connection, so these cases are left out for it too. */
+const NEEDS_SECOND_CONNECTION = [
+  // Without a trial, WAIT is sent, and twemproxy closes the connection instead of refusing it.
+  'claims: rejects a claim and a renewal whose minReplicas cannot be met, and releases the unconfirmed grant',
+  // Without notifications, `listen()` has nothing to send, and so nothing to reject.
+  'overview: rejects every call with a StoreFailure after close, and allows a second close',
+]
+
 /** Each handoff waits for a poll, and some cases have hundreds. */
 const TIMINGS = { ...TEST_TIMINGS, checkEveryMs: 5 }
 
@@ -50,9 +58,10 @@ export function testConformance(kind: ProxyKind, clientIds: readonly string[]): 
         )
       }
       const cases = storeConformance({ ...TIMINGS, ...ALL_CAPABILITIES, polls: true, fillMemory: () => fillMemory(...shards), open })
+      const omitted = id === 'redis 0.7' ? [...NEEDS_NOTIFICATIONS, ...NEEDS_SECOND_CONNECTION] : NEEDS_NOTIFICATIONS
       testCases(
         id,
-        cases.filter(({ name }) => !NEEDS_NOTIFICATIONS.includes(name)),
+        cases.filter(({ name }) => !omitted.includes(name)),
       )
     }
   })
