@@ -56,7 +56,10 @@ export class NodeRedisAdapter extends ExternalServerClient {
   }
 
   protected get selectedDatabase(): number | undefined {
-    return getSelectedDatabase({ options: this.client.options, sendCommand: (...command) => this.sender.sendCommand(...command) })
+    const sendCommand: NodeRedisClient['sendCommand'] = (...command) => this.sender.sendCommand(...command)
+    // The connection may lead to twemproxy, which answers PING, but closes the connection on a script without keys.
+    const harmlessCommand = this.hasKeylessHandshake ? undefined : ['PING']
+    return getSelectedDatabase({ options: this.client.options, sendCommand }, harmlessCommand)
   }
 
   protected createTransport(events: TransportEvents, connectTimeoutMs: number): Transport {

@@ -73,15 +73,20 @@ export const COMMAND_OPTIONS = Object.freeze({ timeout: 0, typeMapping: Object.f
 /**
  * Returns the database of a client's connection according to the library. Version 5.12 and later expose it only on a diagnostics channel.
  * For earlier versions, returns the database in the options.
+ *
+ * @param command is sent to make the library report, and its reply is ignored. The default is one that the documented ACL allows
  */
-export function getSelectedDatabase(client: Pick<NodeRedisClient, 'options' | 'sendCommand'>): number | undefined {
+export function getSelectedDatabase(
+  client: Pick<NodeRedisClient, 'options' | 'sendCommand'>,
+  command: readonly string[] = ['EVAL', 'return 1', '0'],
+): number | undefined {
   let selected = client.options?.database
   const onPublish = (message: unknown): void => {
     selected = (message as { readonly database?: number }).database
   }
   subscribe(COMMAND_CHANNEL, onPublish)
   try {
-    client.sendCommand(['EVAL', 'return 1', '0'], COMMAND_OPTIONS).catch(() => {})
+    client.sendCommand(command, COMMAND_OPTIONS).catch(() => {})
   } finally {
     unsubscribe(COMMAND_CHANNEL, onPublish)
   }

@@ -1,0 +1,51 @@
+import { describe, expect, onTestFinished, test } from 'vitest'
+import type { RawClient } from '../../../support/clients/libraries.js'
+import { useLocksmiths } from '../../../support/locksmiths.js'
+import { startProxy } from '../../../support/servers/proxy.js'
+import { useRedis } from '../../../support/servers/redis.js'
+import { TWEMPROXY, useShardingProxy, useShards } from '../../../support/servers/shards.js'
+import { settles } from '../../../support/util/settles.js'
+import { acquireAtOnce, CI_LIBRARIES, createNames, findFreeNames, getClientLibrary } from './applications.js'
+
+/** The application's client has a minimal handshake, and no further connection can be opened to try a command without a key. */
+
+const makeLocksmith = useLocksmiths()
+
+async function connectOnlyClient(id: string, target: { readonly port: number }): Promise<RawClient> {
+  const relay = await startProxy(target)
+  const { raw, dispose } = await getClientLibrary(id, 'minimal').connect(relay.port)
+  onTestFinished(dispose)
+  const client: RawClient = raw
+  // Without a handshake, the client is ready before the relay has accepted its connection.
+  await client.get('greeting')
+  relay.refuse()
+  return client
+}
+
+describe('behind twemproxy', () => {
+  const proxy = useShardingProxy(TWEMPROXY, useShards())
+
+  test.each(CI_LIBRARIES)('%s acquires exclusive locks, and keeps its connection', async (id) => {
+    const client = await connectOnlyClient(id, proxy)
+    const names = createNames('order')
+    await acquireAtOnce(makeLocksmith({ client }), names)
+
+    expect(await findFreeNames(makeLocksmith({ url: proxy.url }), names)).toEqual([])
+    expect(await settles(client.incr('counter'))).toBe(1)
+  })
+})
+
+describe('on a single server', () => {
+  const redis = useRedis()
+
+  test.each(CI_LIBRARIES)('%s keeps its locks in the database that it had selected at first', async (id) => {
+    const client = await connectOnlyClient(id, redis)
+    await client.select(2)
+    const locksmith = makeLocksmith({ client })
+    await locksmith.acquire('before')
+    await client.select(3)
+    await locksmith.acquire('after')
+
+    expect(await findFreeNames(makeLocksmith({ url: `${redis.url}/2` }), ['before', 'after'])).toEqual([])
+  })
+})
