@@ -4,6 +4,7 @@ import { useLocksmiths } from '../../../support/locksmiths.js'
 import { startProxy } from '../../../support/servers/proxy.js'
 import { useRedis } from '../../../support/servers/redis.js'
 import { TWEMPROXY, useShardingProxy, useShards } from '../../../support/servers/shards.js'
+import { NO_TWEMPROXY, startTwemproxy } from '../../../support/servers/twemproxy.js'
 import { settles } from '../../../support/util/settles.js'
 import { acquireAtOnce, CI_LIBRARIES, createNames, findFreeNames, getClientLibrary } from './applications.js'
 
@@ -35,6 +36,20 @@ describe('behind twemproxy', () => {
   })
 })
 
+describe('behind twemproxy with redis_db', () => {
+  const shards = useShards()
+
+  test.for(CI_LIBRARIES)('%s shares its locks with a URL', async (id, { skip }) => {
+    skip(NO_TWEMPROXY !== undefined, NO_TWEMPROXY)
+    const proxy = await startTwemproxy(shards, { redis_db: 3 })
+    onTestFinished(() => proxy.close())
+    const names = createNames('order')
+    await acquireAtOnce(makeLocksmith({ client: await connectOnlyClient(id, proxy) }), names)
+
+    expect(await findFreeNames(makeLocksmith({ url: `redis://127.0.0.1:${proxy.port}` }), names)).toEqual([])
+  })
+})
+
 describe('on a single server', () => {
   const redis = useRedis()
 
@@ -47,5 +62,17 @@ describe('on a single server', () => {
     await locksmith.acquire('after')
 
     expect(await findFreeNames(makeLocksmith({ url: `${redis.url}/2` }), ['before', 'after'])).toEqual([])
+  })
+
+  test.each(CI_LIBRARIES)('%s lists the locks, and writes nothing for that', async (id) => {
+    // A running holder would write when it verifies its lock.
+    const holder = makeLocksmith({ url: redis.url })
+    await holder.acquire('report', { owner: 'run', ttlMs: 600_000 })
+    await holder.close()
+    const countWrites = async () => /rdb_changes_since_last_save:(\d+)/.exec(await redis.command('INFO', 'persistence'))?.[1]
+    const before = await countWrites()
+
+    const { held } = await makeLocksmith({ client: await connectOnlyClient(id, redis) }).query()
+    expect([held.map(({ name }) => name), await countWrites()]).toEqual([['report'], before])
   })
 })

@@ -9,6 +9,7 @@ import type { ClientError, NodeCommand } from '../../client.js'
 import { isAtMostOnce, markAtMostOnce } from '../at-most-once.js'
 import { rethrowIfForeign, withOrderCheck } from '../call-id.js'
 import { isCommandDenied, isProxyOutage, toClientError } from '../library-errors.js'
+import { probeDatabase } from './database-probe.js'
 import { isKeyless, type KeylessCommands } from './keyless-commands.js'
 
 /** The adapter whose commands are pinned. */
@@ -22,6 +23,12 @@ export interface PinnedDatabaseHost {
   /** The detection needs commands without a key. Absent if the library cannot connect through a proxy that closes the connection on them. */
   readonly keyless?: KeylessCommands
 }
+
+/**
+ * The database to pin, or undefined if no other can be selected. If the detection is `postponed`, the waiting commands run in the current
+ * database, and the next command starts another.
+ */
+type DetectionResult = number | undefined | 'postponed'
 
 /** A connection as described by CLIENT INFO or CLIENT LIST. */
 interface ConnectionInfo {
@@ -175,22 +182,25 @@ export class PinnedDatabase {
     return supportLevel === 0 ? send(args) : reply
   }
 
-  private onDetected(database: number | undefined): void {
+  private onDetected(database: DetectionResult): void {
     this.detection = undefined
-    this.isDetected = true
-    this.database = database
-    if (database !== undefined && this.expectedScript !== undefined) this.rewriteScript(this.expectedScript)
+    if (database !== 'postponed') {
+      this.isDetected = true
+      this.database = database
+    }
+    if (this.database !== undefined && this.expectedScript !== undefined) this.rewriteScript(this.expectedScript)
     // Send all commands synchronously to preserve their order.
     for (const { args, resolve, reject } of this.waiting.splice(0)) this.sendPinned(args).then(resolve, reject)
   }
 
-  private async detectDatabase(): Promise<number | undefined> {
+  private async detectDatabase(): Promise<DetectionResult> {
     const { getSelectedDatabase, keyless } = this.host
     // No `await` if the outcome is known: the application may be about to select another database.
     const outcome = keyless === undefined ? 'answered' : (keyless.knownOutcome ?? (await keyless.getOutcome()))
     // Such a proxy does not forward SELECT either. It chooses the database itself, which the library does not know.
     if (outcome === 'closed') return undefined
-    if (outcome === 'unknown' || this.disconnects === MAX_DISCONNECTS) return getSelectedDatabase()
+    if (outcome === 'unknown') return this.detectWithKey()
+    if (this.disconnects === MAX_DISCONNECTS) return getSelectedDatabase()
 
     // With the reply to another command, the locks could end up in the wrong database.
     const send = withOrderCheck(this.host.send)
@@ -198,6 +208,12 @@ export class PinnedDatabase {
     if (supportLevel === 0) return undefined
     const info = supportLevel === 1 ? undefined : await getConnectionInfo(send)
     return info?.database ?? getSelectedDatabase()
+  }
+
+  private async detectWithKey(): Promise<DetectionResult> {
+    const key = this.waiting.map(({ args }) => getScriptKey(args)).find((candidate) => candidate !== undefined)
+    if (key === undefined) return 'postponed'
+    return (await probeDatabase(this.host.send, key)) ?? this.host.getSelectedDatabase()
   }
 
   private trackQuery<T>(query: Promise<T>): Promise<T> {
@@ -227,6 +243,10 @@ export class PinnedDatabase {
     this.hashes.set(hash('sha1', source), hash('sha1', rewritten))
     return rewritten
   }
+}
+
+function getScriptKey(args: readonly string[]): string | undefined {
+  return isKeyless(args) ? undefined : args[3]
 }
 
 /** Queries the server about the connection that `send` uses. Returns undefined if the server does not provide the information. */
