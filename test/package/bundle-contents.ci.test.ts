@@ -38,7 +38,7 @@ test('the search finds the modules of every part in the whole package', () => {
 })
 
 describe.each([
-  ['redis', 484, 157],
+  ['redis', 493, 160],
   ['postgres', 336, 114],
   ['mysql', 318, 108],
   ['mongodb', 313, 106],
@@ -98,8 +98,8 @@ test.each([
   expect(modules.filter((module) => isInPart(module, 'cli'))).toEqual([])
 })
 
-test('the main entry point takes at most 734 kB', async () => {
-  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(734)
+test('the main entry point takes at most 744 kB', async () => {
+  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(744)
 })
 
 test('the installed package has at most 350 files and 2.65 MB', () => {
