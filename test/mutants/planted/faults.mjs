@@ -110,6 +110,22 @@ export const FAULTS = {
       foundBy: { file: 'test/stores/sqlite/transactions.test.ts', title: 'sees the documents and sessions' },
     },
   ],
+  'The same behind a proxy': [
+    {
+      name: 'several locks share a script call without evidence of a single server',
+      file: 'src/store/redis/pipeline/single-server-evidence.ts',
+      code: 'this.answer === true ||',
+      replacement: 'this.answer !== false ||',
+      foundBy: { file: 'test/stores/redis/proxies/applications.ci.test.ts', title: 'acquired in a burst are not granted again' },
+    },
+    {
+      name: 'pg begins a request with Bind on a connection that listens',
+      file: 'src/store/postgres/drivers/pg-driver.ts',
+      code: 'connection?.parse?.({ text: NO_OP_SQL })',
+      replacement: '',
+      foundBy: { file: 'test/stores/postgres/faults/pgpool.ci.test.ts', title: 'crosses a statement, with a URL' },
+    },
+  ],
   'Two thirds of `ttlMs`': [
     {
       name: 'a holder of several names starts if one of them has enough lease',
