@@ -42,7 +42,7 @@ interface PgClient {
   /** Absent in the client of `pg-native`. A custom stream need not be a socket. */
   readonly connection?: {
     on?(event: string, listener: () => void): unknown
-    parse?(statement: { text: string }): void
+    parse?(statement: { text: string }, hasMore: boolean): void
     readonly parsedStatements?: Readonly<Record<string, string>>
     readonly stream?: PgStream
   }
@@ -245,7 +245,8 @@ function createQueryMethods(client: PgClient, prepare: boolean): Pick<DriverConn
 function sendAfterNoOp<T>({ connection }: PgClient, send: () => T): T {
   connection?.stream?.cork?.()
   try {
-    connection?.parse?.({ text: NO_OP_SQL })
+    // Before 8.2, `pg` has one buffer for all writes. Without the flag, the statement would overwrite the no-op in the corked stream.
+    connection?.parse?.({ text: NO_OP_SQL }, true)
     return send()
   } finally {
     connection?.stream?.uncork?.()
