@@ -75,4 +75,21 @@ describe('on a single server', () => {
     const { held } = await makeLocksmith({ client: await connectOnlyClient(id, redis) }).query()
     expect([held.map(({ name }) => name), await countWrites()]).toEqual([['report'], before])
   })
+
+  test('a trial without an answer is no sign of a proxy, and a listing does not wait for another', async () => {
+    const relay = await startProxy(redis)
+    const { raw, dispose } = await getClientLibrary('ioredis 6', 'minimal').connect(relay.port)
+    onTestFinished(dispose)
+    const client: RawClient = raw
+    await client.eval("for i = 1, 5000 do redis.call('SET', 'key:' .. i, 1) end", 0)
+    // A server whose writes are paused answers PING, but no script.
+    relay.onCommand(
+      ({ name, args }) => name === 'EVAL' && args[0] === 'return 1',
+      () => new Promise<never>(() => {}),
+    )
+    const locksmith = makeLocksmith({ client })
+    await locksmith.acquire('stalled')
+
+    expect((await settles(locksmith.query())).held.map(({ name }) => name)).toContain('stalled')
+  })
 })

@@ -38,6 +38,8 @@ export class KeylessCommands {
   private outcome: KeylessOutcome | undefined
   private trial: Promise<KeylessOutcome> | undefined
   private connection: RedisConnection<Transport> | undefined
+  /** Whether a trial for the current connection has ended without a result. */
+  private hasFailed = false
   private isClosed = false
 
   constructor(private readonly options: KeylessCommandsOptions) {}
@@ -55,7 +57,9 @@ export class KeylessCommands {
   /** Calls `send` for a command of the store, unless the command could close the connection. */
   async sendIfHarmless(args: readonly string[], send: NodeCommand): Promise<unknown> {
     const [name = ''] = args
-    const outcome = this.knownOutcome ?? (await this.getOutcome())
+    // Each WAIT, and each page of a listing, would otherwise wait for another trial. That one serves later commands.
+    if (this.hasFailed) void this.getOutcome()
+    const outcome = this.knownOutcome ?? (this.hasFailed ? 'unknown' : await this.getOutcome())
     if (outcome === 'closed') {
       throw replyError(`ERR unknown command '${name}': the proxy closes the connection on commands without a key`)
     }
@@ -68,6 +72,7 @@ export class KeylessCommands {
   /** The application's next connection may lead elsewhere. */
   onConnectionLost(): void {
     this.outcome = undefined
+    this.hasFailed = false
   }
 
   close(): void {
@@ -83,6 +88,7 @@ export class KeylessCommands {
     this.connection?.close()
     this.trial = undefined
     // An unknown outcome is not kept, so that the next command tries again.
+    this.hasFailed = attempt.outcome === 'unknown'
     if (attempt.outcome !== 'unknown') this.outcome = attempt.outcome
     return attempt.outcome
   }
@@ -112,13 +118,18 @@ export function isKeyless([name = '', , keyCount]: readonly string[]): boolean {
   return !KEYED_COMMANDS.has(name) || keyCount === '0'
 }
 
-/** An error reply is an answer too. */
-function isAnswered(connection: RedisConnection<Transport>, args: readonly string[]): Promise<boolean> {
-  return connection.send(args).then(
-    () => true,
-    (error: ClientError) => {
-      if (error.code === 'CLOSED') throw error
-      return !isConnectionError(error)
-    },
-  )
+/**
+ * An error reply is an answer too. The command bypasses the connection's watchdog, which would close the connection to a server that has
+ * paused its writes, just as the proxy does.
+ */
+async function isAnswered(connection: RedisConnection<Transport>, args: readonly string[]): Promise<boolean> {
+  const transport = await connection.whenOpen()
+  try {
+    await transport.send(args)
+    return true
+  } catch (error) {
+    const clientError = connection.translateError(error)
+    if (clientError.code === 'CLOSED') throw clientError
+    return !isConnectionError(clientError)
+  }
 }
