@@ -114,7 +114,8 @@ test('a batch runs in the context of its only caller, or in none if there are se
   const client = new FakeClient()
   const command = vi.spyOn(client, 'command')
   const observed: unknown[] = []
-  command.mockImplementation(async () => void observed.push(currentRequest()))
+  // No reply: one without its call ID would have the operation repeated.
+  command.mockImplementation(() => new Promise(() => void observed.push(currentRequest())))
   const pipeline = new ScriptPipeline(client, new FakeClock(), { source: '', sha1: '' })
   const send = (name: string) => request.run(name, () => void pipeline.submit(name, encodeInspect(name, false)).catch(() => {}))
   send('a')
