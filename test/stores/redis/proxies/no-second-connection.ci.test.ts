@@ -6,6 +6,7 @@ import { useRedis } from '../../../support/servers/redis.js'
 import { TWEMPROXY, useShardingProxy, useShards } from '../../../support/servers/shards.js'
 import { NO_TWEMPROXY, startTwemproxy } from '../../../support/servers/twemproxy.js'
 import { settles } from '../../../support/util/settles.js'
+import { until } from '../../../support/util/until.js'
 import { acquireAtOnce, CI_LIBRARIES, createNames, findFreeNames, getClientLibrary } from './applications.js'
 
 /** The application's client has a minimal handshake, and no further connection can be opened to try a command without a key. */
@@ -64,6 +65,18 @@ describe('on a single server', () => {
     expect(await findFreeNames(makeLocksmith({ url: `${redis.url}/2` }), ['before', 'after'])).toEqual([])
   })
 
+  test.for(CI_LIBRARIES)('%s also does if the server accepts no writes at its first request', async (id) => {
+    await makeLocksmith({ url: redis.url }).acquire('report')
+    const client = await connectOnlyClient(id, redis)
+    const locksmith = makeLocksmith({ client })
+    await redis.command('CONFIG', 'SET', 'min-replicas-to-write', '1')
+    const { held } = await locksmith.query({ name: 'report' }).finally(() => redis.command('CONFIG', 'SET', 'min-replicas-to-write', '0'))
+    expect(held).toHaveLength(1)
+
+    await client.select(3)
+    expect(await locksmith.tryAcquire('report')).toBeNull()
+  })
+
   test.each(CI_LIBRARIES)('%s lists the locks, and writes nothing for that', async (id) => {
     // A running holder would write when it verifies its lock.
     const holder = makeLocksmith({ url: redis.url })
@@ -83,12 +96,15 @@ describe('on a single server', () => {
     const client: RawClient = raw
     await client.eval("for i = 1, 5000 do redis.call('SET', 'key:' .. i, 1) end", 0)
     // A server whose writes are paused answers PING, but no script.
-    relay.onCommand(
+    const trial = relay.onCommand(
       ({ name, args }) => name === 'EVAL' && args[0] === 'return 1',
       () => new Promise<never>(() => {}),
     )
     const locksmith = makeLocksmith({ client })
     await locksmith.acquire('stalled')
+    // The trial gives up by closing its connection.
+    const { connectionId } = await trial.hit()
+    await until(() => ![...relay.connections].some(({ id }) => id === connectionId))
 
     expect((await settles(locksmith.query())).held.map(({ name }) => name)).toContain('stalled')
   })

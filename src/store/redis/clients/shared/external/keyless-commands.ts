@@ -25,8 +25,8 @@ export interface KeylessCommandsOptions {
 }
 
 const TRIAL_COMMAND = ['EVAL', 'return 1', '0']
-/** A first lock waits for the trial, and must still have time for its own requests. */
-const TRIAL_TIMEOUT_MS = 2_000
+/** A command that waits for the trial must still have time for its own reply. */
+const TRIAL_TIMEOUT_MS = 1_500
 
 /** The commands that the store sends with a key. */
 const KEYED_COMMANDS = new Set(['EVALSHA', 'EVAL', 'TYPE'])
@@ -87,8 +87,8 @@ export class KeylessCommands {
     attempt.isOver = true
     this.connection?.close()
     this.trial = undefined
-    // An unknown outcome is not kept, so that the next command tries again.
     this.hasFailed = attempt.outcome === 'unknown'
+    // An unknown outcome is not kept, so that the next command tries again.
     if (attempt.outcome !== 'unknown') this.outcome = attempt.outcome
     return attempt.outcome
   }

@@ -25,8 +25,8 @@ export interface PinnedDatabaseHost {
 }
 
 /**
- * The database to pin, or undefined if no other can be selected. If the detection is `postponed`, the waiting commands run in the current
- * database, and the next command starts another.
+ * The database to pin, or undefined if no other can be selected. If the detection is `postponed`, the waiting commands without a key run in
+ * the current database, and the next command starts another.
  */
 type DetectionResult = number | undefined | 'postponed'
 
@@ -83,12 +83,16 @@ export class PinnedDatabase {
 
   constructor(private readonly host: PinnedDatabaseHost) {}
 
+  /** Whether a command without a key might close the connection. */
+  private get mayBeBehindProxy(): boolean {
+    return this.host.keyless !== undefined && this.host.keyless.knownOutcome !== 'answered'
+  }
+
   /** Records the id of the external connection, so that the server can report its database even after the connection stops responding. */
   identifyConnection(): void {
     if (this.isDetected || this.disconnects === MAX_DISCONNECTS) return
-    const { keyless } = this.host
-    if (keyless !== undefined && keyless.knownOutcome !== 'answered') {
-      void keyless.getOutcome().then((outcome) => outcome === 'answered' && this.identifyConnection())
+    if (this.mayBeBehindProxy) {
+      void this.host.keyless?.getOutcome().then((outcome) => outcome === 'answered' && this.identifyConnection())
       return
     }
 
@@ -103,20 +107,22 @@ export class PinnedDatabase {
     )
   }
 
-  /** Starts detecting the database of the current connection, unless the database is already known. */
+  /** Starts detecting the database of the current connection, unless it is already known, or the detection needs the key of a command. */
   startDetection(): void {
-    if (this.isDetected || this.detection !== undefined) return
-    const detection = Symbol('detection')
-    this.detection = detection
-    this.trackQuery(this.detectDatabase()).then(
-      (database) => detection === this.detection && this.onDetected(database),
-      (error) => detection === this.detection && this.abortDetection(error),
-    )
+    if (!this.mayBeBehindProxy) this.detect(undefined)
   }
 
   send(args: readonly string[]): Promise<unknown> {
     if (this.isDetected) return this.sendPinned(args)
-    this.startDetection()
+    const key = isKeyless(args) ? undefined : args[3]
+    const needsDatabase = key !== undefined || args[0] === 'SCAN'
+    if (needsDatabase) {
+      this.detect(key)
+    } else {
+      this.startDetection()
+    }
+    // A command that needs no database waits only to keep its order.
+    if (this.detection === undefined) return this.sendPinned(args)
     return new Promise((resolve, reject) => this.waiting.push({ args, resolve, reject }))
   }
 
@@ -182,6 +188,16 @@ export class PinnedDatabase {
     return supportLevel === 0 ? send(args) : reply
   }
 
+  private detect(key: string | undefined): void {
+    if (this.isDetected || this.detection !== undefined) return
+    const detection = Symbol('detection')
+    this.detection = detection
+    this.trackQuery(this.detectDatabase(key)).then(
+      (database) => detection === this.detection && this.onDetected(database),
+      (error) => detection === this.detection && this.abortDetection(error),
+    )
+  }
+
   private onDetected(database: DetectionResult): void {
     this.detection = undefined
     if (database !== 'postponed') {
@@ -190,16 +206,33 @@ export class PinnedDatabase {
     }
     if (this.database !== undefined && this.expectedScript !== undefined) this.rewriteScript(this.expectedScript)
     // Send all commands synchronously to preserve their order.
-    for (const { args, resolve, reject } of this.waiting.splice(0)) this.sendPinned(args).then(resolve, reject)
+    for (const { args, resolve, reject } of this.waiting.splice(0)) {
+      const needsDetection = database === 'postponed' && !isKeyless(args)
+      const reply = needsDetection ? this.send(args) : this.sendPinned(args)
+      reply.then(resolve, reject)
+    }
   }
 
-  private async detectDatabase(): Promise<DetectionResult> {
-    const { getSelectedDatabase, keyless } = this.host
-    // No `await` if the outcome is known: the application may be about to select another database.
-    const outcome = keyless === undefined ? 'answered' : (keyless.knownOutcome ?? (await keyless.getOutcome()))
-    // Such a proxy does not forward SELECT either. It chooses the database itself, which the library does not know.
+  /** @param key the key of the command that needs the database, if it has one */
+  private async detectDatabase(key: string | undefined): Promise<DetectionResult> {
+    const { keyless } = this.host
+    if (keyless === undefined || !this.mayBeBehindProxy) return this.askServer()
+
+    const probed = key === undefined ? 'unknown' : await probeDatabase(this.host.send, key)
+    if (probed === 'fixed') return undefined
+    if (probed !== 'unknown') return probed
+
+    const outcome = await keyless.getOutcome()
+    // Such a proxy does not forward SELECT either.
     if (outcome === 'closed') return undefined
-    if (outcome === 'unknown') return this.detectWithKey()
+    // A listing can do without the result. A lock cannot, even if the question might close the connection.
+    if (outcome === 'unknown' && key === undefined) return 'postponed'
+    return this.askServer()
+  }
+
+  /** Uses commands without a key. */
+  private async askServer(): Promise<number | undefined> {
+    const { getSelectedDatabase } = this.host
     if (this.disconnects === MAX_DISCONNECTS) return getSelectedDatabase()
 
     // With the reply to another command, the locks could end up in the wrong database.
@@ -208,12 +241,6 @@ export class PinnedDatabase {
     if (supportLevel === 0) return undefined
     const info = supportLevel === 1 ? undefined : await getConnectionInfo(send)
     return info?.database ?? getSelectedDatabase()
-  }
-
-  private async detectWithKey(): Promise<DetectionResult> {
-    const key = this.waiting.map(({ args }) => getScriptKey(args)).find((candidate) => candidate !== undefined)
-    if (key === undefined) return 'postponed'
-    return (await probeDatabase(this.host.send, key)) ?? this.host.getSelectedDatabase()
   }
 
   private trackQuery<T>(query: Promise<T>): Promise<T> {
@@ -243,10 +270,6 @@ export class PinnedDatabase {
     this.hashes.set(hash('sha1', source), hash('sha1', rewritten))
     return rewritten
   }
-}
-
-function getScriptKey(args: readonly string[]): string | undefined {
-  return isKeyless(args) ? undefined : args[3]
 }
 
 /** Queries the server about the connection that `send` uses. Returns undefined if the server does not provide the information. */
