@@ -121,7 +121,7 @@ export const FAULTS = {
     {
       name: 'pg begins a request with Bind on a connection that listens',
       file: 'src/store/postgres/drivers/pg-driver.ts',
-      code: 'connection?.parse?.({ text: NO_OP_SQL })',
+      code: 'connection?.parse?.({ text: NO_OP_SQL }, true)',
       replacement: '',
       foundBy: { file: 'test/stores/postgres/faults/pgpool.ci.test.ts', title: 'crosses a statement, with a URL' },
     },
