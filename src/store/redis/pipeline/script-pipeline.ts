@@ -250,9 +250,9 @@ export class ScriptPipeline {
     if (!this.client.isUp) return this.connect()
     if (this.needsEvidence) {
       // Before the operations, so that a WAIT does not delay the answer.
-      this.evidence.ask()
+      this.evidence.request()
       // With the script's source in each call, sending them one by one would take longer than the round trip for the answer.
-      const shouldWait = this.quirks.sendFullScript && this.evidence.isAsking && hasSeveralNames(this.pending)
+      const shouldWait = this.quirks.sendFullScript && this.evidence.isPending && hasSeveralNames(this.pending)
       if (shouldWait) return
     }
 

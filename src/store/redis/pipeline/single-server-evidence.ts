@@ -5,22 +5,22 @@ import { runOutsideContext } from '../../../util/async/context.js'
 import type { Clock } from '../../../util/time/clock.js'
 import { withNativeTimers } from '../../../util/time/with-native-timers.js'
 import type { RedisClient } from '../clients/client.js'
-import { askIfSingleServer } from '../protocol/single-server-query.js'
+import { checkSingleServer } from '../protocol/single-server-query.js'
 
-/** The pause after a question without an answer. It grows, because the question itself may be what ends the connection. */
+/** The pause after a query without an answer. It grows, because the query itself may be what ends the connection. */
 const getPauseMs = backoff({ baseMs: 250, maxMs: 600_000 })
 
 export class SingleServerEvidence {
   private answer: boolean | undefined
-  /** Identifies the question in flight. */
-  private question: symbol | undefined
-  private unansweredCount = 0
+  /** Identifies the query in flight. */
+  private query: symbol | undefined
+  private failureCount = 0
   private notBeforeMs = Number.NEGATIVE_INFINITY
 
   constructor(
     private readonly client: RedisClient,
     private readonly clock: Clock,
-    /** Called when a question is no longer in flight, unless its connection was lost. */
+    /** Called when a query is no longer in flight, unless its connection was lost. */
     private readonly onSettled: () => void,
   ) {}
 
@@ -28,21 +28,21 @@ export class SingleServerEvidence {
     return this.answer === true || this.client.isSingleServer === true
   }
 
-  get isAsking(): boolean {
-    return this.question !== undefined
+  get isPending(): boolean {
+    return this.query !== undefined
   }
 
-  /** Sends the question, unless it has been answered, is in flight, or has just failed. */
-  ask(): void {
-    const isNeeded = this.answer === undefined && !this.isAsking && !this.isConfirmed
+  /** Sends the query, unless it has been answered, is in flight, or has just failed. */
+  request(): void {
+    const isNeeded = this.answer === undefined && !this.isPending && !this.isConfirmed
     if (!isNeeded || !this.client.isUp || this.clock.now() < this.notBeforeMs) return
 
-    const question = Symbol('question')
-    this.question = question
+    const query = Symbol('query')
+    this.query = query
     // The answer serves all callers.
     void runOutsideContext(async () => {
-      const answer = await askIfSingleServer((args) => withNativeTimers(() => this.client.command(args)))
-      if (question !== this.question) return
+      const answer = await checkSingleServer((args) => withNativeTimers(() => this.client.command(args)))
+      if (query !== this.query) return
       this.record(answer)
       this.onSettled()
     })
@@ -50,18 +50,18 @@ export class SingleServerEvidence {
 
   /** The next connection may lead elsewhere. */
   onDisconnect(): void {
-    if (this.isAsking) this.record(undefined)
+    if (this.isPending) this.record(undefined)
     this.answer = undefined
   }
 
   private record(answer: boolean | undefined): void {
-    this.question = undefined
+    this.query = undefined
     this.answer = answer
     if (answer === undefined) {
-      this.notBeforeMs = this.clock.now() + getPauseMs(this.unansweredCount)
-      this.unansweredCount += 1
+      this.notBeforeMs = this.clock.now() + getPauseMs(this.failureCount)
+      this.failureCount += 1
     } else {
-      this.unansweredCount = 0
+      this.failureCount = 0
     }
   }
 }

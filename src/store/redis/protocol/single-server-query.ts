@@ -16,7 +16,7 @@ const EVIDENCE = 'halocksmith: a script without keys has run'
 const SINGLE_SERVER_QUERY: readonly string[] = ['EVAL', `return '${EVIDENCE}'`, '0']
 
 /** Resolves to true for a single server, to false if the script was refused, and to undefined if there was no answer. Never rejects. */
-export async function askIfSingleServer(send: NodeCommand): Promise<boolean | undefined> {
+export async function checkSingleServer(send: NodeCommand): Promise<boolean | undefined> {
   try {
     return (await send(SINGLE_SERVER_QUERY)) === EVIDENCE ? true : undefined
   } catch (error) {

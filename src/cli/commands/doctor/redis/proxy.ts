@@ -4,7 +4,7 @@ import type { NodeCommand } from '../../../../store/redis/clients/client.js'
 import { isCommandDenied, isProxyOutage, toClientError } from '../../../../store/redis/clients/shared/library-errors.js'
 import { withReplyTimeout } from '../../../../store/redis/clients/shared/reply-timeout.js'
 import { Keyspace } from '../../../../store/redis/protocol/keys.js'
-import { askIfSingleServer } from '../../../../store/redis/protocol/single-server-query.js'
+import { checkSingleServer } from '../../../../store/redis/protocol/single-server-query.js'
 import type { SeedNode } from '../../../../store/redis/topology/probe.js'
 import { systemClock } from '../../../../util/time/clock.js'
 import { type Finding, note } from '../finding.js'
@@ -47,7 +47,7 @@ export async function describeProxy({ client, label }: SeedNode, prefix: string)
 
 /** A server without EVAL also refuses a script without keys, so the same command must be accepted with a key. */
 async function routesOnlyByKey(send: NodeCommand, key: string): Promise<boolean> {
-  if ((await askIfSingleServer(send)) !== false) return false
+  if ((await checkSingleServer(send)) !== false) return false
 
   return send(['EVAL', 'return 1', '1', key]).then(
     () => true,

@@ -216,7 +216,7 @@ export class PinnedDatabase {
   /** @param key the key of the command that needs the database, if it has one */
   private async detectDatabase(key: string | undefined): Promise<DetectionResult> {
     const { keyless } = this.host
-    if (keyless === undefined || !this.mayBeBehindProxy) return this.askServer()
+    if (keyless === undefined || !this.mayBeBehindProxy) return this.queryServer()
 
     const probed = key === undefined ? 'unknown' : await probeDatabase(this.host.send, key)
     if (probed === 'fixed') return undefined
@@ -227,11 +227,11 @@ export class PinnedDatabase {
     if (outcome === 'closed') return undefined
     // A listing can do without the result. A lock cannot, even if the question might close the connection.
     if (outcome === 'unknown' && key === undefined) return 'postponed'
-    return this.askServer()
+    return this.queryServer()
   }
 
   /** Uses commands without a key. */
-  private async askServer(): Promise<number | undefined> {
+  private async queryServer(): Promise<number | undefined> {
     const { getSelectedDatabase } = this.host
     if (this.disconnects === MAX_DISCONNECTS) return getSelectedDatabase()
 
