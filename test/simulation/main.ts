@@ -8,7 +8,7 @@ import { addCounts, type Counts } from './invariants/tally.js'
 import { type Job, startChildJob, startLocalJob } from './jobs.js'
 import { LuaHost } from './redis/lua-host.js'
 import { STORES, WORKLOADS } from './scenario.js'
-import { selectSeeds } from './seeds.js'
+import { addRareSeeds, RARE_SEED_COUNT, selectSeeds } from './seeds.js'
 import { findExcessiveShares, formatShares } from './shares.js'
 import { Simulation } from './simulation.js'
 import { loadPackage } from './world/package.js'
@@ -86,13 +86,14 @@ async function replay({ firstSeed: seed, dist }: Options): Promise<boolean> {
 async function search({ firstSeed, seconds, count, filter, jobCount, keepsGoing, checksShares, dist }: Options): Promise<boolean> {
   const jobs = [await startLocalJob(dist), ...Array.from({ length: Math.min(jobCount, count) - 1 }, () => startChildJob(dist))]
   const endMs = performance.now() + seconds * 1_000
-  const seeds = selectSeeds(firstSeed, filter)
+  const seeds = checksShares ? addRareSeeds(firstSeed, count, filter) : selectSeeds(firstSeed, filter)
+  const maxCount = checksShares ? count + RARE_SEED_COUNT : count
   const counts: Counts = {}
   let [seedCount, failedCount, holdCount, limitedCount, simulatedMs] = [0, 0, 0, 0, 0]
   // A job that leaves the loop closes the generator, which ends the loops of the others.
   const work = async (job: Job) => {
     for (const seed of seeds) {
-      if (seedCount >= count || performance.now() > endMs || (failedCount > 0 && !keepsGoing)) break
+      if (seedCount >= maxCount || performance.now() > endMs || (failedCount > 0 && !keepsGoing)) break
       const outcome = await job.run({ seed, isRepeated: ++seedCount % REPLAY_INTERVAL === 0 })
       addCounts(counts, outcome.counts)
       holdCount += outcome.holdCount

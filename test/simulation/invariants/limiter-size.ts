@@ -18,7 +18,7 @@ const ROUNDING_MS = 2
 
 export const LIMITER_SIZE: Record<string, Invariant> = {
   *'permits are pooled'(history, tally) {
-    for (const call of usesPools(history) ? getListings(history, tally) : []) {
+    for (const call of usesPools(history.scenario) ? getListings(history, tally) : []) {
       const permits = call.result.filter(({ owner }) => owner === 'rate-limit')
       let namedCount = 0
       for (const name of new Set(permits.map(({ label }) => label))) {
@@ -35,7 +35,7 @@ export const LIMITER_SIZE: Record<string, Invariant> = {
   },
 
   *'permits are merged'(history, tally) {
-    for (const call of usesPools(history) ? [] : getListings(history, tally)) {
+    for (const call of usesPools(history.scenario) ? [] : getListings(history, tally)) {
       for (const participant of history.participants) {
         const { name } = participant.process
         const holderCount = call.result.filter(({ label, owner }) => label === name && owner === 'rate-limit').length
@@ -47,7 +47,7 @@ export const LIMITER_SIZE: Record<string, Invariant> = {
   },
 }
 
-function usesPools({ scenario }: History): boolean {
+export function usesPools(scenario: History['scenario']): boolean {
   return scenario.hasPools && scenario.rateLimit.windowMs >= MIN_POOLED_WINDOW_MS
 }
 
