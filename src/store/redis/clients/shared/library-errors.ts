@@ -71,14 +71,30 @@ export function isCommandDenied({ code, replyCode, message }: ClientError): bool
 
 /**
  * The replies with which a proxy reports that it cannot reach a server, or has lost it during the command. They have no code of their own.
- * twemproxy sends `ERR` and the system's text for its `errno`, or `unknown` if the server has closed the connection. The rest are Envoy's.
+ * twemproxy sends `ERR` and the system's text for its `errno`. When a server is killed, that can also be `Invalid argument` or `unknown`.
+ * The last two are Envoy's.
  */
-const PROXY_OUTAGE =
-  /^(?:ERR )?(?:Connection (?:refused|reset by peer)|(?:Connection|Operation) timed out|Broken pipe|No route to host|Host is down|Network is (?:down|unreachable)|unknown|upstream failure|no upstream host)$/
+const PROXY_OUTAGES = new Set([
+  'Broken pipe',
+  'Connection refused',
+  'Connection reset by peer',
+  'Connection timed out',
+  'Host is down',
+  'Invalid argument',
+  'Network is down',
+  'Network is unreachable',
+  'No route to host',
+  'Operation timed out',
+  'Software caused connection abort',
+  'Transport endpoint is not connected',
+  'unknown',
+  'no upstream host',
+  'upstream failure',
+])
 
 /** Whether the text of an error reply reports an outage behind a proxy. The command may have run. */
 export function isProxyOutage(text: string): boolean {
-  return PROXY_OUTAGE.test(text)
+  return PROXY_OUTAGES.has(text.replace(/^ERR /, ''))
 }
 
 /** Whether the connection was lost or never established, so that a retry on the next connection may succeed. */

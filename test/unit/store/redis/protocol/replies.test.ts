@@ -307,3 +307,14 @@ describe('an inspect reply', () => {
 test('names the feature that needs a disabled command', () => {
   expect(classifyServerError('ERR', "ERR unknown command 'WAIT'").message).toContain('; minReplicas requires this command')
 })
+
+test.for([
+  ['ERR Connection refused', 'unreachable'],
+  ['ERR Invalid argument', 'unreachable'],
+  ['ERR unknown', 'unreachable'],
+  ['upstream failure', 'unreachable'],
+  ["ERR Invalid argument 'x'", 'refused'],
+  ['invalid request', 'refused'],
+] as const)("classifies a proxy's error %j as %s", ([text, kind]) => {
+  expect(classifyServerError('ERR', text).kind).toBe(kind)
+})
