@@ -77,4 +77,6 @@ export const NOT_FOLLOWED: readonly Source[] = [
   ['store/postgres/connection/statement-tracker.ts', 'comment ='],
   ['store/postgres/drivers/pg-driver.ts', 'randomUUID()'],
   ['store/postgres/table/table-definition.ts', 'EXECUTE'],
+  // No advice, but a comment in a statement of doctor, for the reader of the server's log.
+  ['cli/commands/doctor/postgres/pooler.ts', 'SHOW pool_version'],
 ]
