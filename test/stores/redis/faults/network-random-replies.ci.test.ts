@@ -197,7 +197,7 @@ describe('on one server', () => {
   }
 
   test.for(LIBRARIES.filter(isExternal))('$name', async (library, { skip }) => {
-    skip(library.skip !== undefined, library.skip)
+    skip(library.skip !== undefined, `not applicable: ${library.skip}`)
     await expectNoViolation(library.name, await deploy(library.connect))
   })
 
