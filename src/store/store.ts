@@ -174,6 +174,11 @@ export interface ReleaseOptions {
   readonly outcome?: CachedResult | undefined
 }
 
+/** Whether a release ends a held lock, and so goes before the requests of waiters. A withdrawal does if it has more than that flag. */
+export function isHolderRelease({ withdraw, keepMs, fencingToken, outcome }: ReleaseOptions = {}): boolean {
+  return !withdraw || (keepMs ?? fencingToken ?? outcome) !== undefined
+}
+
 /** The result or error of a `once()` callback, cached for other requests for the same lock. */
 export interface CachedResult {
   /** The serialized result. It is opaque to the store. */

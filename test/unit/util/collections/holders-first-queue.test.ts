@@ -1,0 +1,64 @@
+import fc from 'fast-check'
+import { expect, test } from 'vitest'
+import { HoldersFirstQueue } from '../../../../src/util/collections/holders-first-queue.js'
+
+/** An item is its key and a number. Upper case marks a holder's item. */
+function createQueue(items: string): HoldersFirstQueue<string> {
+  const queue = new HoldersFirstQueue<string>()
+  for (const item of items.split(' ')) queue.add(item.charAt(0).toLowerCase(), item, item !== item.toLowerCase())
+  return queue
+}
+
+const drain = (queue: HoldersFirstQueue<string>): string => queue.take(queue.size).join(' ')
+
+test("a holder's item goes before those of waiters", () => {
+  expect(drain(createQueue('a1 b1 C1'))).toBe('C1 a1 b1')
+})
+
+test("a holder's item takes the earlier items of its key along, but not the later ones", () => {
+  expect(drain(createQueue('a1 b1 c1 C2 c3'))).toBe('c1 C2 a1 b1 c3')
+})
+
+test('waiters get every fourth turn', () => {
+  expect(drain(createQueue('A1 B1 C1 D1 E1 F1 G1 x1 y1'))).toBe('A1 B1 C1 x1 D1 E1 F1 y1 G1')
+})
+
+test('a key with many items does not delay another holder', () => {
+  expect(drain(createQueue('a1 a2 a3 A4 B1'))).toBe('a1 B1 a2 a3 A4')
+})
+
+test('no item is lost or repeated, and the items of each key keep their order', () => {
+  const key = fc.constantFrom('a', 'b', 'c', 'd', 'e')
+  const step = fc.record({ key, action: fc.constantFrom('waiter', 'waiter', 'holder', 'promote', 'shift', 'removeWhile') })
+  const property = fc.property(fc.array(step, { maxLength: 80, size: 'max' }), (steps) => {
+    const queue = new HoldersFirstQueue<number>()
+    const queued = new Map<number, string>()
+    const remove = (item: number | undefined) => {
+      const firstOfKey = [...queued].find(([, key]) => key === queued.get(item as number))?.[0]
+      expect(item).toBe(firstOfKey)
+      queued.delete(item as number)
+    }
+
+    for (const [index, { key, action }] of steps.entries()) {
+      if (action === 'promote') {
+        queue.promote(key)
+      } else if (action === 'shift') {
+        const next = queue.peek()
+        expect(next === undefined).toBe(queued.size === 0)
+        expect(queue.shift()).toBe(next)
+        remove(next)
+      } else if (action === 'removeWhile') {
+        for (const item of queue.removeWhile((item) => item < index / 2)) remove(item)
+        expect([...queue].filter((item) => item < index / 2)).toEqual([])
+      } else {
+        queue.add(key, index, action === 'holder')
+        queued.set(index, key)
+      }
+      expect(queue.size).toBe(queued.size)
+    }
+
+    for (const item of queue.take(Number.POSITIVE_INFINITY)) remove(item)
+    expect(queued.size).toBe(0)
+  })
+  fc.assert(property, { seed: 131, numRuns: 300 })
+})
