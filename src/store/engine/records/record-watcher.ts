@@ -19,8 +19,11 @@ const MIN_DELAY_MS = 2
 const MAX_DELAY_MS = 100
 /** Waiters far back poll less often, or a long queue would leave the server no time to pass the lock on. */
 const DELAY_PER_POSITION_MS = 10
-/** In a slower queue, the delay for each position is this fraction of {@link Watch.advanceMs}, up to the limit. */
-const ADVANCE_FRACTION = 0.8
+/**
+ * In a slower queue, the delay for each position is this fraction of {@link Watch.advanceMs}, up to the limit. With a larger one, waiters
+ * sleep through their turn whenever a few holders are quick. That slows the queue that the others measure, so they sleep longer too.
+ */
+const ADVANCE_FRACTION = 0.6
 const MAX_DELAY_PER_POSITION_MS = 30
 const MAX_KEYS_PER_READ = 500
 
