@@ -13,6 +13,7 @@ import { stopAll, Worker } from './harness/workers.mjs'
  * @typedef {object} Bench the context that is passed to a workload
  * @property {import('./harness/stores.mjs').Store} store empty, and used by this workload only
  * @property {'full' | 'tiny'} scale `tiny` is a smoke test
+ * @property {{ jobCounts: number[] | undefined, limitMs: number | undefined }} overrides from the command line, for `overload`
  * @property {readonly import('./contenders/index.mjs').Contender[]} contenders for this store; halocksmith is first
  * @property {(setups: readonly object[], workload?: string) => Promise<Worker[]>} startWorkers starts one worker per setup, by default of
  *   this workload; all are stopped after the workload
@@ -41,6 +42,7 @@ const WORKLOADS = [
   'rate-limit',
   'capacity',
   'growth',
+  'overload',
   'polling',
   'guarded',
   'startup',
@@ -51,6 +53,7 @@ const WORKLOADS = [
   'bundle',
 ]
 const USAGE = `node bench/main.mjs [--only <workload>,…] [--store <store>,…] [--tiny] [--no-fsync] [--profile <dir>]
+options of overload: [--jobs <count>,…] [--limit-seconds <seconds>]
 workloads: ${WORKLOADS.join(', ')}
 stores: ${STORES.join(', ')}`
 
@@ -88,7 +91,8 @@ async function run(name, workload, storeName) {
     const { contenders, missing } = await getContenders(store)
     // A tiny run starts every contender in one workload only.
     if (options.tiny && name !== 'latency') contenders.splice(2)
-    const tables = await workload.run({ store, contenders, startWorkers, scale: options.tiny ? 'tiny' : 'full' })
+    const scale = options.tiny ? 'tiny' : 'full'
+    const tables = await workload.run({ store, contenders, startWorkers, scale, overrides: options.overrides })
     for (const table of tables) console.log(`\n${formatTable(table)}`)
     if (missing.length > 0) console.log(`\nNot installed: ${missing.join('; ')}.`)
   } finally {
@@ -101,9 +105,25 @@ function readOptions() {
   const [stringOption, booleanOption] = /** @type {const} */ ([{ type: 'string' }, { type: 'boolean' }])
   try {
     const { values } = parseArgs({
-      options: { only: stringOption, store: stringOption, profile: stringOption, tiny: booleanOption, 'no-fsync': booleanOption },
+      options: {
+        only: stringOption,
+        store: stringOption,
+        profile: stringOption,
+        tiny: booleanOption,
+        'no-fsync': booleanOption,
+        jobs: stringOption,
+        'limit-seconds': stringOption,
+      },
     })
-    return { ...values, workloads: parseList(values.only, WORKLOADS), stores: parseList(values.store, STORES) }
+    const jobCounts = values.jobs?.split(',').map(parseCount)
+    const limitSeconds = values['limit-seconds']
+    const limitMs = limitSeconds === undefined ? undefined : parseCount(limitSeconds) * 1_000
+    return {
+      ...values,
+      overrides: { jobCounts, limitMs },
+      workloads: parseList(values.only, WORKLOADS),
+      stores: parseList(values.store, STORES),
+    }
   } catch (error) {
     console.error(`${/** @type {Error} */ (error).message}\n${USAGE}`)
     return process.exit(2)
@@ -118,4 +138,10 @@ function parseList(list, allowed) {
   const names = list?.split(',') ?? allowed
   for (const name of names) if (!allowed.includes(name)) throw new Error(`Unknown name: ${name}`)
   return names
+}
+
+/** @param {string} text */
+function parseCount(text) {
+  if (!/^[1-9]\d*$/.test(text)) throw new Error(`Not a positive integer: ${text}`)
+  return Number(text)
 }

@@ -4,17 +4,19 @@ import { startProxy } from './proxy.mjs'
 
 /** How long to keep polling after the last chunk, because a sleeping process would wake up late for the next one. */
 const LINGER_MS = 5
+/** From this delay on, timers are precise enough, and leave the core to the measured processes. */
+const MIN_TIMER_DELAY_MS = 10
 
 /**
- * Forwards data in order after `delayMs`, in each direction. Node.js timers fire up to a millisecond late, so the proxy busy-polls the clock
- * while data is in flight. That occupies a core, so the proxy must run in its own process.
+ * Forwards data in order after `delayMs`, in each direction. Node.js timers fire up to a millisecond late, so for a short delay the proxy
+ * busy-polls the clock while data is in flight. That occupies a core, so the proxy must run in its own process.
  *
  * @param {number} port of a server on this machine
  * @param {number} delayMs
  * @returns {Promise<{ port: number, close: () => Promise<void> }>} the proxy's port
  */
 export function startDelayProxy(port, delayMs) {
-  const send = createDelayQueue(delayMs)
+  const send = delayMs < MIN_TIMER_DELAY_MS ? createDelayQueue(delayMs) : createTimedSend(delayMs)
   return startProxy(port, (client, upstream) => {
     client.on('data', (chunk) => send(upstream, chunk))
     upstream.on('data', (chunk) => send(client, chunk))
@@ -22,6 +24,16 @@ export function startDelayProxy(port, delayMs) {
 }
 
 /** @typedef {(to: import('node:net').Socket, chunk: Buffer) => void} Send */
+
+/**
+ * Timers with the same delay fire in the order of their creation, so the data stays in order.
+ *
+ * @param {number} delayMs
+ * @returns {Send}
+ */
+function createTimedSend(delayMs) {
+  return (to, chunk) => void setTimeout(() => to.write(chunk), delayMs)
+}
 
 /**
  * @param {number} delayMs

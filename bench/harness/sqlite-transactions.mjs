@@ -1,8 +1,29 @@
 // @ts-check
 /** Counts the SQLite transactions of this process, because there is no server that could. This slows them down slightly. */
 import { createRequire } from 'node:module'
+import { entryPoint } from './packages.mjs'
+import { callAll } from './workers.mjs'
 
-const require = createRequire(import.meta.url)
+/** Finds the same copy of the driver as the measured package. */
+const require = createRequire(entryPoint('.'))
+
+/**
+ * Creates a meter for the requests of these workers. On SQLite, a request is a transaction, even one that writes nothing, and the workers
+ * need a method `getTransactionCount` from {@link countSqliteTransactions}.
+ *
+ * @param {import('./stores.mjs').Store} store
+ * @param {readonly import('./workers.mjs').Worker[]} workers
+ * @param {() => Promise<unknown>} exercise runs the workload once, to calibrate the meter
+ * @returns {Promise<import('./stores.mjs').Meter>}
+ */
+export async function createWorkerMeter(store, workers, exercise) {
+  const meter = await store.meter(exercise)
+  if (store.name !== 'sqlite') return meter
+  return async () => {
+    const counts = await callAll(workers, 'getTransactionCount')
+    return { requests: counts.reduce((sum, count) => sum + count, 0), executingUs: 0 }
+  }
+}
 
 /** Must be called before the store is opened. Returns a function that reads the count. */
 export function countSqliteTransactions() {

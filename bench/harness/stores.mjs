@@ -143,7 +143,7 @@ async function startMongodbStore() {
       return async () => {
         const { commands } = (await admin.db().command({ serverStatus: 1 })).metrics
         return {
-          requests: ['find', 'insert', 'update', 'delete', 'hello'].reduce((sum, name) => sum + commands[name].total, 0),
+          requests: ['find', 'aggregate', 'insert', 'update', 'delete', 'hello'].reduce((sum, name) => sum + commands[name].total, 0),
           executingUs: 0,
         }
       }

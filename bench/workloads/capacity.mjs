@@ -6,7 +6,7 @@ import { connect, getHalocksmith } from '../contenders/index.mjs'
 import { acquireMany, getLockName, releaseMany } from '../harness/bulk-locks.mjs'
 import { sharedNowMs } from '../harness/clock.mjs'
 import { runConcurrentCycles } from '../harness/concurrent-cycles.mjs'
-import { countSqliteTransactions } from '../harness/sqlite-transactions.mjs'
+import { countSqliteTransactions, createWorkerMeter } from '../harness/sqlite-transactions.mjs'
 import { metered } from '../harness/stores.mjs'
 import { callAll, stopAll } from '../harness/workers.mjs'
 
@@ -71,7 +71,7 @@ async function measureCapacity(bench) {
 async function measureSingle(bench, { singleMs }) {
   const workers = await bench.startWorkers([getHalocksmith(bench), getHalocksmith(bench)])
   const [holder, waiter] = /** @type {[typeof workers[0], typeof workers[0]]} */ (workers)
-  const meter = await createMeter(bench, workers)
+  const meter = await createWorkerMeter(bench.store, workers, () => callAll(workers, 'probe'))
   const perMonth = async () => {
     const startedMs = sharedNowMs()
     const { requests } = await metered(meter, () => delay(singleMs, {}))
@@ -95,7 +95,7 @@ async function measureSingle(bench, { singleMs }) {
 async function measureWaitingFleet(bench, { fleetSize, singleMs, windowMs }) {
   const workers = await bench.startWorkers(new Array(fleetSize + 1).fill(getHalocksmith(bench)))
   const [holder, ...waiters] = /** @type {[typeof workers[0], ...typeof workers]} */ (workers)
-  const meter = await createMeter(bench, workers)
+  const meter = await createWorkerMeter(bench.store, workers, () => callAll(workers, 'probe'))
   await holder.call('hold', { prefix: CONTENDED_PREFIX, count: FLEET_NAMES })
   await callAll(waiters, 'wait', { first: 0, step: 1, count: FLEET_NAMES })
   // Skips the queries for the warnings about long waits.
@@ -104,22 +104,6 @@ async function measureWaitingFleet(bench, { fleetSize, singleMs, windowMs }) {
   await stopAll(waiters)
   await holder.stop()
   return (requests / singleMs) * 1_000
-}
-
-/**
- * Creates a meter for the requests of these workers. On SQLite, a request is a transaction, even one that writes nothing.
- *
- * @param {import('../main.mjs').Bench} bench
- * @param {readonly import('../harness/workers.mjs').Worker[]} workers
- * @returns {Promise<import('../harness/stores.mjs').Meter>}
- */
-async function createMeter({ store }, workers) {
-  const meter = await store.meter(() => callAll(workers, 'probe'))
-  if (store.name !== 'sqlite') return meter
-  return async () => {
-    const counts = await callAll(workers, 'getTransactionCount')
-    return { requests: counts.reduce((sum, count) => sum + count, 0), executingUs: 0 }
-  }
 }
 
 /**

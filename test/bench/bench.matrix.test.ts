@@ -39,10 +39,15 @@ test.concurrent.for(['sqlite', 'postgres', 'redis'])(
 
 test('prints results on MySQL and MongoDB', { timeout: 400_000 }, async () => {
   vi.stubEnv('PATH', `${process.env.PATH}:${dirname(await installMongodb())}`)
-  const { stdout } = await bench('--tiny', '--only', 'latency,throughput,polling,guarded,rate-limit', '--store', 'mysql,mongodb')
+  const { stdout } = await bench('--tiny', '--only', 'latency,throughput,polling,guarded,rate-limit,overload', '--store', 'mysql,mongodb')
   const sections = stdout.split('\n## ').slice(1)
-  expect(sections).toHaveLength(10)
+  expect(sections).toHaveLength(12)
   for (const section of sections) expect(section).toMatch(/-:\|\n\|.*\d \|$/m)
+})
+
+test('overload runs each of the given number of jobs once', { timeout: 300_000 }, async () => {
+  const { stdout } = await bench('--tiny', '--only', 'overload', '--store', 'sqlite', '--jobs', '7', '--limit-seconds', '200')
+  expect(stdout.replaceAll(/ +/g, ' ')).toMatch(/^\| 7 \| [^|]+ \| 7 \| 0 \| 0 \| 0 \| 0 \|$/m)
 })
 
 test('rejects an unknown workload and lists the valid ones', async () => {
