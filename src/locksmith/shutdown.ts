@@ -41,6 +41,7 @@ export async function shutDown(drainMs: number, session: SessionParts, requests:
   if (drainMs > 0) await drain(drainMs, session)
   lifecycle.isDrained = true
   worker?.endWait()
+  services.resultThrottle.close()
 
   const cause = new LockClosedError('The locksmith was closed')
   for (const handle of [...leaseManager.leases].flatMap(getHandles)) handle.requestStop('its locksmith is closing', cause)

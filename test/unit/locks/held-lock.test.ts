@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { LockLostError, LockOptionError, LockUnavailableError } from '../../../src/errors.js'
 import type { Lease, LeaseTerms } from '../../../src/lease/lease.js'
 import { LeaseManager } from '../../../src/lease/lease-manager.js'
+import { ResultThrottle } from '../../../src/lease/result-throttle.js'
 import { type LockServices, SingleHeldLock } from '../../../src/locks/held-lock.js'
 import { parseSerializedLocks } from '../../../src/locks/serialization.js'
 import { StoreFailure } from '../../../src/store/store.js'
@@ -34,7 +35,12 @@ function hold(terms: Partial<LeaseTerms> = {}, { inDoubt = false } = {}): Single
   const sharedGrant = createSharedGrant(clock.now(), { id: ID, ttlMs: leaseTerms.ttlMs, inDoubt })
   const handle = leaseManager.open(leaseTerms, { sharedGrant, fencingToken: 7 })
   lease = handle.lease
-  return new SingleHeldLock(handle, { ...createContext(store, clock), leaseManager, handOff })
+  return new SingleHeldLock(handle, {
+    ...createContext(store, clock),
+    leaseManager,
+    resultThrottle: new ResultThrottle(clock, leaseManager),
+    handOff,
+  })
 }
 
 test('exposes its name, token, state and remaining time', () => {
@@ -249,6 +255,7 @@ describe('release() with handoff', () => {
     expect(sharedGrant.handOff(clock.now() + 1, 0, Number.POSITIVE_INFINITY, { maxCount: 1, maxDurationMs: 1 })).toBeDefined()
     const handle = leaseManager.open(lease.terms, { sharedGrant, fencingToken: sharedGrant.lastToken })
     new SingleHeldLock(handle, {
+      resultThrottle: new ResultThrottle(clock, leaseManager),
       ...createContext(store, clock),
       leaseManager,
       handOff,
