@@ -43,6 +43,7 @@ const WORKLOADS = [
   'capacity',
   'growth',
   'overload',
+  'renewals',
   'polling',
   'guarded',
   'startup',
