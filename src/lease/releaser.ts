@@ -147,7 +147,8 @@ function buildReleaseOptions(sharedGrant: SharedGrant, keepMs: number, outcome?:
   if (keepMs === 0 && !hasUnreportedToken && !inDoubt && outcome === undefined) return undefined
   const options = {
     ...(keepMs > 0 && { keepMs }),
-    ...(hasUnreportedToken && { fencingToken: lastToken }),
+    // A withdrawal has the token too, which tells the store that it is the release of a holder. See `isHolderRelease()`.
+    ...((hasUnreportedToken || inDoubt) && { fencingToken: lastToken }),
     ...(inDoubt && CANCEL),
   }
   return outcome === undefined ? options : { ...options, outcome }

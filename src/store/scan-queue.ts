@@ -1,4 +1,4 @@
-/** Limits the pages of scans that a store reads at once. A renewal would otherwise wait behind the pages of all concurrent queries. */
+/** Limits the pages of scans, or other reads, that a store has in flight. A renewal would otherwise wait behind those of all callers. */
 
 import { StoreFailure } from './store.js'
 

@@ -168,7 +168,7 @@ export interface ReleaseOptions {
    * reply. Call the store instance that sent the request: with several servers, that instance would otherwise keep resending it.
    */
   readonly withdraw?: boolean
-  /** The last fencing token used, if the lock was handed off within the process. See {@link Grant.allowsHandoff}. */
+  /** The last fencing token used. It can be absent unless the lock was handed off within the process. See {@link Grant.allowsHandoff}. */
   readonly fencingToken?: number
   /** A result to cache for requests with `acceptCachedResult`. Ignored unless the id still holds the lock. */
   readonly outcome?: CachedResult | undefined

@@ -42,6 +42,7 @@ const exitingPeers: PeerMonitor[] = []
 
 export class SqliteBackend implements DocumentBackend {
   readonly hasMonotonicClock = true
+  readonly listsInOrder = true
   deliversMessages = true
   private opened: OpenDirectory | undefined
   private readonly listeners = new Map<string, BackendListener>()

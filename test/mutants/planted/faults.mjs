@@ -202,6 +202,29 @@ export const FAULTS = {
       foundBy: { file: 'test/unit/locksmith/close.test.ts', title: 'holds the lock until the callback returns' },
     },
   ],
+  'A burst of requests takes no lock from its holder': [
+    {
+      name: 'a database receives all updates in the order of their submission',
+      file: 'src/store/engine/documents/update-scheduler.ts',
+      code: 'MAX_UPDATES = 256',
+      replacement: 'MAX_UPDATES = Infinity',
+      foundBy: { file: 'test/stores/records/overload.ci.test.ts', title: 'each of 5000 jobs' },
+    },
+    {
+      name: "a holder's release waits among the waiters",
+      file: 'src/store/engine/documents/document-store.ts',
+      code: "isHolderRelease(options) ? 'release' : 'waiter'",
+      replacement: "'waiter'",
+      foundBy: { file: 'test/api/overload.ci.test.ts', title: 'holders do not wait', store: 'sqlite' },
+    },
+    {
+      name: 'all large results are sent at once',
+      file: 'src/lease/result-throttle.ts',
+      code: 'length < MIN_LIMITED_LENGTH || this.isClosed',
+      replacement: 'true',
+      foundBy: { file: 'test/stores/records/overload.ci.test.ts', title: 'two leases to store' },
+    },
+  ],
   'One run per interval, also after an outage': [
     {
       name: 'a record is pruned an hour after its write, with its cached result',
@@ -552,8 +575,8 @@ export const FAULTS = {
     {
       name: 'a database treats a renewal like any other update',
       file: 'src/store/engine/documents/document-store.ts',
-      code: 'this.requestLease(name, ttlMs, renew, true)',
-      replacement: 'this.requestLease(name, ttlMs, renew)',
+      code: "isLost, 'renewal')",
+      replacement: "isLost, 'holder')",
       foundBy: { file: 'test/unit/store/engine/documents/document-store.test.ts', title: 'only a renewal ends the delay' },
     },
   ],

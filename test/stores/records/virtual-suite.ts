@@ -20,7 +20,7 @@ vi.mock('../../../src/util/time/native-timers.js', async (original) => ({
   uptimeMs: () => Number.NaN,
 }))
 
-async function runInVirtualTime(run: () => Promise<void>): Promise<void> {
+export async function runInVirtualTime(run: () => Promise<void>): Promise<void> {
   if (!vi.isFakeTimers()) vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'Date'] })
   let isRunning = true
   const running = run()

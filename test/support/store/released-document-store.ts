@@ -28,7 +28,7 @@ interface ReleasedUpdate<Result> extends Pick<DocumentUpdate<Result>, 'result' |
 type TextUpdate<Result> = Omit<DocumentUpdate<Result>, 'document' | 'isInUse' | 'mayBeGuarded'> & { document?: string | null | undefined }
 type TextSnapshot = Omit<DocumentSnapshot, 'document'> & { document: string | undefined }
 
-const ONE_OPERATION: OperationBatch = { size: 1, renewalCount: 0, collect() {} }
+const ONE_OPERATION: OperationBatch = { size: 1, renewalCount: 0, urgentCount: 0, collect() {} }
 
 interface ReleasedListener extends Pick<SessionListener, 'restored' | 'disconnected' | 'warning'> {
   heard(text: string): void

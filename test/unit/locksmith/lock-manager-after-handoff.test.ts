@@ -256,5 +256,6 @@ test('the cancellation of a request in doubt repeats the options of the release,
   await flushPromises()
   await store.take('acquire').reply({ ...grantedReply(), isRepeated: true })
   void (await acquiring).release()
-  for (let i = 0; i < 2; i++) expect(store.take('release').args[2]).toEqual({ withdraw: true, keepMs: 5_000 })
+  for (let i = 0; i < 2; i++)
+    expect(store.take('release').args[2]).toEqual({ withdraw: true, keepMs: 5_000, fencingToken: grantedReply().fencingToken })
 })

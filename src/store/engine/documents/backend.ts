@@ -78,6 +78,8 @@ export interface OperationBatch {
   readonly size: number
   /** Renewals do not need the queue. If there is nothing else, a backend may omit it from the snapshot, and must then preserve it. */
   readonly renewalCount: number
+  /** The renewals and the releases of held locks. A lease depends on them, so they take precedence over those of other processes. */
+  readonly urgentCount: number
   /** Adds the operations that have been submitted since. Call it before a read: they must not get their results from an earlier one. */
   collect(): void
 }
@@ -124,8 +126,10 @@ export interface DocumentBackend {
   readonly lastError: StoreFailure | undefined
   /** Updates the document of a lock atomically. If another process writes first, `apply` is called again with the new document. */
   update<Result>(name: string, apply: Apply<Result>, batch: OperationBatch): Promise<Result>
-  /** A renewal has been submitted, so an update of this lock must not wait any longer before its retry. */
+  /** A renewal or a holder's release has been submitted, so an update of this lock must not wait any longer before its retry. */
   expedite?(name: string): void
+  /** A listing waits for the updates that were passed to the backend before it. */
+  readonly listsInOrder?: boolean
   /** A listing, or an update that writes nothing, may have seen an outdated document. */
   readonly mayLag?: boolean
   /** Whether one value in an update caused the error, so that the other operations would succeed. */

@@ -15,6 +15,7 @@ import {
   closedFailure,
   type DowngradeReply,
   type HolderUpdate,
+  isHolderRelease,
   type LockStore,
   type OwnerBinding,
   type ReleaseOptions,
@@ -38,7 +39,7 @@ import { GuardPoller } from './guard-poller.js'
 import { getLeaseEndNotification } from './lease-end.js'
 import { LocalTimes } from './local-times.js'
 import { decodeNotification, encodeNotification, type SessionNotification } from './notification-codec.js'
-import { OperationBatcher } from './operation-batcher.js'
+import { OperationBatcher, type OperationKind } from './operation-batcher.js'
 import {
   decodeLock,
   encodeState,
@@ -104,7 +105,8 @@ export class DocumentStore implements LockStore {
     this.guardPoller = new GuardPoller(clock, (name, guardMark) => this.backend.isGuarded?.(name, guardMark), advanceQueue)
     this.detectsProcessExit = this.backend.exits !== undefined
     const { guardRow, load } = this.backend
-    const markGuarded = (name: string, id: string) => this.updateEntry(name, (lock, nowMs) => lock.markGuarded(id, nowMs), isFalse)
+    const markGuarded = (name: string, id: string) =>
+      this.updateEntry(name, (lock, nowMs) => lock.markGuarded(id, nowMs), isFalse, 'holder')
     this.guardRow = guardRow && ((name) => guardRow(name, (id) => markGuarded(name, id)))
     this.load = load
     this.claimWindowMs = timings.claimWindowMs
@@ -179,12 +181,13 @@ export class DocumentStore implements LockStore {
       return reply
     }
 
-    let reply = await this.requestLease(name, request.ttlMs, acquire)
+    const requestLease = this.toLeaseOperation(request.ttlMs, acquire)
+    let reply = await this.update(name, requestLease)
     // A claim that does not queue cannot be notified of a dead holder, so check now. Each retry removes a holder; the bound is a safeguard.
     for (let retries = 0; isDenied(reply) && retries < MAX_CLAIMS; retries += 1) {
       const hasHolderExited = await this.backend.exits?.check(holders)
       if (!hasHolderExited) break
-      reply = await this.requestLease(name, request.ttlMs, acquire)
+      reply = await this.update(name, requestLease)
     }
 
     if (reply.status === 'waiting') this.watchBlockers(id)
@@ -212,7 +215,7 @@ export class DocumentStore implements LockStore {
       const remainingMs = reply.validUntilMs - Math.max(interval.latestMs, getWriteTimeMs(document))
       return remainingMs > ttlMs ? { ...reply, storedUntilMs: interval.localMs + remainingMs } : reply
     }
-    return await this.updateEntry(name, renew, isLost, () => this.requestLease(name, ttlMs, renew, true))
+    return await this.updateEntry(name, this.toLeaseOperation(ttlMs, renew), isLost, 'renewal')
   }
 
   release(name: string, id: string, options: ReleaseOptions = {}): Promise<ReleaseReply> {
@@ -223,7 +226,8 @@ export class DocumentStore implements LockStore {
       return lock.release(id, getOptions(interval?.localMs ?? this.backend.toLocalTime?.(nowMs)), nowMs)
     }
     // A withdrawal that finds nothing is not a miss: it writes a tombstone, and that write fails if the document was outdated.
-    const releasing = this.updateEntry(name, release, ({ status }) => status === 'absent' && !options.withdraw)
+    const isMiss = ({ status }: ReleaseReply) => status === 'absent' && !options.withdraw
+    const releasing = this.updateEntry(name, release, isMiss, isHolderRelease(options) ? 'release' : 'waiter')
     if ((options.outcome?.keepMs ?? 0) === 0) return releasing
 
     // The release has cached the result of a job. It must survive a power loss, or the job would run again.
@@ -237,16 +241,16 @@ export class DocumentStore implements LockStore {
   }
 
   downgrade(name: string, id: string, fencingToken: number): Promise<DowngradeReply> {
-    return this.updateEntry(name, (lock, nowMs) => lock.downgrade(id, fencingToken, nowMs), isLost)
+    return this.updateEntry(name, (lock, nowMs) => lock.downgrade(id, fencingToken, nowMs), isLost, 'holder')
   }
 
   async replacePermits(request: ReplaceRequest): Promise<ReplaceReply> {
     rejectMinReplicas(request.minReplicas)
-    return await this.update(request.name, (lock, nowMs) => lock.replacePermits(request, nowMs))
+    return await this.update(request.name, (lock, nowMs) => lock.replacePermits(request, nowMs), 'holder')
   }
 
   poolPermits(request: PoolRequest): Promise<void> {
-    return this.update(request.name, (lock, nowMs) => lock.poolPermits(request, nowMs))
+    return this.update(request.name, (lock, nowMs) => lock.poolPermits(request, nowMs), 'holder')
   }
 
   forget(name: string, text?: string): Promise<boolean> {
@@ -264,8 +268,8 @@ export class DocumentStore implements LockStore {
 
   async query(filter: StoreFilter): Promise<StoreSnapshot> {
     // A query reflects the requests that were made before it.
-    const deferred = this.batcher.whenDeferredSettled()
-    if (deferred !== undefined) await deferred
+    const listable = this.batcher.whenListable()
+    if (listable !== undefined) await listable
     const { snapshot, names, sessions } = await this.readLocks(filter)
     if (!(await this.backend.exits?.check([...sessions]))) return snapshot
     // Every update removes the holders whose sessions have ended.
@@ -328,9 +332,9 @@ export class DocumentStore implements LockStore {
     } while (cursor !== undefined)
   }
 
-  /** Runs an operation that may grant or renew a lease, and converts its reply with the time that it was applied with. */
-  private requestLease<Reply extends object>(name: string, ttlMs: number, operate: Operation<Reply>, holdersOnly = false): Promise<Reply> {
-    const convert: Operation<Reply> = (lock, nowMs, state, snapshot) => {
+  /** Wraps an operation that may grant or renew a lease, to convert its reply with the time that it was applied with. */
+  private toLeaseOperation<Reply extends object>(ttlMs: number, operate: Operation<Reply>): Operation<Reply> {
+    return (lock, nowMs, state, snapshot) => {
       const reply = operate(lock, nowMs, state, snapshot)
       // After the server's clock was set back, the stored lease may seem long enough, although another process has seen it expire and is
       // about to replace it. Changing the state forces a write, so that only one of the two succeeds.
@@ -338,7 +342,6 @@ export class DocumentStore implements LockStore {
       if (snapshot.interval !== undefined && promisesLease) state.lastHeldMs = nowMs
       return this.localTimes.convertReply(reply, snapshot.interval, ttlMs)
     }
-    return this.update(name, convert, holdersOnly)
   }
 
   /**
@@ -349,11 +352,11 @@ export class DocumentStore implements LockStore {
     name: string,
     operate: Operation<Result>,
     isMiss: (result: Result) => boolean,
-    run = () => this.update(name, operate),
+    kind: OperationKind = 'waiter',
   ): Promise<Result> {
     // The listing waits for its server to catch up. Behind a load balancer, the update may use another server, and miss again.
     for (let attempt = 0; attempt < 2; attempt += 1) {
-      const result = await run()
+      const result = await this.update(name, operate, kind)
       if (!this.backend.mayLag || !isMiss(result)) return result
 
       // Tries the operation on the latest document, without writing it.
@@ -367,10 +370,9 @@ export class DocumentStore implements LockStore {
     throw new StoreFailure('unreachable', 'the server lags behind the other members of its cluster. Retry later')
   }
 
-  /** @param holdersOnly the operation neither reads nor changes the queue */
-  private async update<Result>(name: string, operate: Operation<Result>, holdersOnly = false): Promise<Result> {
+  private async update<Result>(name: string, operate: Operation<Result>, kind: OperationKind = 'waiter'): Promise<Result> {
     this.assertOpen()
-    const result = (await this.batcher.submit(name, operate, holdersOnly)) as Result
+    const result = (await this.batcher.submit(name, operate, kind)) as Result
     this.hasAnswered = true
     return result
   }

@@ -48,9 +48,9 @@ export interface ReservationRequest {
 
 /**
  * `handoff` means that the store passes the lock to a waiter, not a local handoff. It is urgent, because the lock is idle until then. So is
- * a renewal, without which a holder loses the lock.
+ * the renewal or release of a `holder`, which loses its lock or its result if that is late.
  */
-export type UpdatePurpose = 'renewal' | 'handoff' | 'other'
+export type UpdatePurpose = 'holder' | 'handoff' | 'other'
 
 export function isReservationActive(untilMs: number, backendNowMs: number): boolean {
   return backendNowMs <= untilMs && untilMs <= backendNowMs + RESERVATION_HORIZON_MS
@@ -75,7 +75,7 @@ export class Contender {
     return (this.hasLostRace || this.losses >= LOSSES_BEFORE_RESERVING) && !this.isOvertaking
   }
 
-  /** A renewal that is running out of time ignores reservations in every other round, because their owner may be paused. */
+  /** A holder that is running out of time ignores reservations in every other round, because their owner may be paused. */
   get ignoresReservations(): boolean {
     return this.isOvertaking
   }
@@ -95,7 +95,7 @@ export class Contender {
   setPurpose(purpose: UpdatePurpose, nowMs: number, leaseLeftMs: number): void {
     this.isUrgent = purpose !== 'other'
     if (this.isUrgent) this.overdueAtMs = Math.min(this.overdueAtMs, this.startedMs + Math.min(OVERDUE_MS, leaseLeftMs / 4))
-    if (purpose === 'renewal') this.overtakeAtMs = Math.min(this.overtakeAtMs, nowMs + leaseLeftMs / 2)
+    if (purpose === 'holder') this.overtakeAtMs = Math.min(this.overtakeAtMs, nowMs + leaseLeftMs / 2)
   }
 
   /** Another process wrote between a read and its write. Where failed writes are expensive, all losers should not try that again. */

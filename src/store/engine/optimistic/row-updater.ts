@@ -124,7 +124,7 @@ export class RowUpdater {
 
   private async retry(entry: BatchEntry): Promise<void> {
     if (entry.contender.backsOff) {
-      // A renewal that has arrived meanwhile shortens the delay.
+      // A renewal or release that has arrived meanwhile shortens the delay.
       this.collect([entry])
       // The caller awaits the update, and nothing else may be keeping the process alive.
       await withProcessAlive(() => this.pause(entry.key, Math.random() * entry.contender.getMaxDelayMs(systemClock.now())))
@@ -132,7 +132,7 @@ export class RowUpdater {
     this.batcher.retry(entry)
   }
 
-  /** Resolves after the delay, or when a renewal for the key arrives. */
+  /** Resolves after the delay, or when a renewal or release for the key arrives. */
   private pause(key: string, delayMs: number): Promise<void> {
     return new Promise((resolve) => {
       const resume = () => {
@@ -149,15 +149,15 @@ export class RowUpdater {
   private collect(entries: readonly BatchEntry[]): void {
     for (const entry of entries) {
       const { operations } = entry.job
-      const { size: previousSize, renewalCount: previousRenewalCount } = operations
+      const { size: previousSize, urgentCount: previousUrgentCount } = operations
       // New operations do not join an entry that has found a guarding transaction. It may have ended since, but would still block them.
       if (!entry.guard.isGuarded) operations.collect()
       if (operations.size === 0) resolveEntry(entry, undefined)
       entry.holdersOnly = this.storage.storesQueueSeparately === true && operations.renewalCount === operations.size
 
-      const hasRenewalJoined = previousSize > 0 && operations.renewalCount > previousRenewalCount
-      if (hasRenewalJoined) {
-        entry.contender.setPurpose('renewal', systemClock.now(), entry.leaseEndMs - this.serverClock.now().latestMs)
+      const hasHolderJoined = previousSize > 0 && operations.urgentCount > previousUrgentCount
+      if (hasHolderJoined) {
+        entry.contender.setPurpose('holder', systemClock.now(), entry.leaseEndMs - this.serverClock.now().latestMs)
       }
     }
   }
@@ -184,7 +184,8 @@ export class RowUpdater {
     const unread: BatchEntry[] = []
     const reserving: BatchEntry[] = []
     let reservedLength = 0
-    for (const entry of entries) {
+    const holdersFirst = [...entries].sort((a, b) => Number(isUrgent(b)) - Number(isUrgent(a)))
+    for (const entry of holdersFirst) {
       const hasRoom = reserving.length < maxReservations && reservedLength < MAX_REPLY_BYTES
       if (hasRoom && shouldReserve(entry)) {
         reserving.push(entry)
@@ -523,8 +524,12 @@ function getTotalLength(writes: readonly PlannedWrite[]): number {
   return writes.reduce((sum, write) => sum + getLength(write), 0)
 }
 
+function isUrgent({ job }: BatchEntry): boolean {
+  return job.operations.urgentCount > 0
+}
+
 function getPurpose({ entry, newToken, messages }: PlannedWrite): UpdatePurpose {
-  if (entry.job.operations.renewalCount > 0) return 'renewal'
+  if (isUrgent(entry)) return 'holder'
   // A process that takes a free lock for itself notifies no waiter, and is not urgent. All processes may have planned the same, and they
   // see no newer state while their reservations are refused.
   const passesLockToWaiter = newToken !== undefined && messages.length > 0

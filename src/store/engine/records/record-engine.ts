@@ -33,6 +33,8 @@ const READ_AFTER_REFUSAL = 0.25
 const MAX_SINGLE_RESERVATIONS = 8
 /** Leaves connections for renewals in a pool of 10, which is a common default. */
 const MAX_CONCURRENT_SCANS = 8
+/** One transaction can block the waiters of any number of locks. A check for each at once would delay renewals. */
+const MAX_CONCURRENT_GUARD_CHECKS = 8
 const PAGE_SIZE = 500
 const PRUNED_RECORDS = 1_000
 
@@ -75,6 +77,7 @@ class RecordEngine implements DocumentBackend, RowStorage {
     return orderBy(keys, records).map((record) => (record === undefined ? [] : [record]))
   }, PAGE_SIZE)
   private readonly scans: ScanQueue<readonly StoredRecord[]>
+  private readonly guardChecks = new ScanQueue<boolean | undefined>(MAX_CONCURRENT_GUARD_CHECKS)
   private readonly caller: BackendCaller
   /** Its timeouts are not outages: a server that lags still accepts writes. */
   private readonly consistentCaller: BackendCaller
@@ -162,7 +165,9 @@ class RecordEngine implements DocumentBackend, RowStorage {
 
   /** Checks by trying to revoke the mark. After a later grant, `isLocked()` could conflict with the new holder's transaction. */
   async isGuarded(name: string, guardMark: number | undefined): Promise<boolean> {
-    return guardMark !== undefined && !(await this.tryRevoke(toKey(this.prefix + name), guardMark))
+    if (guardMark === undefined) return false
+    const key = toKey(this.prefix + name)
+    return !(await this.guardChecks.run(`${guardMark} ${key}`, () => this.tryRevoke(key, guardMark)))
   }
 
   close(): Promise<void> {

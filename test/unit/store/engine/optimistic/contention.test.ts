@@ -22,7 +22,7 @@ const displaces = (a: Contender, b: Contender) => request(a).rankMs < request(b)
 test('each update displaces exactly those of lower precedence', () => {
   const displaced = createLoser('other', 500)
   displaced.recordReservation()
-  const overdue = [createLoser('renewal', 100, 400), createLoser('handoff', 1_000)]
+  const overdue = [createLoser('holder', 100, 400), createLoser('handoff', 1_000)]
   const ascending = [createLoser('other', 0), createLoser('other', 60_000), createLoser('handoff', 0), displaced, ...overdue]
   for (const [i, a] of ascending.entries()) expect(ascending.map((b) => displaces(a, b))).toEqual(ascending.map((_, j) => i > j))
 })
@@ -49,8 +49,8 @@ test('a reservation lasts for three of the longest rounds, but ends within the h
 })
 
 test.each([
-  ['renewal', 499, false],
-  ['renewal', 500, true],
+  ['holder', 499, false],
+  ['holder', 500, true],
   ['handoff', 900, false],
 ] as const)('a %s that is refused after %i ms of a 1 s lease ignores reservations for one round: %s', (purpose, ageMs, ignores) => {
   const contender = createLoser(purpose, ageMs, 1_000)

@@ -38,7 +38,12 @@ function setUp({ isReserved = false, refusalCount = 0, failedWrites = [] as Writ
   const update = (renewalCount = 0, fields: Partial<DocumentUpdate<void>> = {}) => {
     const times = { expiresAtMs: Date.now() + HOUR_MS, writeDeadlineMs: Date.now() + HOUR_MS }
     const result = { result: undefined, document: { state: 'new' }, isInUse: true, mayBeGuarded: false, newToken: undefined, messages: [] }
-    return updater.update('k', () => ({ ...result, ...times, ...fields }), { size: 1, renewalCount, collect: vi.fn() })
+    return updater.update('k', () => ({ ...result, ...times, ...fields }), {
+      size: 1,
+      renewalCount,
+      urgentCount: renewalCount,
+      collect: vi.fn(),
+    })
   }
   return { steps, ranksMs, update }
 }
@@ -109,7 +114,7 @@ describe('a batch that needs several requests', () => {
       const times = { expiresAtMs: Date.now() + HOUR_MS, writeDeadlineMs: Date.now() + HOUR_MS }
       const fields = { result: 'written', isInUse: true, mayBeGuarded: false, newToken: undefined, messages: [] }
       const apply = () => ({ ...fields, ...times, document: { state: 'x'.repeat(length) } })
-      return updater.update(key, apply, { size: 1, renewalCount: 0, collect: vi.fn() }).catch((error) => error)
+      return updater.update(key, apply, { size: 1, renewalCount: 0, urgentCount: 0, collect: vi.fn() }).catch((error) => error)
     }
     const [long, short] = await Promise.all([update('long', FIRST_WRITE_LENGTH), update('short', 1)])
     return { requests, long, short }

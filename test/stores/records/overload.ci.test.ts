@@ -1,0 +1,116 @@
+// It replaces the library's timers, so it must come first.
+import './virtual-suite.js'
+import { expect, test } from 'vitest'
+import { createLocksmith, type LocksmithOptions } from '../../../src/index.js'
+import { createRecordStore, type RecordBackend } from '../../../src/store/index.js'
+import { MemoryDatabase, openMemoryBackend } from './memory-records.js'
+import { runInVirtualTime } from './virtual-suite.js'
+
+/** Bursts on a custom backend that is 100 ms away, and whose connection carries one request at a time. The time is virtual. */
+
+const ROUND_TRIP_MS = 100
+const LENGTH_PER_MS = 500
+const KEEP = { keepMs: 3_600_000 }
+const LARGE_RESULT = 'x'.repeat(100_000)
+
+const sleep = (delayMs: number) => new Promise<void>((resolve) => setTimeout(resolve, delayMs))
+const times = <T>(count: number, create: (name: string) => T): T[] => Array.from({ length: count }, (_, index) => create(`job ${index}`))
+
+function openProcess(database: MemoryDatabase, options?: LocksmithOptions) {
+  const backend = openMemoryBackend(database)
+  const connection = { isSilent: false, busyUntilMs: 0 }
+  const send = async <T>(length: number, request: () => Promise<T>): Promise<T> => {
+    if (connection.isSilent) return new Promise(() => {})
+    connection.busyUntilMs = Math.max(connection.busyUntilMs, Date.now()) + ROUND_TRIP_MS + length / LENGTH_PER_MS
+    await sleep(connection.busyUntilMs - Date.now())
+    return request()
+  }
+  const distant: RecordBackend = {
+    ...backend,
+    read: (...args) => send(0, () => backend.read(...args)),
+    write: (writes) => send(JSON.stringify(writes).length, () => backend.write(writes)),
+  }
+  const warnings: string[] = []
+  const locksmith = createLocksmith({ store: createRecordStore(distant), onWarning: ({ code }) => warnings.push(code), ...options })
+  return { locksmith, connection, warnings }
+}
+
+function testInVirtualTime(title: string, run: (database: MemoryDatabase) => Promise<void>): void {
+  const database = new MemoryDatabase(
+    () => Date.now(),
+    async () => {},
+  )
+  test(title, () => runInVirtualTime(() => run(database)), 120_000)
+}
+
+const countResults = ({ records }: MemoryDatabase) => [...records.values()].filter(({ value }) => value.includes(LARGE_RESULT)).length
+
+/** Starts jobs that all finish with a large result, and resolves at that moment. */
+async function finishTogether({ locksmith }: ReturnType<typeof openProcess>, count: number, options = {}) {
+  const finished = sleep(5_000)
+  const calls = times(count, (name) => locksmith.once(name, { ...KEEP, ...options }, () => finished.then(() => LARGE_RESULT)))
+  await finished
+  await sleep(1)
+  return { done: Promise.all(calls) }
+}
+
+for (const jobCount of [500, 5_000]) {
+  testInVirtualTime(`three processes run each of ${jobCount} jobs once, and a leader and a holder keep their locks`, async (database) => {
+    const processes = [0, 1, 2].map(() => openProcess(database, { ttlMs: 18_000 }))
+    const { locksmith } = processes[0] as (typeof processes)[0]
+    const unrelated = await locksmith.acquire('unrelated')
+    let termCount = 0
+    const leading = locksmith.lead('leader', ({ signal }) => {
+      termCount += 1
+      return new Promise((resolve) => signal.addEventListener('abort', () => resolve()))
+    })
+
+    let runCount = 0
+    const run = () => sleep(20).then(() => void (runCount += 1))
+    await Promise.all(processes.flatMap(({ locksmith }) => times(jobCount, (name) => locksmith.once(name, KEEP, run))))
+    const warnings = processes.flatMap(({ warnings }) => warnings).filter((code) => code !== 'WAITING')
+    expect([runCount, unrelated.state, termCount, warnings]).toEqual([jobCount, 'held', 1, []])
+    await Promise.allSettled([leading, ...processes.map(({ locksmith }) => locksmith.close())])
+  })
+}
+
+testInVirtualTime('finished jobs keep their locks while their results take two leases to store', async (database) => {
+  const process = openProcess(database)
+  const unrelated = await process.locksmith.acquire('unrelated', { ttlMs: 10_000 })
+  const { done } = await finishTogether(process, 300)
+  await done
+  expect([countResults(database), unrelated.state, process.warnings]).toEqual([300, 'held', []])
+  await process.locksmith.close()
+})
+
+for (const options of [{ maxHoldMs: 30_000 }, { autoExtend: false }]) {
+  testInVirtualTime(`with ${JSON.stringify(options)}, a result that waits does not prolong the lock`, async (database) => {
+    const process = openProcess(database)
+    const startedAtMs = Date.now()
+    const { done } = await finishTogether(process, 300, options)
+    await sleep(startedAtMs + 35_000 - Date.now())
+    const other = openProcess(database)
+    expect(await other.locksmith.tryUsing('job 299', () => {})).toMatchObject({ ran: true })
+    await done
+    expect(process.warnings).toContain('LOCK_LOST')
+    await Promise.all([process.locksmith.close(), other.locksmith.close()])
+  })
+}
+
+testInVirtualTime('close() sends the results that wait', async (database) => {
+  const process = openProcess(database)
+  const { done } = await finishTogether(process, 40)
+  await process.locksmith.close()
+  await done
+  expect(countResults(database)).toBe(40)
+})
+
+testInVirtualTime('if the store is silent, the calls with results that wait end together', async (database) => {
+  const process = openProcess(database)
+  const { done } = await finishTogether(process, 300)
+  process.connection.isSilent = true
+  const silentSinceMs = Date.now()
+  await done
+  expect(Date.now() - silentSinceMs).toBeLessThan(15_000)
+  await process.locksmith.close()
+})
