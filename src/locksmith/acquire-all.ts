@@ -13,6 +13,7 @@ import { sleep, waitAtMost } from '../util/async/timeout.js'
 import { withProcessAlive } from '../util/process/keep-alive.js'
 import type { Clock } from '../util/time/clock.js'
 import { MIN_CONFIRMATION_MS, waitForConfirmation } from './confirmation.js'
+import { releaseContextStorage, retainContextStorage } from './section/context-storage.js'
 import { getLockParts, isReleasedOrLost } from './section/lock-context.js'
 
 const getRetryDelayMs = backoff({ baseMs: 25, maxMs: 500, jitter: [0.5, 1] })
@@ -73,6 +74,8 @@ export async function acquireAll(
   const releaseAll = () => Promise.allSettled([...parts.map((part) => part.releaseUnused()), stopRenewals()])
   const rollBack = () => waitAtMost(ROLLBACK_WAIT_MS, clock, releaseAll(), 0)
 
+  // For deadlock detection, the names acquired so far enclose the claim for the next one.
+  retainContextStorage()
   try {
     for (const name of acquisitionOrder(names)) {
       const part = await steps.acquireOne(name, nextWaitMs(), parts)
@@ -114,6 +117,8 @@ export async function acquireAll(
   } catch (error) {
     await rollBack()
     throw error
+  } finally {
+    releaseContextStorage()
   }
 }
 

@@ -3,11 +3,12 @@
  * which it is made. The async context determines this, so sections of concurrent requests do not count. Nor do locks from `acquire()`.
  */
 
-import { AsyncLocalStorage } from 'node:async_hooks'
+import type { AsyncLocalStorage } from 'node:async_hooks'
 import type { HeldLock } from '../../locks/held-lock.js'
 import type { LockMode } from '../../locks/lock-definition.js'
 import { MultiHeldLock } from '../../locks/multi-held-lock.js'
 import { type AsyncContext, runInContext } from '../../util/async/context.js'
+import { contextStorage } from './context-storage.js'
 
 /** An enclosing lock, with its ID in the store. */
 export interface HeldLockRef {
@@ -25,9 +26,9 @@ export interface LockContext {
   outer: LockContext | undefined
 }
 
-const storage = new AsyncLocalStorage<LockContext>()
+const storage = contextStorage as AsyncLocalStorage<LockContext>
 
-/** Runs `work` so that its claims see `locks` as enclosing locks. */
+/** Runs `work` so that its claims see `locks` as enclosing locks. The caller must have retained the storage: see context-storage.ts. */
 export function runWithHeldLocks<T>(
   locks: readonly HeldLock[],
   getStoreId: LockContext['getStoreId'],

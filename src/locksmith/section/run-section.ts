@@ -4,6 +4,7 @@ import { type LockLostError, LockUnavailableError } from '../../errors.js'
 import type { ManagedLock, ReleaseOutcome } from '../../locks/held-lock.js'
 import type { CriticalSection } from '../../locks/lock-definition.js'
 import { createLossError, shouldThrowLoss, warnOfLoss } from '../../locks/loss-report.js'
+import { releaseContextStorage, retainContextStorage } from './context-storage.js'
 
 export type SectionCompletion = { readonly value: unknown } | { readonly error: unknown }
 
@@ -20,12 +21,14 @@ export async function runSection<L extends ManagedLock, T>(
   release: (completion: SectionCompletion) => Promise<ReleaseOutcome> = () => lock.releaseUnlessDetached(),
 ): Promise<T> {
   let value: T
+  retainContextStorage()
   try {
     value = await fn(lock)
   } catch (error) {
     // Read first, because `release` may inspect the signal.
     const { isLossKnown } = lock
     const failure = await getReleaseFailure(lock, release, { error })
+    releaseContextStorage()
     const isLossUnnoticed = failure === 'lost' && !isLossKnown && !isCausedByAbort(error, lock.signal)
     if (isLossUnnoticed) warnOfLoss(lock)
     attachReleaseError(error, failure === 'lost' ? createLossError(lock) : failure)
@@ -33,6 +36,7 @@ export async function runSection<L extends ManagedLock, T>(
   }
 
   const failure = await getReleaseFailure(lock, release, { value })
+  releaseContextStorage()
   if (failure === undefined) return value
 
   if (failure !== 'lost') {
