@@ -39,6 +39,10 @@ export class HoldersFirstQueue<Item> {
     return this.itemCount
   }
 
+  has(key: string): boolean {
+    return this.groups.get(key) !== undefined
+  }
+
   /** @param isHolder a lease depends on the item, as on a renewal or a release */
   add(key: string, item: Item, isHolder: boolean): void {
     const entry = { item, next: undefined }
@@ -74,29 +78,41 @@ export class HoldersFirstQueue<Item> {
   }
 
   shift(): Item | undefined {
-    const list = this.getNextList()
-    const group = list.first
+    const group = this.getNextList().first
     if (group === undefined) return undefined
 
-    const passesWaiter = list === this.holders && this.waiters.first !== undefined
-    this.holderTurnCount = passesWaiter ? this.holderTurnCount + 1 : 0
-
-    const entry = group.first
-    list.remove(group)
-    this.itemCount -= 1
-    if (entry === group.lastUrgent) group.lastUrgent = undefined
-    if (entry.next === undefined) {
-      this.groups.delete(group.key)
-    } else {
-      group.first = entry.next
-      this.getList(group).add(group)
-    }
-    return entry.item
+    this.countTurn(group)
+    return this.removeFirst(group)
   }
 
   /** Removes and returns the next items, at most `maxCount`. */
   take(maxCount: number): Item[] {
     return Array.from({ length: Math.min(maxCount, this.itemCount) }, () => this.shift() as Item)
+  }
+
+  /** For a request that can have only one key: removes and returns the items of the next key that `isReady`, as one turn. */
+  takeOneKey(maxCount: number, isReady: (key: string) => boolean): Item[] {
+    const nextList = this.getNextList()
+    const otherList = nextList === this.holders ? this.waiters : this.holders
+    for (const list of [nextList, otherList]) {
+      for (const group of list) {
+        if (!isReady(group.key)) continue
+        this.countTurn(group)
+        return this.removeKey(group.key, maxCount)
+      }
+    }
+    return []
+  }
+
+  /** Removes and returns the first items of `key`, out of turn. Default: all. */
+  removeKey(key: string, maxCount = Number.POSITIVE_INFINITY): Item[] {
+    const removed: Item[] = []
+    while (removed.length < maxCount) {
+      const group = this.groups.get(key)
+      if (group === undefined) break
+      removed.push(this.removeFirst(group))
+    }
+    return removed
   }
 
   /** Removes and returns the first items of each key, up to the first one that does not match. */
@@ -130,6 +146,26 @@ export class HoldersFirstQueue<Item> {
     for (const group of this.groups.values()) {
       for (let entry: Entry<Item> | undefined = group.first; entry !== undefined; entry = entry.next) yield entry.item
     }
+  }
+
+  private countTurn(group: Group<Item>): void {
+    const passesWaiter = group.lastUrgent !== undefined && this.waiters.first !== undefined
+    this.holderTurnCount = passesWaiter ? this.holderTurnCount + 1 : 0
+  }
+
+  /** If the key has further items, it goes to the end of its list. */
+  private removeFirst(group: Group<Item>): Item {
+    const entry = group.first
+    this.getList(group).remove(group)
+    this.itemCount -= 1
+    if (entry === group.lastUrgent) group.lastUrgent = undefined
+    if (entry.next === undefined) {
+      this.groups.delete(group.key)
+    } else {
+      group.first = entry.next
+      this.getList(group).add(group)
+    }
+    return entry.item
   }
 
   private getNextList(): LinkedList<Group<Item>> {

@@ -27,6 +27,20 @@ test('a key with many items does not delay another holder', () => {
   expect(drain(createQueue('a1 a2 a3 A4 B1'))).toBe('a1 B1 a2 a3 A4')
 })
 
+test('a request for one key takes its items as one turn, and skips the keys that are not ready', () => {
+  const queue = createQueue('x1 y1 A1 A2 A3 B1 C1 D1 E1')
+  const takeOneKey = () => queue.takeOneKey(2, (key) => key !== 'b').join('+')
+  expect(Array.from({ length: 8 }, takeOneKey)).toEqual(['A1+A2', 'C1', 'D1', 'x1', 'E1', 'A3', 'y1', ''])
+  expect(drain(queue)).toBe('B1')
+})
+
+test('the items of a key can be removed out of turn', () => {
+  const queue = createQueue('a1 b1 B2 b3 c1')
+  expect(queue.removeKey('b')).toEqual(['b1', 'B2', 'b3'])
+  expect([queue.has('a'), queue.has('b')]).toEqual([true, false])
+  expect(drain(queue)).toBe('a1 c1')
+})
+
 test('no item is lost or repeated, and the items of each key keep their order', () => {
   const key = fc.constantFrom('a', 'b', 'c', 'd', 'e')
   const step = fc.record({ key, action: fc.constantFrom('waiter', 'waiter', 'holder', 'promote', 'shift', 'removeWhile') })
