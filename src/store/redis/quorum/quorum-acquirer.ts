@@ -10,6 +10,7 @@ import { backoff } from '../../../util/async/backoff.js'
 import { waitAtMost } from '../../../util/async/timeout.js'
 import { majoritySize } from '../../../util/majority.js'
 import type { Clock, Timer } from '../../../util/time/clock.js'
+import { setReplyTimer } from '../../../util/time/reply-timer.js'
 import { type ClaimReply, type ClaimRequest, type Grant, SPARE_TOKENS, StoreFailure } from '../../store.js'
 import type { RedisStore } from '../redis-store.js'
 import type { HybridClock } from './hybrid-clock.js'
@@ -103,6 +104,8 @@ export class QuorumAcquirer {
     private readonly releaseOnNode: (index: number, request: ClaimRequest, isGranted: boolean) => Promise<void>,
     /** Called when no majority replies. */
     private readonly onOutage: (failure: StoreFailure) => void,
+    /** When a majority last replied to any request. */
+    private readonly getLastReplyAtMs: () => number | undefined = () => undefined,
   ) {}
 
   get(id: string): QuorumAttempt | undefined {
@@ -137,7 +140,7 @@ export class QuorumAcquirer {
     for (const index of this.nodes.keys()) this.sendClaim(attempt, index, proposedUs, round)
     // Nodes whose queues differ would split the vote forever.
     tally.request = withTicket
-    this.outageTimer ??= this.clock.after(OUTAGE_THRESHOLD_MS, () => this.checkForOutage())
+    this.scheduleOutageCheck(OUTAGE_THRESHOLD_MS)
     return round.result
   }
 
@@ -169,11 +172,20 @@ export class QuorumAcquirer {
     if (rounds.length === 0) return
     const nowMs = this.clock.now()
     const cutoffMs = nowMs - OUTAGE_THRESHOLD_MS
+
+    // While the nodes reply to other requests, a round is only waiting in this process's own queues.
+    const lastReplyAtMs = this.getLastReplyAtMs() ?? cutoffMs
+    if (lastReplyAtMs > cutoffMs) return this.scheduleOutageCheck(lastReplyAtMs - cutoffMs)
+
     const stalledRound = rounds.find((round) => round.startedAtMs <= cutoffMs && round.replies.replyCount < majoritySize(this.nodes.length))
     if (stalledRound !== undefined) this.onOutage(noMajorityFailure(this.nodes, stalledRound.replies))
     // Check again when the next round reaches the same age.
     const nextMs = rounds.reduce((first, { startedAtMs }) => (startedAtMs > cutoffMs ? Math.min(first, startedAtMs) : first), nowMs)
-    this.outageTimer = this.clock.after(nextMs - cutoffMs, () => this.checkForOutage())
+    this.scheduleOutageCheck(nextMs - cutoffMs)
+  }
+
+  private scheduleOutageCheck(delayMs: number): void {
+    this.outageTimer ??= setReplyTimer(this.clock, delayMs, () => this.checkForOutage())
   }
 
   /** Extends the lease on a node that granted the lock later than the majority, to match the majority's lease. */

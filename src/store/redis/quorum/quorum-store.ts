@@ -108,6 +108,7 @@ export class QuorumStore implements LockStore {
       },
       (index, { name, id, ttlMs }, isGranted) => this.releaseOnNode(index, name, id, ttlMs, { withdraw: !isGranted }),
       (failure) => this.listeners.forEach((listener) => listener.disconnected(failure, false)),
+      () => this.lastReplyAtMs,
     )
     this.restorer = new VoteRestorer({
       nodes: this.nodes,

@@ -26,7 +26,7 @@ interface PendingRequest {
 }
 
 /** Creates a QuorumAcquirer on three servers whose replies the test controls. `requests` is ordered by round, then by server. */
-function createFixture() {
+function createFixture(getLastReplyAtMs?: () => number | undefined) {
   const clock = new FakeClock()
   const commands: PendingRequest[] = []
   const released: number[] = []
@@ -47,6 +47,7 @@ function createFixture() {
     () => {},
     release,
     ({ message }) => warnings.push({ atMs: clock.now(), message }),
+    getLastReplyAtMs,
   )
   const granted = (): ClaimReply => ({ status: 'granted', fencingToken: 7_000, validUntilMs: clock.now() + TTL_MS, othersWait: false })
   return { clock, requests: commands, released, warnings, acquirer, granted }
@@ -101,6 +102,21 @@ test('reports unresponsive servers 500 ms after each claim starts', async () => 
   await clock.advance(600)
   expect(warnings.map(({ atMs }) => atMs - startedMs).slice(0, 2)).toEqual([500, 900])
   expect(warnings[0]?.message).toContain('a: no response')
+  acquirer.close()
+})
+
+test('reports no outage while a claim waits behind requests that a majority answers', async () => {
+  let lastReplyAtMs: number | undefined
+  const { clock, acquirer, warnings } = createFixture(() => lastReplyAtMs)
+  acquirer.acquire(REQUEST).catch(() => undefined)
+  for (let i = 0; i < 10; i++) {
+    await clock.advance(300)
+    lastReplyAtMs = clock.now()
+  }
+  expect(warnings).toEqual([])
+
+  await clock.advance(600)
+  expect(warnings.map(({ atMs }) => atMs - (lastReplyAtMs as number))).toEqual([500])
   acquirer.close()
 })
 
