@@ -14,6 +14,7 @@ import {
   type ClaimRequest,
   type DowngradeReply,
   type HolderUpdate,
+  isHolderRelease,
   type LockStore,
   type ReleaseOptions,
   type ReleaseReply,
@@ -193,11 +194,12 @@ export class RedisStore implements LockStore {
     return this.send(name, operations.encodeRenew(id, ttlMs, holder, minReplicas))
   }
 
-  release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
-    if (options === undefined) return this.send(name, operations.encodeRelease(id))
+  /** @param isHolder for a caller that has changed `withdraw`, so that the options no longer show whether the lock was held */
+  release(name: string, id: string, options?: ReleaseOptions, isHolder = isHolderRelease(options)): Promise<ReleaseReply> {
+    if (options === undefined) return this.send(name, operations.encodeRelease(id, undefined, isHolder))
     const getOptions = startCountdown(options, this.clock)
     const getText = () => operations.encodeRelease(id, getOptions()).text
-    const reply = this.send(name, { ...operations.encodeRelease(id, options), getText })
+    const reply = this.send(name, { ...operations.encodeRelease(id, options, isHolder), getText })
     return options.outcome === undefined ? reply : reply.catch((error) => Promise.reject(toPermanentIfOutOfMemory(error)))
   }
 

@@ -9,7 +9,7 @@
 
 import { BoundedMap } from '../../util/collections/bounded-map.js'
 import type { Clock } from '../../util/time/clock.js'
-import { type ClaimReply, type ClaimRequest, OptionFailure, type ReleaseOptions, type ReleaseReply } from '../store.js'
+import { type ClaimReply, type ClaimRequest, isHolderRelease, OptionFailure, type ReleaseOptions, type ReleaseReply } from '../store.js'
 import type { RedisClient } from './clients/client.js'
 import { RedisStore, type RedisStoreOptions } from './redis-store.js'
 
@@ -53,7 +53,7 @@ export class SetnxStore extends RedisStore {
   /** Cancels only a claim with a request in doubt. Waiters are not queued, so other cancellations would just leave a needless tombstone. */
   override release(name: string, id: string, options?: ReleaseOptions): Promise<ReleaseReply> {
     const withdraw = options?.withdraw === true && this.inDoubt.get(id) === true
-    return super.release(name, id, { ...options, withdraw, outcome: undefined })
+    return super.release(name, id, { ...options, withdraw, outcome: undefined }, isHolderRelease(options))
   }
 
   override async downgrade(): Promise<never> {

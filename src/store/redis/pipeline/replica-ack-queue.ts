@@ -2,9 +2,11 @@
  * Implements `minReplicas`: a grant or renewal counts only once enough replicas have acknowledged it.
  *
  * WAIT blocks its connection for all users until the replicas respond, so only one is in flight at a time. Operations submitted meanwhile
- * are batched into the next call, and any other request on the connection is delayed by at most one WAIT.
+ * are batched into the next call, and any other request on the connection is delayed by at most one WAIT. If they do not
+ * fit into one call, those of holders go first.
  */
 
+import { HoldersFirstQueue } from '../../../util/collections/holders-first-queue.js'
 import { StoreFailure } from '../../store.js'
 import { slotOf } from '../clients/shared/cluster/cluster-map.js'
 import type { ServerQuirks } from '../protocol/server-quirks.js'
@@ -44,6 +46,7 @@ export function checkReplicaAck({ replicas, timeoutMs }: ReplicaAck, ackedReplic
 interface QueuedOperation {
   readonly key: string
   readonly startedAtMs: number
+  readonly isHolder?: boolean | undefined
   readonly replicaAck?: ReplicaAck | undefined
 }
 
@@ -52,7 +55,9 @@ const MAX_CLUSTER_IN_FLIGHT = 4
 
 /** The queued and in-flight operations that replicas must acknowledge. */
 export class ReplicaAckQueue<T extends QueuedOperation> {
-  private waiting: T[] = []
+  /** The operations whose turn has come. They need one call for each WAIT timeout among them. */
+  private round: T[] = []
+  private readonly waiting = new HoldersFirstQueue<T>()
   private inFlight: { operations: readonly T[]; timeoutMs: number }[] = []
   /** The slots whose node has replied to such a call on this connection, and so has cached the script. Without a Cluster, only slot 0. */
   private readonly scriptLoadedSlots = new Set<number>()
@@ -63,11 +68,15 @@ export class ReplicaAckQueue<T extends QueuedOperation> {
   ) {}
 
   get size(): number {
-    return this.waiting.length
+    return this.round.length + this.waiting.size
   }
 
-  get first(): T | undefined {
-    return this.waiting[0]
+  findOldest(): T | undefined {
+    let oldest: T | undefined
+    for (const operation of [...this.round, ...this.waiting]) {
+      if (oldest === undefined || operation.startedAtMs < oldest.startedAtMs) oldest = operation
+    }
+    return oldest
   }
 
   /** The total time for which the calls in flight may block a connection. */
@@ -79,38 +88,34 @@ export class ReplicaAckQueue<T extends QueuedOperation> {
 
   /** Whether an operation belongs in this queue: it needs acknowledgment, or must not overtake a queued operation on the same lock. */
   accepts({ key, replicaAck }: T): boolean {
-    return replicaAck !== undefined || (this.waiting.length > 0 && hasKey(this.waiting, key))
+    return replicaAck !== undefined || (this.size > 0 && (this.waiting.has(key) || hasKey(this.round, key)))
   }
 
-  add(operation: T): void {
-    this.waiting.push(operation)
-  }
-
-  /**
-   * Takes the oldest operation and all others with its WAIT timeout, if they can be sent now. They are in flight until `completeBatch`.
-   *
-   * @param canMixNames whether the operations of several locks may share a call
-   */
-  takeBatch(canMixNames = !this.isCluster): { operations: readonly T[]; replicaAck: ReplicaAck } | undefined {
-    if (this.inFlight.length >= (this.isCluster ? MAX_CLUSTER_IN_FLIGHT : 1)) return undefined
-    const first = this.waiting.find((operation) => !this.isKeyInFlight(operation))
-    if (first === undefined) return undefined
-    const canShareCall = (key: string): boolean => canMixNames || key === first.key
-    const timeoutMs = this.waiting.find(({ replicaAck, key }) => replicaAck && canShareCall(key))?.replicaAck?.timeoutMs
-    const operations: T[] = []
-    const remaining: T[] = []
-    for (const operation of this.waiting) {
-      const isCompatible =
-        operation.replicaAck === undefined ? !hasKey(remaining, operation.key) : operation.replicaAck.timeoutMs === timeoutMs
-      const mayJoin = isCompatible && canShareCall(operation.key) && operations.length < this.batchLimit
-      if (mayJoin) operations.push(operation)
-      else remaining.push(operation)
+  /** @param canMixNames whether the operations of several locks may share a call */
+  add(operation: T, canMixNames: boolean): void {
+    const fitsRound = canMixNames && this.waiting.size === 0 && this.round.length < this.batchLimit
+    if (fitsRound) {
+      this.round.push(operation)
+    } else {
+      this.waiting.add(operation.key, operation, operation.isHolder === true)
     }
-    this.waiting = remaining
-    const replicas = Math.max(...operations.map((operation) => operation.replicaAck?.replicas ?? 0))
-    const replicaAck = { replicas, timeoutMs: timeoutMs ?? MIN_WAIT_MS }
-    this.inFlight.push({ operations, timeoutMs: replicaAck.timeoutMs })
-    return { operations, replicaAck }
+  }
+
+  /** Takes the next operation and the others with its WAIT timeout, if they can be sent now. They are in flight until `completeBatch`. */
+  takeBatch(canMixNames: boolean): { operations: readonly T[]; replicaAck: ReplicaAck } | undefined {
+    if (this.inFlight.length >= (this.isCluster ? MAX_CLUSTER_IN_FLIGHT : 1)) return undefined
+    this.fillRound(canMixNames)
+    const first = this.round.find(({ key }) => !this.isKeyInFlight(key))
+    if (first === undefined) return undefined
+
+    const operations = selectForOneWait(canMixNames ? this.round : this.round.filter(({ key }) => key === first.key))
+    const selected = new Set(operations)
+    this.round = this.round.filter((operation) => !selected.has(operation))
+
+    const replicas = Math.max(...operations.map(({ replicaAck }) => replicaAck?.replicas ?? 0))
+    const timeoutMs = Math.max(...operations.map(({ replicaAck }) => replicaAck?.timeoutMs ?? MIN_WAIT_MS))
+    this.inFlight.push({ operations, timeoutMs })
+    return { operations, replicaAck: { replicas, timeoutMs } }
   }
 
   /**
@@ -138,18 +143,57 @@ export class ReplicaAckQueue<T extends QueuedOperation> {
 
   /** Removes and returns the unsent operations that started at or before `untilMs`. Default: all. */
   drop(untilMs = Number.POSITIVE_INFINITY): T[] {
-    const dropped = this.waiting.filter(({ startedAtMs }) => startedAtMs <= untilMs)
-    this.waiting = this.waiting.filter(({ startedAtMs }) => startedAtMs > untilMs)
+    const isDue = ({ startedAtMs }: T): boolean => startedAtMs <= untilMs
+    const dropped = [...this.round.filter(isDue), ...this.waiting.removeWhile(isDue)]
+    this.round = this.round.filter((operation) => !isDue(operation))
     return dropped
+  }
+
+  /** Admits only what one call can take, because a holder that arrives later cannot overtake the round. */
+  private fillRound(canMixNames: boolean): void {
+    if (canMixNames) {
+      this.round = this.round.concat(this.waiting.take(this.batchLimit - this.round.length))
+      return
+    }
+
+    const isReady = (key: string): boolean => !this.isKeyInFlight(key)
+    if (this.round.some(({ key }) => isReady(key))) return
+    this.round = this.round.concat(this.waiting.takeOneKey(this.batchLimit, isReady))
   }
 
   private getSlot({ key }: T): number {
     return this.isCluster ? slotOf(key) : 0
   }
 
-  private isKeyInFlight({ key }: T): boolean {
+  private isKeyInFlight(key: string): boolean {
     return this.inFlight.some(({ operations }) => hasKey(operations, key))
   }
+}
+
+/**
+ * Selects the operations that have the first WAIT timeout among `operations`. One that needs no WAIT joins unless it would overtake another
+ * on its lock. That of a holder takes the earlier ones on its lock along, whatever their timeouts.
+ */
+function selectForOneWait<T extends QueuedOperation>(operations: readonly T[]): T[] {
+  const timeoutMs = operations.find(({ replicaAck }) => replicaAck !== undefined)?.replicaAck?.timeoutMs
+  const lastHolderIndexes = new Map<string, number>()
+  for (const [index, { key, isHolder, replicaAck }] of operations.entries()) {
+    if (isHolder && replicaAck?.timeoutMs === timeoutMs) lastHolderIndexes.set(key, index)
+  }
+
+  const selected: T[] = []
+  const delayedKeys = new Set<string>()
+  for (const [index, operation] of operations.entries()) {
+    const { key, replicaAck } = operation
+    const isCompatible = replicaAck === undefined ? !delayedKeys.has(key) : replicaAck.timeoutMs === timeoutMs
+    const precedesHolder = index < (lastHolderIndexes.get(key) ?? 0)
+    if (isCompatible || precedesHolder) {
+      selected.push(operation)
+    } else {
+      delayedKeys.add(key)
+    }
+  }
+  return selected
 }
 
 function hasKey(operations: readonly QueuedOperation[], key: string): boolean {

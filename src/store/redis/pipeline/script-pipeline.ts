@@ -165,14 +165,16 @@ export class ScriptPipeline {
    * Sends an operation in one batch with the others of this tick, and resolves to its parsed reply. Operations that replicas must
    * acknowledge are sent in a separate call, so that they do not delay the others.
    */
-  submit<T>(key: string, { kind, retryable, text, getText, replicaAck, sizeBytes, getReplyLimitBytes, parse }: Operation<T>): Promise<T> {
+  submit<T>(key: string, request: Operation<T>): Promise<T> {
     if (this.closed) return Promise.reject(closedFailure())
+    const { kind, isHolder, retryable, text, getText, replicaAck, sizeBytes, getReplyLimitBytes, parse } = request
     return new Promise((resolve, reject) => {
       if (!this.isFlushScheduled) this.tickStartMs = this.clock.now()
       const startedAtMs = this.tickStartMs
       const operation: ScriptOperation = {
         key,
         kind,
+        isHolder,
         retryable,
         text,
         getText,
@@ -184,7 +186,7 @@ export class ScriptPipeline {
         resolve,
         reject,
       }
-      if (this.ackQueue.accepts(operation)) this.ackQueue.add(operation)
+      if (this.ackQueue.accepts(operation)) this.ackQueue.add(operation, this.canMixNames)
       else this.pending.push(operation)
       this.loneCount = this.isFlushScheduled || this.inFlight.first !== undefined ? 0 : this.loneCount + 1
       if (this.isFlushScheduled) return
@@ -265,9 +267,12 @@ export class ScriptPipeline {
 
   /** Sends as many backlogged and new operations as the in-flight limit allows. */
   private dispatchAdmitted(operations: readonly ScriptOperation[]): void {
-    const next = this.backlog.admit(operations)
-    if (next.length < 2 || this.canMixNames) return this.dispatchInBatches(next)
-    for (const group of groupByKey(next)) this.dispatchInBatches(group)
+    this.dispatchAll(this.backlog.admit(operations))
+  }
+
+  private dispatchAll(operations: readonly ScriptOperation[]): void {
+    if (operations.length < 2 || this.canMixNames) return this.dispatchInBatches(operations)
+    for (const group of groupByKey(operations)) this.dispatchInBatches(group)
   }
 
   private dispatchInBatches(operations: readonly ScriptOperation[]): void {
@@ -284,6 +289,7 @@ export class ScriptPipeline {
       const next = this.ackQueue.takeBatch(this.canMixNames)
       if (next === undefined) return
       if (nowMs !== undefined) for (const operation of next.operations) operation.startedAtMs = nowMs
+      this.dispatchAll(this.backlog.takeBefore(next.operations))
       this.dispatch(next.operations, next.replicaAck)
     }
   }
@@ -508,7 +514,7 @@ export class ScriptPipeline {
   /** One timer serves all requests: they share one timeout, so the oldest expires first. */
   private armTimer(): void {
     if (this.timer !== undefined) return
-    const oldest = this.inFlight.first?.operations[0] ?? this.pending[0] ?? this.ackQueue.first
+    const oldest = this.inFlight.first?.operations[0] ?? this.pending[0] ?? this.ackQueue.findOldest()
     if (oldest === undefined) return
     const dueMs = Math.max(oldest.startedAtMs, this.queuedUntilMs) + this.timeoutMs
     this.timer = setReplyTimer(this.clock, dueMs - this.clock.now(), () => {

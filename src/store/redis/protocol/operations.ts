@@ -24,6 +24,8 @@ type HolderOperationKind = 'renew' | 'replace' | 'pool' | 'downgrade' | 'release
 
 export interface Operation<T> {
   readonly kind: keyof typeof CLAIM_OPCODES | HolderOperationKind | ResultOperationKind | 'forceRelease' | 'inspect' | 'heartbeat'
+  /** Whether a held lock depends on it, so that it goes before the queued operations of waiters. Default: false */
+  readonly isHolder?: boolean | undefined
   /** Whether it may be resent after a lost connection. A queuing claim polls anyway, and a second release would find nothing. */
   readonly retryable: boolean
   /** The script's argument: the opcode and its fields. */
@@ -80,17 +82,17 @@ export function encodeRenew(id: string, ttlMs: number, holder?: HolderUpdate, mi
     if (reply.status === 'held' && replicaAck !== undefined) checkReplicaAck(replicaAck, rawReply.ackedReplicas, 'renewal')
     return reply
   }
-  return { kind: 'renew', retryable: true, text, parse, replicaAck }
+  return { kind: 'renew', isHolder: true, retryable: true, text, parse, replicaAck }
 }
 
-export function encodeRelease(id: string, options?: ReleaseOptions): Operation<ReleaseReply> {
+export function encodeRelease(id: string, options?: ReleaseOptions, isHolder = true): Operation<ReleaseReply> {
   const fields = `${id} ${options?.keepMs ?? 0} ${options?.withdraw === true ? 1 : 0} ${options?.fencingToken ?? 0}`
   const result = options?.outcome
   const parse = replies.parseReleaseReply
-  if (result === undefined) return { kind: 'release', retryable: false, text: `L ${fields}`, parse }
+  if (result === undefined) return { kind: 'release', isHolder, retryable: false, text: `L ${fields}`, parse }
 
   const text = `D ${result.keepMs} ${fields.length} ${fields}${result.text}`
-  return { kind: 'releaseWithResult', retryable: false, text, sizeBytes: Buffer.byteLength(result.text), parse }
+  return { kind: 'releaseWithResult', isHolder, retryable: false, text, sizeBytes: Buffer.byteLength(result.text), parse }
 }
 
 export function encodeForceRelease(id?: string): Operation<number> {
@@ -98,7 +100,7 @@ export function encodeForceRelease(id?: string): Operation<number> {
 }
 
 export function encodeDowngrade(id: string, fencingToken: number): Operation<DowngradeReply> {
-  return { kind: 'downgrade', retryable: true, text: `W ${id} ${fencingToken}`, parse: replies.parseDowngradeReply }
+  return { kind: 'downgrade', isHolder: true, retryable: true, text: `W ${id} ${fencingToken}`, parse: replies.parseDowngradeReply }
 }
 
 export function encodeReplace({ id, permits, limit, ttlMs, replaces, info, minReplicas }: ReplaceRequest): Operation<ReplaceReply> {
@@ -110,13 +112,13 @@ export function encodeReplace({ id, permits, limit, ttlMs, replaces, info, minRe
     if (reply.status === 'held' && replicaAck !== undefined) checkReplicaAck(replicaAck, rawReply.ackedReplicas, 'renewal')
     return reply
   }
-  return { kind: 'replace', retryable: true, text, parse, replicaAck }
+  return { kind: 'replace', isHolder: true, retryable: true, text, parse, replicaAck }
 }
 
 /** A replica that misses this still has the permits. */
 export function encodePool({ id, stepMs, remainingMs, receipt = '', refund, othersInfo, info }: PoolRequest): Operation<void> {
   const text = `M ${id} ${stepMs} ${remainingMs} ${receipt} ${refund ?? ''} ${othersInfo}\n${info}`
-  return { kind: 'pool', retryable: true, text, parse: (reply) => void replies.parseCountReply(reply) }
+  return { kind: 'pool', isHolder: true, retryable: true, text, parse: (reply) => void replies.parseCountReply(reply) }
 }
 
 export function encodeForget(expected?: string): Operation<number> {

@@ -22,6 +22,7 @@ import {
   type ClaimRequest,
   closedFailure,
   type HolderUpdate,
+  isHolderRelease,
   type LockStore,
   OptionFailure,
   type ReleaseOptions,
@@ -225,6 +226,7 @@ export class QuorumStore implements LockStore {
     const proposedUs = this.hybridClock.next()
     const ttlMs = tally?.request.ttlMs ?? this.claimWindowMs
     const getOptions = startCountdown(options, this.clock)
+    const isHolder = isHolderRelease(options)
     // Until a majority has confirmed the release, another process can restore the lock. A much later release would take it away.
     const repeat = (index: number) =>
       releasing
@@ -240,7 +242,7 @@ export class QuorumStore implements LockStore {
         // Where the claim is not granted, cancel its queue entry and any request that may still arrive.
         const withdraw = options.withdraw === true || (tally !== undefined && !tally.isGrantedBy(index))
         try {
-          return await node.request(proposedUs, (store) => store.release(name, id, { ...getOptions(), withdraw }))
+          return await node.request(proposedUs, (store) => store.release(name, id, { ...getOptions(), withdraw }, isHolder))
         } catch (error) {
           // An earlier request may still arrive. Cancel again: a cancellation that finds nothing leaves a tombstone that rejects it.
           void repeat(index)
