@@ -224,6 +224,20 @@ export const FAULTS = {
       replacement: 'true',
       foundBy: { file: 'test/stores/records/overload.ci.test.ts', title: 'two leases to store' },
     },
+    {
+      name: 'a Redis renewal waits behind the backlog of waiters',
+      file: 'src/store/redis/pipeline/backlog.ts',
+      code: 'operation.isHolder === true',
+      replacement: 'false',
+      foundBy: { file: 'test/stores/redis/holders-first.ci.test.ts', title: 'single server.*behind 5000 waiters' },
+    },
+    {
+      name: 'a Redis renewal waits for a WAIT behind all waiters',
+      file: 'src/store/redis/pipeline/replica-ack-queue.ts',
+      code: 'operation.isHolder === true',
+      replacement: 'false',
+      foundBy: { file: 'test/stores/redis/holders-first.ci.test.ts', title: 'minReplicas.*behind 5000 waiters' },
+    },
   ],
   'One run per interval, also after an outage': [
     {
