@@ -103,7 +103,6 @@ export const ORDER: Record<string, Invariant> = {
   *'order of arrival'(history, tally) {
     const { scenario, clockChanges, requests } = history
     const exceptions = {
-      'local handoff': scenario.handOverLimit !== 0,
       'wrong clock on a quorum': dependsOnWrongClock(history),
       // A crashed holder's lease then ends at different times on the servers. The first waiter gives up its place to resolve the split vote.
       "change of a server's clock": scenario.store === 'quorum' && clockChanges.length > 0,
@@ -117,7 +116,11 @@ export const ORDER: Record<string, Invariant> = {
       const kind = { 'several names': first.names.length > 1, 'idempotent request': first.options.idempotent }
       const revocations = getRevocations(history, first.holds[0] as Hold, startMs)
       if (!tally.checks(exceptions, kind, getDisorder(history, first.calledAtMs, startMs), revocations)) continue
+      // A local handoff passes the waiters of other locksmiths, but not those of its own.
+      const hasHandoff = scenario.handOverLimit !== 0
+      tally.allow({ 'local handoff': Number(hasHandoff) })
       const overtakes = (other: LockRequest) =>
+        (!hasHandoff || other.caller === first.caller) &&
         other.calledAtMs > queuedByMs + TOLERANCE_MS &&
         getWaitEndMs(other) < startMs &&
         (other.options.priority ?? 0) <= (first.options.priority ?? 0) &&
