@@ -4,6 +4,21 @@
  * lost, so the store is also polled when a holder's lease expires, every few seconds, and after a reconnect.
  *
  * Every claim eventually settles: it is granted, times out, fails, or is aborted.
+ *
+ * The store sees only the claims that have a slot (`QueueSlot`). A claim gets one in these ways:
+ *
+ * - `tryAcquire`: it is a single attempt, which waits in no queue.
+ * - `admit`: it is first in the local queue, can be granted together with the first, or cannot share a slot.
+ * - `transferSlot`: it takes over the slot of a compatible claim that has left, with that slot's place in the store's queue.
+ * - `sendRequest`: deadlock detection must show it to other processes before its turn. Such a slot is *early*.
+ *
+ * It loses its slot in these ways:
+ *
+ * - `complete`: the store has decided, with a grant, a cached result or an error.
+ * - `vacate`: the claim was settled locally, by a handoff, a timeout or an abort. The slot is transferred, parked or canceled.
+ * - `shareCachedResult`: another claim has received the result that it waits for.
+ * - `requeueLocally`: it tried to join the first claim, but no permit was free. It keeps waiting.
+ * - `withdraw`: its early slot could be granted before an earlier local claim, or has been. It keeps waiting.
  */
 
 import type { SessionContext } from '../lease/session-context.js'
@@ -27,8 +42,8 @@ import { WaitQueueMap } from './wait-queue-map.js'
 import { WaitTimeouts } from './wait-timeouts.js'
 
 const MAX_REVOKED_IDS = 1_000
-/** Requeuing a slot costs two requests. With more slots than this, that would be too much to repeat at every release. */
-const MAX_SLOTS_FOR_REPEATED_REQUEUE = 16
+/** Each slot that rejoins the store's queue costs two requests, and every release may have to repeat them. */
+const MAX_REJOINING_SLOTS = 32
 
 interface CoordinatorOptions extends RequesterOptions {
   readonly handoffLimits: HandoffLimits
@@ -98,15 +113,11 @@ export class AcquireCoordinator {
     if (queue?.parkedSlot !== undefined) this.abandonParkedSlot(queue, queue.parkedSlot)
 
     if (queue === undefined || nextWaiter === undefined) return false
-    if (!isHandoffCompatible(sharedGrant.request, nextWaiter.claim)) {
-      // If the other permits of a semaphore are as old as this one, they will not be handed off to the first claim either.
-      if (sharedGrant.request.limit > 1) this.keepLocalOrder(queue, sharedGrant, nowMs)
-      return false
-    }
+    if (!isHandoffCompatible(sharedGrant.request, nextWaiter.claim)) return false
     if (this.maybeRevoked.get(sharedGrant.id)) return false
     const fencingToken = sharedGrant.handOff(nowMs, nextWaiter.priority, queue.contention, this.options.handoffLimits)
     if (fencingToken === undefined) {
-      this.keepLocalOrder(queue, sharedGrant, nowMs)
+      if (sharedGrant.isTooOldForHandoff(nowMs)) this.pollAfterRelease(queue)
       return false
     }
 
@@ -118,6 +129,12 @@ export class AcquireCoordinator {
     if (nextWaiter.slot !== undefined) this.vacate(nextWaiter.slot, queue, true)
     this.advance(queue)
     return true
+  }
+
+  /** Called in the same tick as a release in the store, and before it. The store's queue then selects the next holder. */
+  prepareRelease(name: string): void {
+    const queue = this.queues.get(name)
+    if (queue !== undefined) this.withdrawMisplacedSlots(queue)
   }
 
   /** Whether no claim is pending and no request is in flight. */
@@ -144,8 +161,13 @@ export class AcquireCoordinator {
   /** Sends a request for a pending claim, even if other local claims are ahead of it. */
   sendRequest(pending: PendingClaim): void {
     if (pending.settled) return
-    if (pending.slot === undefined) this.assignSlot(pending, true)
-    else this.requester.resend(pending.slot)
+    if (pending.slot !== undefined) return this.requester.resend(pending.slot)
+
+    // A claim without a slot is behind another one, so it has a queue.
+    const queue = pending.queue as WaitQueue
+    const slot = new QueueSlot(pending, true, queue.estimateEarlyTicket(pending))
+    queue.earlySlots.add(slot)
+    this.openSlot(slot)
   }
 
   rejectClaim(pending: PendingClaim, reason: Error): void {
@@ -297,9 +319,8 @@ export class AcquireCoordinator {
     switch (result.kind) {
       case 'granted': {
         const { sharedGrant, fencingToken, grantedAtMs, hasCapacity } = result
-        if (queue?.keepsLocalOrder) this.giveToFirstWaiter(slot, queue)
-        this.complete(slot, () => slot.pending.grant(sharedGrant, fencingToken, grantedAtMs), hasCapacity)
-        if (queue?.keepsLocalOrder) this.refreshContention(queue)
+        this.complete(slot, () => pending.grant(sharedGrant, fencingToken, grantedAtMs), hasCapacity)
+        if (queue !== undefined) this.recountWaiters(queue)
         return
       }
       case 'busy':
@@ -309,55 +330,77 @@ export class AcquireCoordinator {
         return this.complete(slot, () => pending.resolve({ cachedResult: result.cachedResult }))
       case 'rejected':
         return this.complete(slot, () => pending.reject(result.error))
+      case 'premature':
+        return this.returnPrematureGrant(slot, queue as WaitQueue)
       case 'unclaimed':
         return this.abandonParkedSlot(queue as WaitQueue, slot)
     }
   }
 
-  /** Called when a grant goes back to the store instead of being handed off. If its age is the cause, the first claim must still be next. */
-  private keepLocalOrder(queue: WaitQueue, sharedGrant: SharedGrant, nowMs: number): void {
-    const isOld = sharedGrant.isTooOldForHandoff(nowMs)
-    if (isOld) queue.recordReturnedGrant()
-
-    // A handoff passes the first claim's slot on to the next claim. The grant that replaces an old one uses that slot up instead, so the
-    // next claim joins the store's queue at its end. It could be overtaken when a later grant goes back, whatever the cause.
-    const followsOldGrant = queue.keepsLocalOrder && queue.queuedSlotCount <= MAX_SLOTS_FOR_REPEATED_REQUEUE
-    // While another process waits, requeued slots would lose their places to it.
-    const isUncontendedReturn = (isOld || followsOldGrant) && queue.contention === 'none'
-    // On a fake clock, the grant that replaces an old one can be released in the same instant, when it has no token for a handoff yet.
-    const isInstantReturn = queue.keepsLocalOrder && nowMs === sharedGrant.receivedAtMs
-    if (!isUncontendedReturn && !isInstantReturn) return
-
-    for (const slot of queue.getSlotsToRequeue()) {
+  /** Takes the early slots out of the store's queue that could be granted before an earlier local claim. */
+  private withdrawMisplacedSlots(queue: WaitQueue): void {
+    const rejoining: PendingClaim[] = []
+    for (const slot of queue.getMisplacedSlots()) {
       const { pending } = slot
-      this.abandonSlot(slot)
-      // The store may now reject the canceled id.
-      pending.replacementId = String(this.nextId())
-      this.openSlot(new QueueSlot(pending, true))
+      if (pending.isSlotPinned) continue
+
+      if (!pending.blocksOthers) {
+        this.withdraw(slot)
+        // The next check for deadlocks finds that the enclosing locks are missing, and sends the request again.
+        pending.currentInfo = pending.claim.info
+      } else if (rejoining.length < MAX_REJOINING_SLOTS) {
+        this.withdraw(slot)
+        rejoining.push(pending)
+      } else {
+        // Finding a deadlock matters more than the order, so this slot keeps its place and may use it.
+        queue.earlySlots.delete(slot)
+      }
     }
+    if (rejoining.length === 0) return
+
+    // These claims may be in a deadlock, for which another process can search at any moment.
+    afterRelease(() => {
+      for (const pending of rejoining) runInContext(pending.context, () => this.sendRequest(pending))
+    })
+  }
+
+  /** An early slot was granted out of turn, for example after a release by another process. Canceling the slot releases that grant. */
+  private returnPrematureGrant(slot: QueueSlot, queue: WaitQueue): void {
+    const { pending } = slot
+    // The slot does not rejoin before the next check for deadlocks, because it could be granted again at once.
+    queue.earlySlots.delete(slot)
+    this.withdrawMisplacedSlots(queue)
+    this.withdraw(slot)
+    pending.currentInfo = pending.claim.info
+    // The next grant admits this claim again, if the lock has room for it.
+    queue.isFull = true
+    this.pollAfterRelease(queue)
+  }
+
+  private withdraw(slot: QueueSlot): void {
+    this.abandonSlot(slot)
+    this.detachSlot(slot.pending)
+  }
+
+  /** Without notifications, the first claim would learn only at its next regular poll that this process has released the lock. */
+  private pollAfterRelease(queue: WaitQueue): void {
+    // With `protocol: 'setnx'`, the first request gets the lock, so this one would overtake the other processes.
+    const hasRemoteWaiters = typeof queue.contention === 'number'
+    if (hasRemoteWaiters) return
+
+    const slot = queue.waiters.first?.slot
+    if (slot !== undefined) afterRelease(() => this.requester.resend(slot))
   }
 
   /**
-   * A grant counts this queue's other slots as waiters. If they were taken for another process, the next handoff would be refused, and the
-   * store's order would decide. The reply to a poll tells them apart.
+   * A grant only says whether the store has more waiters, which may be our own early slots. Taking them for other processes would end the
+   * handoffs. The first claim's next reply has their number, but if its slot is early, no request is due.
    */
-  private refreshContention({ contention, waiters }: WaitQueue): void {
+  private recountWaiters({ earlySlots, waiters }: WaitQueue): void {
     const slot = waiters.first?.slot
-    if (contention !== 'none' && slot?.isIdle) this.requester.resend(slot)
-  }
-
-  /** If the slot of a later claim was granted, exchanges it with that of the first claim. */
-  private giveToFirstWaiter(grantedSlot: QueueSlot, queue: WaitQueue): void {
-    const firstSlot = queue.waiters.first?.slot
-    if (firstSlot === undefined || firstSlot === grantedSlot) return
-    const canExchange = firstSlot.request.queue && grantedSlot.isCompatibleWith(firstSlot.pending)
-    if (!canExchange) return
-
-    const laterClaim = grantedSlot.pending
-    grantedSlot.transferTo(firstSlot.pending)
-    firstSlot.transferTo(laterClaim)
-    // Deadlock detection needs the later claim's info in the store.
-    this.requester.resend(firstSlot)
+    if (slot === undefined || !earlySlots.has(slot)) return
+    // The notification of its own grant may be next, which a request in flight would make unusable.
+    setImmediate(() => this.requester.send(slot))
   }
 
   /** Resolves all claims that accept a cached result. Settles them before closing their slots, or each in turn would send a request. */
@@ -376,12 +419,19 @@ export class AcquireCoordinator {
   private requeueLocally(slot: QueueSlot, queue: WaitQueue): void {
     const { pending } = slot
     this.closeSlot(slot)
-    pending.slot = undefined
-    // If the request may still reach the store, or a slow server of a quorum, its id has been canceled. The next slot needs another one.
-    pending.replacementId = String(this.nextId())
+    this.detachSlot(pending)
+    // Deadlock detection may have added to the info in the meantime, and must publish it again.
+    pending.currentInfo = pending.claim.info
     queue.isFull = true
     pending.reportWaiting()
     this.admit(pending, queue)
+  }
+
+  /** Lets a claim whose slot was closed wait without one. */
+  private detachSlot(pending: PendingClaim): void {
+    pending.slot = undefined
+    // The slot's id may have been canceled, and the store then rejects it. The next slot needs another one.
+    pending.replacementId = String(this.nextId())
   }
 
   /** Settles a claim that stops waiting. The store may have a queue entry for it, or may be granting it right now. */
@@ -418,6 +468,7 @@ export class AcquireCoordinator {
   private transferSlot(slot: QueueSlot, next: PendingClaim): void {
     const { currentInfo, claim } = slot.pending
     slot.transferTo(next)
+    next.queue?.earlySlots.delete(slot)
     // The store still has the info of the previous claim. If that of the next one differs, a request replaces it.
     if (currentInfo !== claim.info) this.requester.resend(slot)
   }
@@ -462,6 +513,11 @@ export class AcquireCoordinator {
   nextId(): ClaimId {
     return new ClaimId(this.context.session, ++this.lastClaimNumber)
   }
+}
+
+/** Runs a step as soon as the caller has sent its release, which it does before it returns. */
+function afterRelease(step: () => void): void {
+  void Promise.resolve().then(step)
 }
 
 /** Consecutive `once` claims share one request. Returns the claim that must send it after this one has left, if any. */

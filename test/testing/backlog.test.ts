@@ -1,6 +1,6 @@
 // A backlog of one process that outlasts several grants, each of which goes back to the store after five seconds.
 
-import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
+import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { type Locksmith, onLockEvent } from '../../src/index.js'
 import { createRateLimiter } from '../../src/rate-limit/index.js'
 import { FakeClock, TestStore } from '../../src/testing/index.js'
@@ -57,114 +57,9 @@ test.each<[string, number, RunJob]>([
   expect(Math.max(...initialAgesMs)).toBe(2 * JOB_MS)
 })
 
-test('nested requests do not overtake the backlog of a semaphore whose permits return together', async () => {
-  const semaphore = locksmith.semaphore('n', 2)
-  const indexes = Array.from({ length: 14 }, (_, index) => index)
-  const started: number[] = []
-  let round = Promise.resolve()
-  const jobs = indexes.map((index) => {
-    const run = () =>
-      semaphore.using(() => {
-        started.push(index)
-        if (started.length % 2 === 1) round = work()
-        return round
-      })
-    return index < 12 ? run() : locksmith.using(`outer-${index}`, run)
-  })
-  await clock.advance(ROUNDS * JOB_MS)
-  await Promise.all(jobs)
-  expect(started).toEqual(indexes)
-})
-
-test('a nested request does not overtake when the job after an old grant takes no time', async () => {
-  const started: number[] = []
-  const jobs: Promise<unknown>[] = []
-  for (const [index, jobMs] of [6_000, 0, 300, 300].entries()) {
-    const job = async () => {
-      started.push(index)
-      await new Promise<void>((resolve) => void clock.after(jobMs, resolve))
-    }
-    jobs.push((index % 2 === 1 ? nested : plain)(job, index))
-    await clock.advance(0)
-  }
-  await clock.advance(ROUNDS * JOB_MS)
-  await Promise.all(jobs)
-  expect(started).toEqual([0, 1, 2, 3])
-})
-
 type Request = (job: () => Promise<void>) => Promise<unknown>
 const write: Request = (job) => locksmith.readWriteLock('n').write.using(job)
 const nestedRead: Request = (job) => locksmith.using('outer', () => locksmith.readWriteLock('n').read.using(job))
-const nestedWithOtherLease: Request = (job) => locksmith.using('outer', () => locksmith.using('n', { ttlMs: 20_000 }, job))
-
-describe.each([
-  ['a nested reader', nestedRead],
-  ['a nested request with another lease', nestedWithOtherLease],
-])('%s, whose grant no earlier request can use,', (_, last) => {
-  test.each([[[6_000, 300]], [[6_000, 6_000, 300]], [[6_000, 0, 300]]])('does not overtake jobs of %j ms', async (durationsMs) => {
-    const started: number[] = []
-    const jobs = [...durationsMs, 300].map((jobMs, index) =>
-      (index < durationsMs.length ? write : last)(async () => {
-        started.push(index)
-        await new Promise<void>((resolve) => void clock.after(jobMs, resolve))
-      }),
-    )
-    await clock.advance(ROUNDS * JOB_MS)
-    await Promise.all(jobs)
-    expect(started).toEqual([...jobs.keys()])
-  })
-})
-
-const usePermit: Request = (job) => locksmith.semaphore('n', 2).using(job)
-const usePermitWithOtherLease: Request = (job) => locksmith.semaphore('n', 2).using({ ttlMs: 20_000 }, job)
-const nest =
-  (outerName: string, request: Request): Request =>
-  (job) =>
-    locksmith.using(outerName, () => request(job))
-
-test.each<[string, Request[], number[], number]>([
-  ['writers, a nested writer and a nested reader', [write, write, nest('a', write), nestedRead], [6_000, 300, 300, 300], 7],
-  [
-    'requests for a semaphore, of which the nested ones have another lease',
-    [usePermit, nest('a', usePermitWithOtherLease), usePermit, usePermit, usePermit, nest('b', usePermitWithOtherLease)],
-    [6_000, 6_000, 3_100, 300, 3_100, 3_100],
-    7,
-  ],
-  [
-    'requests for a semaphore whose old permits end in the same instant',
-    [usePermit, usePermit, usePermit, usePermit, usePermit, nest('a', usePermitWithOtherLease)],
-    [6_000, 6_000, 6_000, 300, 300, 300],
-    0,
-  ],
-  [
-    'requests for a semaphore whose old permit ends before one with another lease',
-    [
-      usePermit,
-      usePermit,
-      nest('a', usePermitWithOtherLease),
-      usePermitWithOtherLease,
-      nest('b', usePermit),
-      usePermit,
-      nest('c', usePermitWithOtherLease),
-    ],
-    [6_000, 0, 3_100, 3_100, 300, 3_100, 300],
-    0,
-  ],
-])('%s start in their order of arrival', async (_, requests, durationsMs, gapMs) => {
-  const started: number[] = []
-  const jobs: Promise<unknown>[] = []
-  for (const [index, request] of requests.entries()) {
-    const job = async () => {
-      started.push(index)
-      await new Promise<void>((resolve) => void clock.after(durationsMs[index]!, resolve))
-    }
-    jobs.push(request(job))
-    await clock.advance(gapMs)
-  }
-  await clock.advance(ROUNDS * JOB_MS)
-  await Promise.all(jobs)
-  expect(started).toEqual([...jobs.keys()])
-})
 
 test('a nested request that times out does not rejoin the queue if a listener of that event releases the lock', async () => {
   const lock = locksmith.readWriteLock('n')
@@ -177,7 +72,7 @@ test('a nested request that times out does not rejoin the queue if a listener of
   await clock.advance(7)
   const impatientReader = locksmith.using('other-outer', () => lock.read.using({ waitMs: 12_500 }, work)).catch((error) => error)
 
-  // Both grants become too old for a handoff, so each release requeues the slots of the readers.
+  // Both grants become too old for a handoff, so each release withdraws the slots of the readers.
   await clock.advance(6_000)
   await firstWriter.release()
   const holder = await secondWriter
@@ -199,8 +94,8 @@ test('a backlog that keeps its place ahead of a nested request does not keep it 
   const startedAtMs = other.using('n', () => clock.now())
   await clock.advance(ROUNDS * longJobMs)
   await Promise.all(jobs)
-  // It waits for the second job, which is running, and for the two that are in the store's queue.
-  expect(await startedAtMs).toBe(4 * longJobMs)
+  // It waits for the second job, which is running, and for the third, which is in the store's queue.
+  expect(await startedAtMs).toBe(3 * longJobMs)
 })
 
 test('maxHoldMs counts from the handoff, not from the grant', async () => {

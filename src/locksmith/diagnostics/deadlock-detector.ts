@@ -13,7 +13,7 @@ import type { Clock } from '../../util/time/clock.js'
 import { wallMs } from '../../util/time/native-timers.js'
 import { GraphReader, SAMPLE_SIZE } from './graph-reader.js'
 import type { HolderLookup } from './holder-lookup.js'
-import { type DeadlockCycle, WaitForGraph } from './wait-for-graph.js'
+import { type DeadlockCycle, type LockNode, WaitForGraph } from './wait-for-graph.js'
 import type { SlowWait } from './wait-monitor.js'
 
 /** A cycle is read lock by lock, not atomically. One that persists for this long is real, because every claim has updated its info since. */
@@ -81,6 +81,11 @@ export class DeadlockDetector {
     const nextInfo = heldLocks.length === 0 ? info : appendNestedWait(info, { sinceMs: this.getState(pending).sinceMs, heldLocks })
     if (nextInfo === pending.currentInfo) return
     pending.currentInfo = nextInfo
+    if (heldLocks.length === 0) {
+      // The enclosing callbacks have ended, so no further search includes this claim.
+      pending.blocksOthers = false
+      pending.isSlotPinned = false
+    }
     this.getCoordinator().sendRequest(pending)
   }
 
@@ -106,18 +111,25 @@ export class DeadlockDetector {
   private async search(waits: readonly SlowWait[]): Promise<void> {
     const startMs = this.clock.now()
     const heldNames = waits.flatMap(({ enclosing }) => enclosing.map(({ name }) => name))
+    // The graph knows a claim by the ID of its slot, which a withdrawal would change while the locks are being read.
+    for (const { pending } of waits) pending.isSlotPinned = pending.blocksOthers !== false
     const locks = await this.reader.read(heldNames, new Set(waits.map(({ pending }) => pending.claim.name)))
     const graph = new WaitForGraph([...locks.values()])
     for (const wait of waits) {
       const { pending, enclosing } = wait
       if (pending.settled) continue
 
+      const cycle = pending.slot === undefined ? undefined : graph.findCycle(pending.slot.id)
+      const blocksOthers = hasWaiters(enclosing, locks)
+      pending.blocksOthers = blocksOthers ?? pending.blocksOthers
+      // Processes of 3.5.2 and earlier confirm a cycle only if the IDs of its slots stay the same.
+      pending.isSlotPinned = cycle !== undefined
+
       if (pending.slot !== undefined) {
-        this.handleResult(pending, graph.findCycle(pending.slot.id), startMs)
-      } else {
+        this.handleResult(pending, cycle, startMs)
+      } else if (blocksOthers) {
         // The claim has no queue slot, so the graph lacks it. It can be in a cycle only if others wait for its enclosing locks.
-        const mayBlockOthers = enclosing.some(({ name }) => locks.get(name)?.waiters.length)
-        if (mayBlockOthers) this.publish(wait)
+        this.publish(wait)
       }
     }
   }
@@ -137,13 +149,13 @@ export class DeadlockDetector {
       return
     }
 
-    const hasCycleChanged = cycle?.signature !== state.cycleSignature
-    if (hasCycleChanged) {
-      state.cycleSignature = cycle?.signature
+    // A search can miss a slot that is just rejoining its queue. If the same cycle is found again, its claims have waited all along.
+    if (cycle === undefined) return
+    if (cycle.signature !== state.cycleSignature) {
+      state.cycleSignature = cycle.signature
       state.firstSeenAtMs = this.clock.now()
       return
     }
-    if (cycle === undefined) return
 
     const rejectAfterMs = CONFIRM_MS + NEXT_VICTIM_DELAY_MS * cycle.newerWaiters
     if (startMs - state.firstSeenAtMs >= rejectAfterMs) this.getCoordinator().rejectClaim(pending, this.createError(claim.name, cycle))
@@ -161,4 +173,11 @@ export class DeadlockDetector {
       .map((holder) => `${JSON.stringify(holder.name)} is held by ${this.holderLookup.describeProcess(holder)}`)
     return `deadlock detected (${cycle}), where ${held.join(' and ')}. Acquire these locks in one call, or always in the same order`
   }
+}
+
+/** Whether any of these locks has a waiter. Undefined if that depends on one that the search has not read. */
+function hasWaiters(held: SlowWait['enclosing'], locks: ReadonlyMap<string, LockNode>): boolean | undefined {
+  const waiterCounts = held.map(({ name }) => locks.get(name)?.waiters.length)
+  if (waiterCounts.some((count) => count !== undefined && count > 0)) return true
+  return waiterCounts.includes(undefined) ? undefined : false
 }

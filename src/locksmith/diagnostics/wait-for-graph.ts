@@ -15,7 +15,7 @@ export interface DeadlockCycle {
   readonly locks: readonly LockInfo[]
   /** How many claims whose rejection would also resolve the deadlock started waiting after the searching claim. */
   readonly newerWaiters: number
-  /** Changes whenever the waiters or holders in the cycle change. */
+  /** Changes whenever the claims or holders in the cycle change, but not when a claim rejoins its queue under another ID. */
   readonly signature: string
 }
 
@@ -89,7 +89,7 @@ export class WaitForGraph {
     const members = this.getMembers(edges)
     const isNewer = ({ record, wait }: StuckClaim): boolean =>
       wait.sinceMs > start.wait.sinceMs || (wait.sinceMs === start.wait.sinceMs && record.id > id)
-    const ids = members.flatMap(({ record, wait, excluded }) => [record.id, wait.sinceMs, excluded.id])
+    const ids = members.flatMap(({ record, excluded }) => [identifyClaim(record), identifyClaim(excluded)])
     return {
       locks: edges.map(({ holder }) => toHolderInfo(holder)),
       newerWaiters: members.filter(isNewer).length,
@@ -161,6 +161,12 @@ function findObstacle(claim: WaiterRecord, holders: readonly HolderRecord[]): Ob
   if (claim.mode === 'exclusive' || first.mode === 'exclusive') return { excluded: claim, holders, isJoint: false }
   const isExhausted = claim.limit > 0 && holders.reduce((sum, { permits }) => sum + permits, claim.permits) > claim.limit
   return isExhausted ? { excluded: claim, holders, isJoint: true } : undefined
+}
+
+/** A nested claim gets another ID if its slot is withdrawn. The start of its wait and its enclosing locks stay the same. */
+function identifyClaim({ id, info }: WaiterRecord): string {
+  const wait = parseNestedWait(info)
+  return wait === undefined ? id : [wait.sinceMs, ...wait.heldLocks.map((held) => held.id)].join(' ')
 }
 
 function tracePath(last: Edge, reachedBy: ReadonlyMap<StuckClaim, Edge>): Edge[] {

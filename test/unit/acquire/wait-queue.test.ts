@@ -103,16 +103,6 @@ describe('claims that keep their order of arrival and request different numbers 
   })
 })
 
-test.each([
-  ['an earlier ticket', 4, true],
-  ['a later ticket', 6, false],
-  ['no ticket yet', 0, false],
-])('a reader that arrived after a writer is requeued only if it is ahead in the store: it has %s', (_, ticket, isRequeued) => {
-  addSlot(enqueue(CLAIM), 5)
-  const readerSlot = addSlot(enqueue(READER), ticket)
-  expect(queue.getSlotsToRequeue()).toEqual(isRequeued ? [readerSlot] : [])
-})
-
 test('selects every claim when handoff is disabled', () => {
   queue = new WaitQueue('a', new PollScheduler(clock), false, () => undefined)
   expect(enqueueAll(CLAIM, CLAIM, PERMIT, READER)).toEqual(['enqueue', 'enqueue', 'enqueue', 'enqueue'])

@@ -40,6 +40,7 @@ function hold(terms: Partial<LeaseTerms> = {}, { inDoubt = false } = {}): Single
     leaseManager,
     resultThrottle: new ResultThrottle(clock, leaseManager),
     handOff,
+    prepareRelease() {},
   })
 }
 
@@ -259,6 +260,7 @@ describe('release() with handoff', () => {
       ...createContext(store, clock),
       leaseManager,
       handOff,
+      prepareRelease() {},
     }).serialize()
     expect(sharedGrant.handOff(clock.now() + 2, 0, Number.POSITIVE_INFINITY, { maxCount: 1, maxDurationMs: 1 })).toBeUndefined()
   })
