@@ -56,6 +56,10 @@ const PATCHES: readonly (readonly [RegExp, string])[] = [
   [/^let originMs = .*|\boriginMs\b(?<=(?:Math\.abs\(|TOLERANCE_MS\) |return )originMs)/gm, 'World.current.originMs'],
   // The tasks would retain killed processes, and with them their whole run.
   [/^function atExit\(.*/gm, '$& return;'],
+  // The first seed that calls a script would draw this prefix, and then take another course than in its replay.
+  [/^let idPrefix\b/gm, '$& = "call"'],
+  // Before Node.js 24, the timer that turns off promise hooks would depend on the other processes, and on earlier seeds.
+  [/^function usesPromiseHooks\(.*/gm, '$& return false;'],
 ]
 
 const GLOBALS = {
