@@ -43,7 +43,10 @@ const WORKFLOWS = { workloads: ['workflows'] }
 const ABANDONED = { workloads: ['abandonedRequests'] }
 const YEAR = { workloads: ['year'] }
 const MAINTENANCE = { workloads: ['maintenance'] }
+const OVERLOAD = { workloads: ['overload'] }
 const LATE = { workloads: ['lateRequests'] }
+const BACKLOG_ORDER = 'of operations) this.waiting.add(operation.key, operation, operation.isHolder === true'
+const OLD_BACKLOG_ORDER = 'of operations) this.waiting.add(operation.key, operation, false'
 
 /** The seeds that can show the fault, the code in `dist/` that it replaces, and the replacement. */
 type Fault = readonly [filter: SeedFilter, code: string, replacement: string]
@@ -249,6 +252,15 @@ export const FAULTS: Record<string, Fault> = {
     '$& if (lock.isVerification || (lock.isLastChance && lock.attempt)) return;',
   ],
   'a long extension is not announced': [{ workloads: ['longExtension'] }, 'await this.admission.announceLease(ttlMs);', ''],
+  'holders wait behind waiters on a database': [{ ...DATABASES, ...OVERLOAD }, 'if (isOfHolder) {', 'if (true) {'],
+  'releases wait behind waiters on a database': [{ ...DATABASES, ...OVERLOAD }, '? "release" : "waiter"', '? "waiter" : "waiter"'],
+  'holders wait behind waiters on Redis': [{ ...REDIS, ...OVERLOAD }, BACKLOG_ORDER, OLD_BACKLOG_ORDER],
+  'holders wait behind waiters on a quorum': [{ ...QUORUM, ...OVERLOAD }, BACKLOG_ORDER, OLD_BACKLOG_ORDER],
+  'results wait behind waiters on Redis': [
+    { ...REDIS, ...OVERLOAD },
+    BACKLOG_ORDER,
+    `${BACKLOG_ORDER} && operation.kind !== "releaseWithResult"`,
+  ],
 }
 
 /** Returns a message for each fault whose code does not occur exactly once in the simulated part of a build. */

@@ -8,9 +8,13 @@ import type { Dice } from './world/dice.js'
 const DATABASES = ['mysql', 'mongodb', 'postgres'] as const
 export const STORES = [...DATABASES, 'redis', 'quorum'] as const
 
-/** How many of 100 seeds run each workload of `workload/programs.ts`. The last eight take about ten times as long as the others. */
+/**
+ * How many of 100 seeds run each workload of `workload/programs.ts`. `overload` and the last eight take about ten times as long as the others.
+ * A new workload takes its share from its neighbor, so that all other seeds keep their scenarios.
+ */
 export const WORKLOADS = {
-  mixed: 41,
+  mixed: 39,
+  overload: 2,
   transactions: 4,
   longWindow: 3,
   minorityDown: 3,
@@ -89,6 +93,29 @@ export const MAINTENANCE = { startMs: 2_000, roundMs: 27_000, downAfterMs: 10_00
 export const EXTENSION = { acquiredAtMs: 2_000, emptiedAtMs: 6_000 }
 /** The schedule of `longWindow`. Its second round begins before the end of the first window, and outlasts the pools of the first round. */
 export const LONG_WINDOW = { firstRoundMs: 50_000, leadMs: 10_000, secondRoundMs: 120_000 }
+/** The store needs this many leases to grant and release each request of a burst of `overload`. */
+export const OVERLOAD_FACTOR = 10
+/**
+ * In one lease, a store of `overload` serves this many times what all processes can have in flight. On a database, a renewal or release
+ * that competes for its row needs several rounds, and each waits for what is in flight.
+ */
+const ROUNDS_PER_LEASE = 20
+/** How many names a process can have in flight. */
+const MAX_IN_FLIGHT = { database: 256, redis: 4_096 }
+/** What `overload` reduces that to. With the real bounds, a burst would need over a million requests. */
+const SCALED_IN_FLIGHT = 4
+
+export interface Overload {
+  /** The time that a server needs to write one record, or to run one operation of a script. */
+  readonly operationMs: number
+  /** The package's bounds on what is in flight are divided by this. */
+  readonly boundDivisor: number
+  /** The size of each process's burst. Its requests take turns in having these kinds. */
+  readonly requestCount: number
+  readonly kinds: readonly ('job' | 'common name' | 'own name')[]
+  /** Each process requests the names in an order of its own. */
+  readonly isShuffled: boolean
+}
 
 /** A server of a quorum stops, hangs, or restarts with all data or none. */
 export interface PlannedFailure {
@@ -162,6 +189,8 @@ function createMixedScenario(dice: Dice, store: StoreName, workload: Workload) {
     /** The connections of a store that has a pool, and the time that a database takes for each record of a write. */
     poolSize: dice.pick([3, 10, 100]),
     recordMs: 0.05,
+    /** Without it, the store's throughput has no limit. */
+    overload: undefined as Overload | undefined,
     /** A custom backend reserves one record per request. */
     reservesBatches: store === 'mysql' || dice.chance(0.7),
     operations: operations.filter(isSupported),
@@ -357,6 +386,33 @@ function createLongExtension(dice: Dice, { redis }: Scenario): Partial<Scenario>
   return { ...load, redis: { ...redis, serverCount: 3, isDurable: true, isNewQuorum: false, failures } }
 }
 
+/** The throughput suffices for what is in flight and for all renewals, so only the order of the package's queues can cost a lock. */
+function createOverload(dice: Dice, { store, redis }: Scenario): Partial<Scenario> {
+  const processCount = dice.pick([2, 2, 3])
+  const leaseMs = dice.pick([3_000, 8_000])
+  const operationsPerLease = ROUNDS_PER_LEASE * processCount * SCALED_IN_FLIGHT
+  const isRedis = store === 'redis' || store === 'quorum'
+  const plainKinds = dice.pick<Overload['kinds']>([['common name'], ['own name'], ['common name', 'own name']])
+  const overload: Overload = {
+    operationMs: leaseMs / operationsPerLease,
+    boundDivisor: MAX_IN_FLIGHT[isRedis ? 'redis' : 'database'] / SCALED_IN_FLIGHT,
+    requestCount: (OVERLOAD_FACTOR * operationsPerLease) / 2 / processCount,
+    kinds: store === 'quorum' ? plainKinds : dice.pick<Overload['kinds']>([['job'], ['job', ...plainKinds]]),
+    isShuffled: dice.chance(0.5),
+  }
+  const isCustomBackend = store === 'mongodb' && dice.chance(0.5)
+  return {
+    overload,
+    processCount,
+    durationMs: 3_000,
+    leasesMs: [leaseMs],
+    maxLatencyMs: dice.pick([0.3, 2, 20]),
+    reservesBatches: !isCustomBackend,
+    rateLimit: store === 'quorum' ? { windowMs: 250, maxCalls: 1 } : { windowMs: 2_000, maxCalls: 10, concurrency: 3 },
+    redis: { ...redis, serverCount: Math.min(redis.serverCount, 3), isNewQuorum: false, impairsMinority: false },
+  }
+}
+
 function getOverrides(dice: Dice, mixed: Scenario): Partial<Scenario> {
   const counted: Operation[] = mixed.store === 'quorum' ? ['readWrite'] : ['readWrite', 'semaphore']
   const calm = { ...NO_FAULTS, features: [], leasesMs: [30_000], maxDrift: 0.0001, maxSkewMs: 1 }
@@ -365,6 +421,8 @@ function getOverrides(dice: Dice, mixed: Scenario): Partial<Scenario> {
   switch (mixed.workload) {
     case 'mixed':
       return {}
+    case 'overload':
+      return { ...calm, ...createOverload(dice, mixed) }
     case 'transactions':
       return createTransactions(dice, mixed)
     case 'longWindow':

@@ -47,6 +47,7 @@ export class Simulation {
     const dice = new Dice(toDiceState(seed))
     this.world = new World(dice, isTraced)
     this.scenario = createScenario(dice)
+    this.world.boundDivisor = this.scenario.overload?.boundDivisor ?? 1
     this.history = new History(this.scenario)
   }
 

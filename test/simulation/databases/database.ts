@@ -6,6 +6,7 @@ import type { StoreFault } from '../scenario.js'
 import type { SimulatedStore } from '../store.js'
 import type { Link, Steps } from '../world/network.js'
 import type { Package } from '../world/package.js'
+import { Throughput } from '../world/throughput.js'
 import { EPOCH_MS, type World } from '../world/world.js'
 
 /** A transaction at REPEATABLE READ. */
@@ -25,11 +26,15 @@ export abstract class Database implements SimulatedStore {
   /** The version or token in each guard row. */
   protected readonly guardRows = new Map<string, number>()
   protected abstract readonly rows: Map<string, unknown>
+  private readonly throughput: Throughput | undefined
 
   constructor(
     protected readonly world: World,
     protected readonly history: History,
-  ) {}
+  ) {
+    const { overload } = history.scenario
+    this.throughput = overload && new Throughput(world, overload.operationMs)
+  }
 
   abstract open(halocksmith: Package, link: Link): { store: LockStore }
 
@@ -67,6 +72,12 @@ export abstract class Database implements SimulatedStore {
       this.clockOffsetMs += byMs
       history.clockChanges.push({ atMs: nowMs, byMs })
     }
+  }
+
+  /** Runs the steps of a request once the server has had time for it and for all earlier ones. */
+  protected *serve<T>(operationCount: number, steps: Steps<T>): Steps<T> {
+    if (this.throughput !== undefined) yield { untilMs: this.throughput.enqueue(operationCount) }
+    return yield* steps
   }
 
   /** Deletes rows, and returns their number. */

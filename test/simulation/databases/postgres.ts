@@ -15,6 +15,7 @@ import type { LockStore } from '../../../src/store/store.js'
 import { findRequestId, withRequestId } from '../../support/store/guard-replies.js'
 import { atomically, Connection, type Link, PROBE } from '../world/network.js'
 import type { Package } from '../world/package.js'
+import { READ_COST } from '../world/throughput.js'
 import { Database, type Execute, type Transaction } from './database.js'
 
 const CONNECT_TIMEOUT_MS = 5_000
@@ -87,10 +88,10 @@ export class PostgresDatabase extends Database {
         })
       const query = (text: string, parameters: SqlParameters) => {
         const sql = text.replace(/^\/\*.*?\*\/ /, '')
-        return connection.request(
-          sql.includes('pg_stat_get_activity') ? PROBE : (sql.split(' ', 1)[0] as string),
-          atomically(() => this.execute(session, sql, parameters)),
-        )
+        const label = sql.includes('pg_stat_get_activity') ? PROBE : (sql.split(' ', 1)[0] as string)
+        const steps = atomically(() => this.execute(session, sql, parameters))
+        const isLimited = link.scenario.overload !== undefined && label !== PROBE
+        return connection.request(label, isLimited ? this.serve(countOperations(label, parameters), steps) : steps)
       }
       return { isDirect: true, query, close }
     }
@@ -226,5 +227,23 @@ export class PostgresDatabase extends Database {
     for (const name of names) rowLocks.set(name, 'shared')
     const rows = names.map(() => ({ xid: '1', isolation: 'repeatable read' }))
     return { rows: withRequestId(rows, id) }
+  }
+}
+
+/** The work of a statement, in writes of one row. */
+function countOperations(statement: string, parameters: any): number {
+  switch (statement) {
+    case 'read':
+      return READ_COST * JSON.parse(parameters).length
+    case 'reserve':
+      return JSON.parse(parameters).length
+    case 'batch':
+      return JSON.parse(parameters[0]).length
+    case 'grant':
+    case 'regrant':
+    case 'update':
+      return 1
+    default:
+      return READ_COST
   }
 }

@@ -11,10 +11,12 @@ import type { LockStore } from '../../../src/store/store.js'
 import { findRequestId } from '../../support/store/guard-replies.js'
 import { atomically, Connection, type Link, type Steps } from '../world/network.js'
 import type { Package } from '../world/package.js'
+import { READ_COST } from '../world/throughput.js'
 import { Database, type Execute, type Transaction } from './database.js'
 
 type Row = RecordWrite & { readonly reservedUntilMs: number; readonly reservation?: RecordReservation }
-type Send = <T>(label: string, steps: Steps<T>) => Promise<T>
+/** Default of `operationCount`: the cost of reading one record. */
+type Send = <T>(label: string, steps: Steps<T>, operationCount?: number) => Promise<T>
 
 const ROW_LOCK_POLL_MS = 20
 
@@ -26,21 +28,24 @@ export class RecordDatabase extends Database {
   open({ createRecordStore }: Package, link: Link): { store: LockStore } {
     const poolSize = this.dialect === 'mysql' ? 1 : link.scenario.poolSize
     let pool: Connection[] = []
-    const send: Send = (label, steps) => {
+    const send: Send = (label, steps, operationCount = READ_COST) => {
       pool = pool.filter(({ isClosed }) => !isClosed).sort((a, b) => a.requestCount - b.requestCount)
       if (pool[0]?.requestCount !== 0 && pool.length < poolSize) pool.unshift(new Connection(link))
-      return (pool[0] as Connection).request(label, steps)
+      return (pool[0] as Connection).request(label, this.serve(operationCount, steps))
     }
     const disconnect = () => pool.forEach((connection) => connection.close())
     const backend: BuiltInBackend = {
-      read: (keys, withTime) => send(withTime ? 'a read' : 'a poll', this.read(keys, withTime)),
-      write: (records) => send('a write', this.write(link, records)),
+      read: (keys, withTime) => send(withTime ? 'a read' : 'a poll', this.read(keys, withTime), READ_COST * keys.length),
+      write: (records) => send('a write', this.write(link, records), records.length),
       reserve: (key, reservation) =>
         send(
           'a reservation',
           atomically(() => this.reserve(link, key, reservation)),
+          1,
         ),
-      ...(link.scenario.reservesBatches && { reserveAll: (reservations) => send('a reservation', this.reserveAll(link, reservations)) }),
+      ...(link.scenario.reservesBatches && {
+        reserveAll: (reservations) => send('a reservation', this.reserveAll(link, reservations), reservations.length),
+      }),
       scan: (fromKey, nowMs, limit) =>
         send(
           'a scan',

@@ -36,6 +36,7 @@ const REVOKING_METHODS = new Set(['forceRelease', 'forceReleaseHolder', 'steal']
 export const sharesName = (a: Call, b: Call): boolean => a.names.some((name) => b.names.includes(name))
 /** The holds of a transferred lock count as one holder, and so do the handles of an owner. */
 export const getHolder = (hold: Hold): object => hold.request.run ?? hold.origin ?? hold
+export const isJob = ({ method }: Call): boolean => method === 'once' || method === 'tryOnce'
 export const hasWorked = ({ startMs, endMs }: Hold): boolean => endMs > startMs
 export const formatMs = (durationMs: number): string => `${durationMs.toFixed(0)} ms`
 
@@ -87,7 +88,8 @@ export function suitsNetwork(ttlMs: number, participants: readonly Participant[]
 
 /** Whether all leases suit the network, and the store is not overloaded. */
 export function isWellSized({ participants, scenario }: History): boolean {
-  if (scenario.workload === 'manyNames' || !suitsNetwork(Math.min(...scenario.leasesMs), participants)) return false
+  if (scenario.workload === 'manyNames' || scenario.overload !== undefined) return false
+  if (!suitsNetwork(Math.min(...scenario.leasesMs), participants)) return false
   return getRoundTripMs(participants) <= MAX_ORDERLY_ROUND_TRIP_MS
 }
 

@@ -6,6 +6,7 @@ import { LIMITER_PROGRESS } from './limiter-progress.js'
 import { LIMITER_SAFETY } from './limiter-safety.js'
 import { LIMITER_SIZE } from './limiter-size.js'
 import { ORDER } from './order.js'
+import { OVERLOAD } from './overload.js'
 import { OWNERS } from './owners.js'
 import { PROGRESS } from './progress.js'
 import { SAFETY } from './safety.js'
@@ -22,6 +23,7 @@ export const INVARIANTS = {
   ...PROGRESS,
   ...LIMITER_PROGRESS,
   ...LIMITER_SIZE,
+  ...OVERLOAD,
 }
 
 export interface Violation {
@@ -37,7 +39,9 @@ export function describeViolation({ invariant, message }: Violation): string {
 /** Returns the first violation of each invariant, and adds the cases up to it to `counts`. */
 export function findViolations(history: History, counts: Counts): Violation[] {
   return Object.entries(INVARIANTS).flatMap(([invariant, check]) => {
-    const [first] = check(history, new Tally(counts, invariant))
+    // The many holders of a burst would decide the shares of the other invariants.
+    const isCounted = history.scenario.overload === undefined || invariant in OVERLOAD
+    const [first] = check(history, new Tally(isCounted ? counts : {}, invariant))
     return first === undefined ? [] : { invariant, atMs: first[0], message: first[1] }
   })
 }

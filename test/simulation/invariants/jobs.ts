@@ -12,6 +12,7 @@ import {
   getWaitEndMs,
   hasWorked,
   type Invariant,
+  isJob,
   MIN_RATE,
   mayTakeEffect,
   sharesName,
@@ -21,7 +22,7 @@ import {
 /** The next run may start early by this share of the interval. */
 const EARLY_SHARE = 0.1
 
-const isStoredRun = ({ request, isReleased }: Hold): boolean => request.names[0] === 'job' && isReleased === true
+const isStoredRun = ({ request, isReleased }: Hold): boolean => isJob(request) && isReleased === true
 
 export const JOBS: Record<string, Invariant> = {
   *'one run per interval'(history, tally) {
@@ -71,7 +72,7 @@ export const JOBS: Record<string, Invariant> = {
     for (const { method, result, error, settledAtMs, label, holds: own } of requests) {
       if (!['once', 'using'].includes(method) || error !== undefined || settledAtMs === NEVER) continue
       tally.checks()
-      const run = own[0] ?? holds.find(({ request }) => request.label === result && request.names[0] === 'job')
+      const run = own[0] ?? holds.find(({ request }) => request.label === result && isJob(request))
       if (run === undefined || run.request.label !== result || run.hasFailed) yield [settledAtMs, `${label} resolves to ${result}`]
       else if (own.length === 0 && hadLostLock(history, run))
         yield [settledAtMs, `${label} gets the result of ${result}, which had lost its lock`]

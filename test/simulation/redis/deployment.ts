@@ -7,6 +7,7 @@ import type { PlannedFailure, StoreFault } from '../scenario.js'
 import type { SimulatedStore } from '../store.js'
 import { Link } from '../world/network.js'
 import type { Package } from '../world/package.js'
+import { Throughput } from '../world/throughput.js'
 import type { Period, World } from '../world/world.js'
 import type { LuaHost } from './lua-host.js'
 import { RedisServer } from './server.js'
@@ -29,9 +30,12 @@ export class RedisDeployment implements SimulatedStore {
     private readonly history: History,
   ) {
     const { dice } = world
-    const { redis, faultsEndMs, eventFaults, messageFaults } = history.scenario
+    const { redis, faultsEndMs, eventFaults, messageFaults, overload } = history.scenario
     const { serverCount, isNewQuorum, impairsMinority } = redis
-    this.servers = Array.from({ length: serverCount }, (_, index) => new RedisServer(world, host, index + 1, redis))
+    this.servers = Array.from({ length: serverCount }, (_, index) => {
+      const throughput = overload && new Throughput(world, overload.operationMs)
+      return new RedisServer(world, host, index + 1, redis, throughput)
+    })
     this.faulty = impairsMinority ? dice.shuffle(this.servers).slice(majoritySize(serverCount)) : this.servers
     for (const server of serverCount > 1 ? this.servers : []) {
       server.clockOffsetMs += dice.between(-100_000, 100_000)

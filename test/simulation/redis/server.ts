@@ -1,6 +1,7 @@
 /** A simulated Redis server: its connections, Pub/Sub, script cache and restarts. Its data is in a database of the real server. */
 
 import { createHash } from 'node:crypto'
+import type { Throughput } from '../world/throughput.js'
 import { EPOCH_MS, type World } from '../world/world.js'
 import type { LuaHost } from './lua-host.js'
 import type { SimulatedSocket } from './socket.js'
@@ -34,6 +35,7 @@ export class RedisServer {
     private readonly host: LuaHost,
     private readonly database: number,
     private readonly settings: ServerSettings,
+    private readonly throughput: Throughput | undefined,
   ) {
     this.name = `r${database}`
     this.newRun()
@@ -85,7 +87,15 @@ export class RedisServer {
     this.startedAtMs = Number.POSITIVE_INFINITY
   }
 
-  execute(socket: SimulatedSocket, [name = '', ...args]: string[]): void {
+  /** With a limited throughput, a command waits for all earlier ones. A script takes time for each of its keys. */
+  receive(socket: SimulatedSocket, command: string[]): void {
+    if (this.throughput === undefined) return this.execute(socket, command)
+    const [name = '', , keyCount] = command
+    const operationCount = name.toUpperCase().startsWith('EVAL') ? Number(keyCount) : 0
+    this.world.at(this.throughput.enqueue(operationCount), () => this.execute(socket, command))
+  }
+
+  private execute(socket: SimulatedSocket, [name = '', ...args]: string[]): void {
     const command = name.toUpperCase()
     if (command.endsWith('SUBSCRIBE')) {
       for (const channel of args) {

@@ -40,7 +40,7 @@ export class SimulatedSocket extends EventEmitter {
   readonly channels = new Set<string>()
   private readonly requests = new Stream()
   private readonly replies = new Stream()
-  private readonly decoder = new RespDecoder((command) => this.server.execute(this, command as string[]))
+  private readonly decoder = new RespDecoder((command) => this.server.receive(this, command as string[]))
   /** The run of the server that accepted the connection. */
   private runId: string | undefined
   private isDestroyed = false

@@ -7,6 +7,7 @@ import { useGuard } from './guarded.js'
 import type { Holder } from './holder.js'
 import { callInBurst, callOnce, callTogether, countHolders, pause, readStatus, reset } from './limiter.js'
 import { hold, OPERATIONS, selectMutex, selectNames, selectReadWrite, selectSemaphore, type Target, transfer } from './operations.js'
+import { runOverload } from './overload.js'
 import { extendOnBareMajority, runDuringMaintenance } from './restarts.js'
 import { runForYears } from './year.js'
 
@@ -56,6 +57,7 @@ export const PROGRAMS: Record<Workload, Program> = {
   occasional: runRandomOperations,
   smallLimit: runRandomOperations,
   minorityDown: runRandomOperations,
+  overload: runOverload,
   maintenance: (application) => [() => runDuringMaintenance(application)],
   longExtension: (application) => [() => extendOnBareMajority(application)],
   year: (application) => [() => runForYears(application)],

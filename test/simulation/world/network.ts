@@ -8,8 +8,8 @@ import type { Period, World } from './world.js'
 const MAX_DELAY_MS = 8_000
 export const SLOW_JITTER = 0.05
 
-/** The server's work on one request. Other requests can run at each `yield`, which may give a minimum delay in milliseconds. */
-export type Steps<T> = Generator<number | undefined, T>
+/** The server's work on one request. Other requests can run at each `yield`, which may give a delay in milliseconds, or an exact time. */
+export type Steps<T> = Generator<number | { readonly untilMs: number } | undefined, T>
 
 /** Returns a request that the server executes in one step. */
 export function* atomically<T>(execute: () => T): Steps<T> {
@@ -182,7 +182,9 @@ export class Connection {
     if (link.isServerDown) return this.reset()
     const step = request.steps.next()
     if (!step.done) {
-      link.world.at(link.getArrivalMs(link.world.nowMs, 'a step of a request', step.value ?? 0.05), () => this.execute(request))
+      const wait = step.value ?? 0.05
+      const dueMs = typeof wait === 'number' ? link.getArrivalMs(link.world.nowMs, 'a step of a request', wait) : wait.untilMs
+      link.world.at(dueMs, () => this.execute(request))
     } else if (!this.isClosed && this.transmits('a reply')) {
       link.process.at(link.getArrivalMs(link.world.nowMs, 'a reply'), () => {
         if (this.isClosed) return

@@ -51,7 +51,11 @@ const MODULES: Record<string, object> = {
   },
 }
 
-/** Replacements in the built code, for the state of modules that must not be shared by all simulated processes. */
+/** The package's bounds on what is in flight. A scenario can scale them down, so that hundreds of requests fill its queues. */
+const BOUNDS = ['MAX_IN_FLIGHT', 'MAX_BATCH_KEYS', 'MAX_KEYS_PER_READ', 'MAX_SINGLE_RESERVATIONS', 'MAX_QUERIES_IN_FLIGHT']
+const SCALED_BOUND = 'World.current.world.scaleBound($&)'
+
+/** Replacements in the built code, for those bounds, and for the state of modules that must not be shared by all simulated processes. */
 const PATCHES: readonly (readonly [RegExp, string])[] = [
   [/^let originMs = .*|\boriginMs\b(?<=(?:Math\.abs\(|TOLERANCE_MS\) |return )originMs)/gm, 'World.current.originMs'],
   // The tasks would retain killed processes, and with them their whole run.
@@ -60,6 +64,9 @@ const PATCHES: readonly (readonly [RegExp, string])[] = [
   [/^let idPrefix\b/gm, '$& = "call"'],
   // Before Node.js 24, the timer that turns off promise hooks would depend on the other processes, and on earlier seeds.
   [/^function usesPromiseHooks\(.*/gm, '$& return false;'],
+  [new RegExp(`(?<!const )\\b(?:${BOUNDS.join('|')})\\b(?:\\$\\d+)?`, 'g'), SCALED_BOUND],
+  // The bundler inlines the bounds of `UpdateScheduler`, because they are exported.
+  [/(?<=this\.waiterCount (?:<|>=) )\d+/g, SCALED_BOUND],
 ]
 
 const GLOBALS = {

@@ -31,6 +31,8 @@ export class World {
   nowMs = 0
   /** A hash of the times of all events. Two runs with the same digest took the same course. */
   digest = 0
+  /** Scales down the package's bounds on what is in flight. See `package.ts`. */
+  boundDivisor = 1
   readonly trace: { atMs: number; source: string; text: string }[] = []
   /** Undefined unless the run is traced, so that `log?.()` does not build its message. It must not read a simulated clock. */
   readonly log: ((source: SimulatedProcess | string, text: string) => void) | undefined
@@ -52,6 +54,11 @@ export class World {
     const event = { dueMs, heapIndex: -1, run }
     this.events.set(event, dueMs)
     return event
+  }
+
+  /** A bound stays at least 2, because some queues split theirs in half. */
+  scaleBound(bound: number): number {
+    return Math.max(2, Math.round(bound / this.boundDivisor))
   }
 
   cancel(event: ScheduledEvent): void {
