@@ -22,7 +22,8 @@ export class LimiterSemaphore {
   }
 
   /** Marks the options of a request as those of this limiter. */
-  mark(options: SemaphoreOptions): SemaphoreOptions {
-    return { ...options, [LIMITER_REQUEST]: this.request } as SemaphoreOptions
+  mark(options: SemaphoreOptions, isInSlot = false): SemaphoreOptions {
+    const request = isInSlot ? { ...this.request, isInSlot } : this.request
+    return { ...options, [LIMITER_REQUEST]: request } as SemaphoreOptions
   }
 }

@@ -46,10 +46,11 @@ export class Limiter {
     private readonly options: RateLimiterOptions,
   ) {
     const { windowMs, maxCalls, maxWeight, concurrency } = options
-    if (maxWeight !== undefined) this.weightQuota = new Quota(locksmith, name, 'weight', maxWeight, windowMs)
-    const callsQuota = maxCalls === undefined ? undefined : new Quota(locksmith, name, 'calls', maxCalls, windowMs)
+    const hasSlots = concurrency !== undefined
+    if (maxWeight !== undefined) this.weightQuota = new Quota(locksmith, name, 'weight', maxWeight, windowMs, hasSlots)
+    const callsQuota = maxCalls === undefined ? undefined : new Quota(locksmith, name, 'calls', maxCalls, windowMs, hasSlots)
     this.quotas = [this.weightQuota, callsQuota].filter((quota) => quota !== undefined)
-    if (concurrency !== undefined) this.slots = new LimiterSemaphore(locksmith, name, 'concurrency', concurrency)
+    if (hasSlots) this.slots = new LimiterSemaphore(locksmith, name, 'concurrency', concurrency)
     if (maxCalls !== undefined && maxWeight !== undefined) this.turns = new TurnQueue(locksmith, name, maxCalls, maxWeight, windowMs)
     this.pauses = this.quotas.map((quota) => new Pauses(quota))
     this.usage = new SharedUsage(locksmith, this.locks, windowMs)

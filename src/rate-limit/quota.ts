@@ -36,6 +36,8 @@ export class Quota extends LimiterSemaphore {
     kind: 'calls' | 'weight',
     limit: number,
     readonly windowMs: number,
+    /** Each call takes a concurrency slot first. */
+    private readonly isInSlot: boolean,
   ) {
     super(locksmith, name, kind, limit)
     this.minMarginMs = isShortWindow(windowMs) ? SHORT_WINDOW_MARGIN_MS : MIN_MARGIN_MS
@@ -86,7 +88,8 @@ export class Quota extends LimiterSemaphore {
   async take(weight: number, options: AcquireOptions, isTry: boolean, restartCount = 0): Promise<Permit | null> {
     // Waiting calls share a queue slot only if they request the same lease, so the margin is rounded up to a power of two.
     const marginMs = 2 ** (Math.ceil(Math.log2(this.marginMs)) + restartCount)
-    const request = this.mark({ ...options, permits: this.getPermits(weight), owner: PERMIT_OWNER, ttlMs: this.getLeaseMs(marginMs) })
+    const ttlMs = this.getLeaseMs(marginMs)
+    const request = this.mark({ ...options, permits: this.getPermits(weight), owner: PERMIT_OWNER, ttlMs }, this.isInSlot)
     const permit = await (isTry ? this.semaphore.tryAcquire : this.semaphore.acquire)(request)
 
     // The margin of later calls follows how much of this lease had passed when the permit arrived.

@@ -42,6 +42,11 @@ export interface ClaimRequest {
    */
   readonly keepForMs?: number | undefined
   /**
+   * The caller keeps another lock until this request is answered, as for the second of two names. A store that queues its requests should
+   * send this one with those of holders. Absent: false.
+   */
+  readonly isOfHolder?: boolean | undefined
+  /**
    * Whether to reply with the cached result of an earlier holder ({@link ReleaseOptions.outcome}), if there is one, instead of granting the
    * lock. Only for exclusive requests, and only if the store has {@link LockStore.forget}.
    * @default false

@@ -66,6 +66,21 @@ describeEachStore(
       expect({ delayed, doneCount: burst.doneCount }).toEqual({ delayed: [], doneCount: burstSize })
     }, 120_000)
 
+    test('a call that has its first lock does not wait for a burst to get its second', async () => {
+      const locksmith = store.create()
+      await locksmith.using(store.uniqueName(), () => {})
+      const limiter = createRateLimiter(locksmith, store.uniqueName(), { windowMs: 600_000, maxCalls: 10, concurrency: 1 })
+      const isEarly = () => burst.doneCount < burstSize / 2
+      const calls = [
+        locksmith.using([store.uniqueName(), store.uniqueName()], isEarly),
+        limiter.using(isEarly),
+      ]
+      const burst = startBurst(locksmith)
+
+      expect(await Promise.all(calls)).toEqual([true, true])
+      await Promise.all(burst.calls)
+    }, 120_000)
+
     test("a holder's release does not overtake an earlier request for its own name", async () => {
       const locksmith = store.create()
       const name = store.uniqueName()

@@ -1,7 +1,8 @@
 // It replaces the library's timers, so it must come first.
 import './virtual-suite.js'
 import { expect, test } from 'vitest'
-import { createLocksmith, type LocksmithOptions } from '../../../src/index.js'
+import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
+import { createRateLimiter } from '../../../src/rate-limit/index.js'
 import { createRecordStore, type RecordBackend } from '../../../src/store/index.js'
 import { MemoryDatabase, openMemoryBackend } from './memory-records.js'
 import { runInVirtualTime } from './virtual-suite.js'
@@ -71,6 +72,28 @@ for (const jobCount of [500, 5_000]) {
     const warnings = processes.flatMap(({ warnings }) => warnings).filter((code) => code !== 'WAITING')
     expect([runCount, unrelated.state, termCount, warnings]).toEqual([jobCount, 'held', 1, []])
     await Promise.allSettled([leading, ...processes.map(({ locksmith }) => locksmith.close())])
+  })
+}
+
+type Call = (locksmith: Locksmith, name: string) => Promise<unknown>
+const work = () => sleep(20)
+const BURSTS: Record<string, Call> = {
+  'using()': (locksmith, name) => locksmith.using(name, work),
+  'using() with two names': (locksmith, name) => locksmith.using([name, `${name} too`], work),
+  'requests that time out': (locksmith, name) =>
+    locksmith.using(name, { waitMs: 5_000 }, work).catch(({ code }) => expect(code).toMatch(/^LOCK_(TIMEOUT|UNAVAILABLE)$/)),
+  'limited calls': (locksmith, name) => createRateLimiter(locksmith, name, { windowMs: 60_000, maxCalls: 3, concurrency: 3 }).using(work),
+  'idempotent requests': (locksmith, name) => locksmith.acquire(name, { owner: 'run', ttlMs: 3_600_000, idempotent: true }),
+}
+
+for (const [title, call] of Object.entries(BURSTS)) {
+  testInVirtualTime(`a burst of ${title} in three processes completes, and takes no lock from its holder`, async (database) => {
+    const processes = [0, 1, 2].map(() => openProcess(database))
+    const unrelated = await Promise.all(processes.map(({ locksmith }, index) => locksmith.acquire(`own ${index}`, { ttlMs: 18_000 })))
+    await Promise.all(processes.flatMap(({ locksmith }) => times(600, (name) => call(locksmith, name))))
+    const warnings = processes.flatMap(({ warnings }) => warnings).filter((code) => code !== 'WAITING')
+    expect([unrelated.map(({ state }) => state), warnings]).toEqual([['held', 'held', 'held'], []])
+    await Promise.all(processes.map(({ locksmith }) => locksmith.close()))
   })
 }
 

@@ -182,12 +182,13 @@ export class DocumentStore implements LockStore {
     }
 
     const requestLease = this.toLeaseOperation(request.ttlMs, acquire)
-    let reply = await this.update(name, requestLease)
+    const kind = request.isOfHolder ? 'holder' : 'waiter'
+    let reply = await this.update(name, requestLease, kind)
     // A claim that does not queue cannot be notified of a dead holder, so check now. Each retry removes a holder; the bound is a safeguard.
     for (let retries = 0; isDenied(reply) && retries < MAX_CLAIMS; retries += 1) {
       const hasHolderExited = await this.backend.exits?.check(holders)
       if (!hasHolderExited) break
-      reply = await this.update(name, requestLease)
+      reply = await this.update(name, requestLease, kind)
     }
 
     if (reply.status === 'waiting') this.watchBlockers(id)

@@ -58,7 +58,7 @@ export function encodeClaim(request: ClaimRequest, queue: QueueMode, wake: strin
   const text = `${CLAIM_OPCODES[kind]} ${id} ${mode} ${permits} ${limit} ${ttlMs} ${priority} ${ticket} ${queue} ${wake} ${info}`
   const replicaAck = getReplicaAck(request.minReplicas, ttlMs)
   const parse = replicaAck === undefined ? replies.parseClaimReply : createAckedClaimParser(replicaAck)
-  return { kind, retryable: queue === '0' && kind !== 'steal', text, parse, replicaAck }
+  return { kind, isHolder: request.isOfHolder, retryable: queue === '0' && kind !== 'steal', text, parse, replicaAck }
 }
 
 function getClaimKind(request: ClaimRequest): keyof typeof CLAIM_OPCODES {
