@@ -71,10 +71,7 @@ describeEachStore(
       await locksmith.using(store.uniqueName(), () => {})
       const limiter = createRateLimiter(locksmith, store.uniqueName(), { windowMs: 600_000, maxCalls: 10, concurrency: 1 })
       const isEarly = () => burst.doneCount < burstSize / 2
-      const calls = [
-        locksmith.using([store.uniqueName(), store.uniqueName()], isEarly),
-        limiter.using(isEarly),
-      ]
+      const calls = [locksmith.using([store.uniqueName(), store.uniqueName()], isEarly), limiter.using(isEarly)]
       const burst = startBurst(locksmith)
 
       expect(await Promise.all(calls)).toEqual([true, true])

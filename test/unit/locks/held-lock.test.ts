@@ -204,14 +204,20 @@ describe('release()', () => {
   test('cancels an in-doubt request twice, so that a tombstone remains in either order of arrival', async () => {
     const lock = hold({}, { inDoubt: true })
     void lock.release()
-    expect([store.take('release').args[2], store.take('release').args[2]]).toEqual([{ withdraw: true }, { withdraw: true }])
+    expect([store.take('release').args[2], store.take('release').args[2]]).toEqual([
+      { withdraw: true, fencingToken: 7 },
+      { withdraw: true, fencingToken: 7 },
+    ])
   })
 
   test('cancels an in-doubt request even if the lock was lost', async () => {
     const lock = hold({}, { inDoubt: true })
     await clock.advance(30_000)
     await expect(lock.release()).resolves.toEqual({ released: false, reason: 'lost' })
-    expect([store.take('release').args[2], store.take('release').args[2]]).toEqual([{ withdraw: true }, { withdraw: true }])
+    expect([store.take('release').args[2], store.take('release').args[2]]).toEqual([
+      { withdraw: true, fencingToken: 7 },
+      { withdraw: true, fencingToken: 7 },
+    ])
   })
 
   test('is called by Symbol.asyncDispose', async () => {
