@@ -100,6 +100,8 @@ export const OVERLOAD_FACTOR = 10
  * that competes for its row needs several rounds, and each waits for what is in flight.
  */
 const ROUNDS_PER_LEASE = 20
+/** Behind a `RecordBackend`, a reserved round takes three requests, and a second one may be needed to read the clock. Three readers take turns. */
+const ROUNDS_FOR_THREE_READERS = 32
 /** How many names a process can have in flight. */
 const MAX_IN_FLIGHT = { database: 256, redis: 4_096 }
 /** What `overload` reduces that to. With the real bounds, a burst would need over a million requests. */
@@ -390,7 +392,9 @@ function createLongExtension(dice: Dice, { redis }: Scenario): Partial<Scenario>
 function createOverload(dice: Dice, { store, redis }: Scenario): Partial<Scenario> {
   const processCount = dice.pick([2, 2, 3])
   const leaseMs = dice.pick([3_000, 8_000])
-  const operationsPerLease = ROUNDS_PER_LEASE * processCount * SCALED_IN_FLIGHT
+  const hasRecords = store === 'mysql' || store === 'mongodb'
+  const roundCount = hasRecords && processCount === 3 ? ROUNDS_FOR_THREE_READERS : ROUNDS_PER_LEASE
+  const operationsPerLease = roundCount * processCount * SCALED_IN_FLIGHT
   const isRedis = store === 'redis' || store === 'quorum'
   const plainKinds = dice.pick<Overload['kinds']>([['common name'], ['own name'], ['common name', 'own name']])
   const overload: Overload = {
@@ -408,7 +412,8 @@ function createOverload(dice: Dice, { store, redis }: Scenario): Partial<Scenari
     leasesMs: [leaseMs],
     maxLatencyMs: dice.pick([0.3, 2, 20]),
     reservesBatches: !isCustomBackend,
-    rateLimit: store === 'quorum' ? { windowMs: 250, maxCalls: 1 } : { windowMs: 2_000, maxCalls: 10, concurrency: 3 },
+    // A permit is a lease of one window, so the window must outlast what is in flight too.
+    rateLimit: { windowMs: leaseMs, ...(store === 'quorum' ? { maxCalls: 1 } : { maxCalls: 10, concurrency: 3 }) },
     redis: { ...redis, serverCount: Math.min(redis.serverCount, 3), isNewQuorum: false, impairsMinority: false },
   }
 }

@@ -12,7 +12,9 @@ import type { Options } from './options.js'
 const MAX_WORK_MS = 20
 /** Results outlast the run, so no job is due a second time. */
 const KEEP_MS = 3_600_000
-const LIMITED_CALL_COUNT = 12
+/** The calls of each process need the quota of this many windows, but are at most {@link MAX_LIMITED_CALLS}. */
+const LIMITED_WINDOWS = 3
+const MAX_LIMITED_CALLS = 12
 
 /** Returns the concurrent tasks of a process. The burst begins at the end of the scenario's duration. */
 export function runOverload(application: Application): (() => Promise<unknown>)[] {
@@ -89,5 +91,6 @@ async function callLimiter(application: Application): Promise<void> {
     await process.sleep(dice.between(0, 2 * scenario.durationMs))
     await callOnce(application, 4 * ttlMs, 0)
   }
-  await Promise.all(Array.from({ length: LIMITED_CALL_COUNT }, call))
+  const callCount = Math.min(MAX_LIMITED_CALLS, LIMITED_WINDOWS * Number(scenario.rateLimit.maxCalls))
+  await Promise.all(Array.from({ length: callCount }, call))
 }
