@@ -123,6 +123,16 @@ class ValueEncoder {
   }
 
   private encodeBuiltin(value: object): unknown {
+    const data = this.encodeBuiltinData(value)
+    if (data !== undefined) return data
+    if (isError(value)) return ['Error', pickErrorFields(value)]
+    if (isResourceObject(value, this.ancestors.length === 1) && !this.isInJson()) {
+      throw new NotSerializableError(`it has a ${value.constructor?.name} in it`)
+    }
+    return undefined
+  }
+
+  private encodeBuiltinData(value: object): unknown {
     if (types.isDate(value)) return ['Date', value.getTime()]
     if (types.isMap(value)) return ['Map', ...Array.from(value).flatMap((pair) => pair.map((element) => this.addElement(element)))]
     if (types.isSet(value)) return ['Set', ...Array.from(value, (element) => this.addElement(element))]
@@ -130,12 +140,7 @@ class ValueEncoder {
       const kind = Buffer.isBuffer(value) ? 'Buffer' : Object.prototype.toString.call(value).slice(8, -1)
       return new BytesEntry(kind, Buffer.from(value.buffer, value.byteOffset, value.byteLength))
     }
-    if (types.isAnyArrayBuffer(value)) return new BytesEntry('ArrayBuffer', Buffer.from(value))
-    if (isError(value)) return ['Error', pickErrorFields(value)]
-    if (isResourceObject(value, this.ancestors.length === 1) && !this.isInJson()) {
-      throw new NotSerializableError(`it has a ${value.constructor?.name} in it`)
-    }
-    return undefined
+    return types.isAnyArrayBuffer(value) ? new BytesEntry('ArrayBuffer', Buffer.from(value)) : undefined
   }
 
   /** Whether the current object is also in the value's JSON, which omits the contents of a Map or a Set. */
@@ -154,6 +159,9 @@ class ValueEncoder {
 
     if (typeof value !== 'object' || value === null) return this.encodePrimitive(hasJsonForm(value) ? value : null)
     if (Array.isArray(value)) return Array.from(value, (element) => this.addElement(element))
+    const data = value === source ? undefined : this.encodeBuiltinData(value)
+    if (data !== undefined) return data
+
     const entries = Object.entries(value).filter(([, element]) => hasJsonForm(element))
     return Object.fromEntries(entries.map(([key, element]) => [key, this.add(element)]))
   }
@@ -251,6 +259,8 @@ export function collectTypeAnnotations(value: unknown): TypeAnnotation[] | undef
   // Returns false if annotations cannot describe the node. `isJsonForm` marks a result of `toJSON()`, which JSON does not convert again.
   const visit = (node: unknown, isJsonForm = false): boolean => {
     const kind = getAnnotationKind(node)
+    // These two are restored from the result of their own `toJSON()`, which JSON has not called here.
+    if (isJsonForm && (kind === 'Date' || kind === 'Buffer')) return false
     if (kind !== undefined) {
       annotations.push([kind, ...path])
       return true
@@ -315,7 +325,7 @@ function reviveProperty(kind: string, json: unknown): unknown {
       // biome-ignore lint/style/noRestrictedGlobals: the caller may test the result with `instanceof Date`
       return new Date((json as string | null) ?? Number.NaN)
     case 'Buffer':
-      return reviveBuffer(json as { data: unknown })
+      return reviveBuffer(json as { data?: unknown })
     case 'Uint8Array':
       return Uint8Array.from(Object.values(json as Record<string, number>))
     default:
@@ -323,7 +333,9 @@ function reviveProperty(kind: string, json: unknown): unknown {
   }
 }
 
-function reviveBuffer({ data }: { data: unknown }): Buffer {
+function reviveBuffer(json: { data?: unknown }): Buffer {
+  // For a Buffer that a `toJSON()` has returned, 3.5.2 and earlier stored an object with a property for each byte.
+  const { data = Object.values(json) } = json
   // For an object with a `length`, `Buffer.from()` would allocate and fill that many bytes.
   if (typeof data === 'object' && !Array.isArray(data)) throw new TypeError('The data of a Buffer is not an array')
   return Buffer.from(data as number[])

@@ -71,3 +71,24 @@ test('once() names a damaged result without quoting it, and forget() removes it'
   expect(await call()).toBe('new')
   await store.close()
 })
+
+test.each([
+  ['a Buffer', Buffer.from([1, 2])],
+  ['an empty Buffer', Buffer.alloc(0)],
+  ['a Date', new Date(5)],
+  ['a Uint8Array', Uint8Array.of(1, 2)],
+  ['a Float64Array', Float64Array.of(0.5)],
+  ['a Map', new Map([['a', 1]])],
+  ['a Set', new Set([1])],
+])('an object whose toJSON() returns %s is replaced by it', (_, data) => {
+  const wrapper = { toJSON: () => data }
+  const roundTrip = (value: unknown) => decodeResult(encodeResult(value).encoded)
+  expect(roundTrip(wrapper)).toStrictEqual({ value: data })
+  expect(roundTrip({ wrapper })).toStrictEqual({ value: { wrapper: data } })
+  expect(roundTrip({ wrapper, id: 1n })).toStrictEqual({ value: { wrapper: data, id: 1n } })
+})
+
+test('reads the Buffer from a toJSON() as 3.5.2 has stored it', () => {
+  const stored = withTypes({ id: { 0: 1, 1: 2 } }, { leaves: [['Buffer', 'id']] })
+  expect(decodeResult(stored)).toStrictEqual({ value: { id: Buffer.from([1, 2]) } })
+})
