@@ -9,6 +9,7 @@ import { type HoldEvent, type HoldEventFields, publishHoldEvent } from './claim-
 import {
   type Custodian,
   createLostError,
+  describeMaxHold,
   type Lease,
   type LeaseGrant,
   type LeaseObserver,
@@ -148,7 +149,7 @@ export class LeaseHandle implements LeaseObserver {
     const { name, maxHoldMs, ttlMs } = this.terms
     if (maxHoldMs === Number.POSITIVE_INFINITY) return
     this.maxHoldTimer ??= clock.after(deadlineMs(this.lease.grantedAtMs + maxHoldMs, ttlMs) - clock.now(), () => {
-      this.setLost(createLostError(name, 'its maxHoldMs has elapsed'))
+      this.setLost(createLostError(name, describeMaxHold(maxHoldMs)))
       this.announceLoss(this.lease.handles.first === undefined)
     })
   }

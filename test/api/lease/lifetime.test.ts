@@ -48,6 +48,7 @@ describeEachStore((store) => {
       await skipAhead(300_000)
       expect(lock.state).toBe('held')
       await skipAhead(100_000)
+      expect(lock.signal.reason.message).toContain('its maxHoldMs of 800000 ms has elapsed')
       expect(lock.signal.reason).toBeInstanceOf(LockLostError)
     })
 

@@ -473,13 +473,13 @@ test('loses the lock if a renewal finds a grant with a token that this process h
 })
 
 test.each([
-  ['is renewed', {}, ' while the process was paused for 60.0 s'],
-  ['has a fixed length', { autoExtend: false }, ''],
-  ['lasts until maxHoldMs', { maxHoldMs: TTL_MS }, ''],
+  ['is renewed', {}, `its lease of ${TTL_MS} ms expired while the process was paused for 60.0 s`],
+  ['has a fixed length', { autoExtend: false }, `its lease of ${TTL_MS} ms expired. With autoExtend: false, it is not renewed`],
+  ['lasts until maxHoldMs', { maxHoldMs: TTL_MS }, `its maxHoldMs of ${TTL_MS} ms has elapsed`],
 ])('blames a stall for an expiry only if a renewal would have prevented it: the lease %s', (_, terms, cause) => {
   const handle = addHandle(terms)
   const pausedAtMs = clock.now()
   Object.assign(clock, { turnBefore: () => ({ atMs: pausedAtMs, computedMs: 0 }) })
   vi.spyOn(clock, 'now').mockReturnValue(pausedAtMs + 60_000)
-  expect(handle.lossError?.message).toBe(`Lock "a" was lost: its lease of ${TTL_MS} ms expired${cause}`)
+  expect(handle.lossError?.message).toBe(`Lock "a" was lost: ${cause}`)
 })
