@@ -15,6 +15,13 @@ export const GROUP_WRITE = 0o020
 export const OTHER_WRITE = 0o002
 const OTHER_SEARCH = 0o001
 const SETGID = 0o2000
+const ACCESS_BITS = 0o777
+/** Also the setuid, setgid and sticky bits. */
+const ALL_BITS = 0o7777
+const GROUP_ALL = 0o070
+const OTHER_ALL = 0o007
+const OWNER_READ_WRITE = 0o600
+const GROUP_AND_OTHER_READ_WRITE = 0o066
 /** The `open` flag of Linux for a descriptor that only identifies a file. Node.js does not export it. */
 const O_PATH = 0o10000000
 
@@ -25,7 +32,7 @@ export function copyDirectoryPermissions(dir: string, file: string): void {
 
 /** Adds the permissions that the directory has gained since a file was created. It removes none, which an administrator may have added. */
 export function extendPermissions(dir: string, file: string): void {
-  setPermissions(file, dir, (stats, dirStats) => (stats.mode & 0o777) | getFileMode(stats, dirStats))
+  setPermissions(file, dir, (stats, dirStats) => (stats.mode & ACCESS_BITS) | getFileMode(stats, dirStats))
 }
 
 /**
@@ -34,17 +41,33 @@ export function extendPermissions(dir: string, file: string): void {
  */
 export function inheritParentPermissions(dir: string): void {
   setPermissions(dir, dirname(dir), ({ mode, gid }, parent) => {
-    if (parent.mode & STICKY) return mode & 0o7777
-    const group = parent.mode & GROUP_WRITE && gid === parent.gid ? SETGID | 0o070 : 0
-    return (mode & 0o7777) | group | (parent.mode & OTHER_WRITE ? 0o077 : 0)
+    let newMode = mode & ALL_BITS
+    if (has(parent, STICKY)) return newMode
+
+    const isInWritingGroup = has(parent, GROUP_WRITE) && gid === parent.gid
+    if (isInWritingGroup) newMode |= SETGID | GROUP_ALL
+    if (has(parent, OTHER_WRITE)) newMode |= GROUP_ALL | OTHER_ALL
+    return newMode
   })
 }
 
 function getFileMode(file: Stats, dir: Stats): number {
   // A file has one owner and one group. If the directory's owner is not in the directory's group, one of the two can reach the file only
-  // as "other". That is safe if the directory itself keeps all other users out.
-  const excludesWriter = file.uid === dir.uid ? file.gid !== dir.gid : file.gid === dir.gid && dir.uid !== 0
-  return excludesWriter && dir.mode & GROUP_WRITE && !(dir.mode & OTHER_SEARCH) ? 0o666 : 0o600 | (dir.mode & 0o066)
+  // as "other". Root can reach any file.
+  const hasDirOwner = file.uid === dir.uid
+  const hasDirGroup = file.gid === dir.gid
+  const excludesDirGroup = hasDirOwner && !hasDirGroup
+  const mayExcludeDirOwner = hasDirGroup && !hasDirOwner && dir.uid !== 0
+  const needsOtherAccess = has(dir, GROUP_WRITE) && (excludesDirGroup || mayExcludeDirOwner)
+
+  // That access is safe only if the directory itself keeps all other users out.
+  const keepsOthersOut = !has(dir, OTHER_SEARCH)
+  if (needsOtherAccess && keepsOthersOut) return OWNER_READ_WRITE | GROUP_AND_OTHER_READ_WRITE
+  return OWNER_READ_WRITE | (dir.mode & GROUP_AND_OTHER_READ_WRITE)
+}
+
+function has({ mode }: Stats, bit: number): boolean {
+  return (mode & bit) !== 0
 }
 
 function setPermissions(path: string, dir: string, getMode: (stats: Stats, dirStats: Stats) => number): void {
@@ -53,14 +76,21 @@ function setPermissions(path: string, dir: string, getMode: (stats: Stats, dirSt
   try {
     const dirStats = statSync(dir)
     const before = lstatSync(path)
-    if (isLink(before) || (uid !== 0 && before.uid !== uid)) return
+    const isRoot = uid === 0
+    const mayChange = isRoot || before.uid === uid
+    if (isLink(before) || !mayChange) return
+
     // In a sticky directory, fs.protected_regular lets users open only their own files and those of the directory's owner.
-    const isForOwner = uid === 0 && (before.uid === 0 || (dirStats.mode & STICKY && DATABASE_FILES.includes(basename(path))))
-    const owner = isForOwner ? dirStats.uid : before.uid
-    const group = isForOwner || dirStats.mode & GROUP_WRITE ? dirStats.gid : before.gid
-    const stats = owner === before.uid && group === before.gid ? before : changeOwner(path, owner, group)
+    const isProtectedDatabase = has(dirStats, STICKY) && DATABASE_FILES.includes(basename(path))
+    const takesDirOwner = isRoot && (before.uid === 0 || isProtectedDatabase)
+    const takesDirGroup = takesDirOwner || has(dirStats, GROUP_WRITE)
+    const owner = takesDirOwner ? dirStats.uid : before.uid
+    const group = takesDirGroup ? dirStats.gid : before.gid
+    const isUnchanged = owner === before.uid && group === before.gid
+    const stats = isUnchanged ? before : changeOwner(path, owner, group)
+
     const mode = getMode(stats, dirStats)
-    if (mode !== (stats.mode & 0o7777)) changeMode(path, mode)
+    if (mode !== (stats.mode & ALL_BITS)) changeMode(path, mode)
   } catch {
     // The file was deleted in the meantime, or its permissions cannot be changed.
   }
