@@ -54,22 +54,25 @@ export const RELEASES: readonly ReleasedVersion[] = [
   V3_5_0,
   V3_5_1,
 ]
+
+const since = (first: ReleasedVersion): ReleasedVersion[] => RELEASES.slice(RELEASES.indexOf(first))
+
 /** The versions that reject a semaphore request while other processes use a different limit. */
 export const WITH_FIXED_LIMITS = [FIRST_RELEASE, SECOND]
 /** The versions whose `once` reads results as plain JSON. */
 export const WITH_PLAIN_RESULTS = [SECOND]
 /** The versions that have the SQLite and PostgreSQL stores. */
-export const ON_ALL_STORES = [THIRD_RELEASE, FOURTH, V3_1_0, V3_2_0, V3_3_0, V3_4_0, V3_5_0, V3_5_1]
+export const ON_ALL_STORES = since(THIRD_RELEASE)
 /** The versions that have the formats that 3.1.0 added. */
-export const SINCE_3_1 = [V3_1_0, V3_2_0, V3_3_0, V3_4_0, V3_5_0, V3_5_1]
+export const SINCE_3_1 = since(V3_1_0)
 /** The versions that have locks with an owner, and the rate limiter. */
-export const SINCE_3_3 = [V3_3_0, V3_4_0, V3_5_0, V3_5_1]
+export const SINCE_3_3 = since(V3_3_0)
 /** The versions that have the formats that 3.4.0 added. */
-export const SINCE_3_4 = [V3_4_0, V3_5_0, V3_5_1]
+export const SINCE_3_4 = since(V3_4_0)
 /** The versions that have the formats that 3.5.0 added. */
-export const SINCE_3_5 = [V3_5_0, V3_5_1]
+export const SINCE_3_5 = since(V3_5_0)
 /** The versions that exchange a document with their backend as a state and a queue, as the current one does. */
-export const WITH_SPLIT_DOCUMENTS = [V3_2_0, V3_3_0, V3_4_0, V3_5_0, V3_5_1]
+export const WITH_SPLIT_DOCUMENTS = since(V3_2_0)
 /** The versions that store and send exactly what their predecessor does. */
 const WITHOUT_NEW_FORMAT: readonly ReleasedVersion[] = [V3_5_1]
 

@@ -31,5 +31,6 @@ test('each promise has a planted fault', () => {
 })
 
 test('each planted fault still applies, and names a test of CI', () => {
-  expect(findOutdatedFaults()).toEqual([])
+  const outdated = findOutdatedFaults()
+  expect(outdated, outdated.join('\n')).toEqual([])
 })

@@ -6,5 +6,6 @@ import { findOutdatedFaults } from '../simulation/fault-list.js'
 
 test('each planted fault of the simulation still applies to the build', () => {
   const dist = fileURLToPath(new URL('../../dist', import.meta.url))
-  expect(findOutdatedFaults(dist)).toEqual([])
+  const outdated = findOutdatedFaults(dist)
+  expect(outdated, outdated.join('\n')).toEqual([])
 })
