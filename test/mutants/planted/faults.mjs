@@ -275,7 +275,7 @@ export const FAULTS = {
       file: 'src/store/engine/rules/pool-rules.ts',
       code: 'previous !== undefined && previous.expiresAtMs > holder.expiresAtMs ? previous : holder',
       replacement: 'previous ?? holder',
-      foundBy: { file: 'test/testing/rate-limit-long-window.ci.test.ts', title: 'TestStore maxCalls' },
+      foundBy: { file: 'test/unit/rate-limit/long-window.ci.test.ts', title: 'TestStore maxCalls' },
     },
     {
       name: "a database's pool expires with the share of one process",
@@ -369,7 +369,7 @@ export const FAULTS = {
       file: 'src/rate-limit/turn-count.ts',
       code: 'ROUND_TRIPS_PER_TURN = 32',
       replacement: 'ROUND_TRIPS_PER_TURN = 5',
-      foundBy: { file: 'test/testing/rate-limit-distance.ci.test.ts', title: 'distant database' },
+      foundBy: { file: 'test/unit/rate-limit/distance.ci.test.ts', title: 'distant database' },
     },
   ],
   'The number of holders grows neither with the calls nor, with pools, beyond 20 processes': [
@@ -378,7 +378,7 @@ export const FAULTS = {
       file: 'src/locksmith/limiter-host.ts',
       code: 'Math.floor(windowMs / STEPS_PER_WINDOW)',
       replacement: 'Math.min(windowMs, STEPS_PER_WINDOW)',
-      foundBy: { file: 'test/testing/rate-limit-pools.test.ts', title: 'spread over a window' },
+      foundBy: { file: 'test/unit/rate-limit/pools.test.ts', title: 'spread over a window' },
     },
     {
       name: 'the engine gives every process a share of its own',
@@ -410,7 +410,7 @@ export const FAULTS = {
       file: 'src/rate-limit/call.ts',
       code: 'waitMs ? Math.max(1, Math.ceil(this.remainingMs)) : undefined',
       replacement: 'waitMs || undefined',
-      foundBy: { file: 'test/testing/rate-limit.test.ts', title: 'waitMs covers the slot' },
+      foundBy: { file: 'test/unit/rate-limit/fake-timers.test.ts', title: 'waitMs covers the slot' },
     },
   ],
   'The lock lasts until its release or expiry': [
@@ -444,7 +444,7 @@ export const FAULTS = {
       file: 'src/lease/lease-poller.ts',
       code: ' && this.leases.size === 0) this.stop()',
       replacement: ') this.stop()',
-      foundBy: { file: 'test/testing/owners.ci.test.ts', title: 'unless its signal has been read' },
+      foundBy: { file: 'test/unit/locksmith/owners.ci.test.ts', title: 'unless its signal has been read' },
     },
   ],
   'A finished run holds nothing': [
@@ -1032,7 +1032,7 @@ export const FAULTS = {
       file: 'src/options/acquire.ts',
       code: 'waitMs: Number.POSITIVE_INFINITY',
       replacement: 'waitMs: 3_600_000',
-      foundBy: { file: 'test/testing/unlimited-wait.test.ts', title: 'waits for months' },
+      foundBy: { file: 'test/unit/acquire/unlimited-wait.test.ts', title: 'waits for months' },
     },
   ],
   '`tryUsing()` skips its callback if the lock is busy': [

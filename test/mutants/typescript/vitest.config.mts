@@ -26,13 +26,17 @@ export default defineConfig({
       'test/stores/records/{conformance.ci,engine,server-clock}.test.ts',
       'test/stores/redis/faults/quorum-votes.ci.test.ts',
       'test/stores/sqlite/event-loop.test.ts',
-      'test/testing/{abandoned-stores,owners.ci,rate-limit,rate-limit-control.ci,rate-limit-pools,test-store}.test.ts',
+      'test/testing/{abandoned-stores,test-store}.test.ts',
       'test/api/locksmith/{api,events,lead,on-warning,once,once-keep-time,once-scheduled-results,operators,printing,reentrant,using,web-locks/requests}.test.ts',
       'test/api/{locks/{downgrade,idempotent,multiple-names,owners,shared-modes},options/validation,rate-limit/{control,pools,rate-limiter}}.test.ts',
       'test/api/locksmith/{once-results,reentrant-concurrent,web-locks/*}.ci.test.ts',
     ],
-    // Stryker runs tests in threads, where changing HOME does not affect `os.homedir()`.
-    exclude: ['test/unit/store/sqlite/url.test.ts'],
+    exclude: [
+      // Stryker runs tests in threads, where changing HOME does not affect `os.homedir()`.
+      'test/unit/store/sqlite/url.test.ts',
+      // These take too long for each mutant.
+      'test/unit/rate-limit/{distance,long-window}.ci.test.ts',
+    ],
     globalSetup: './test/support/global-setup.ts',
     isolate: false,
     setupFiles: './test/support/reset-modules.ts',

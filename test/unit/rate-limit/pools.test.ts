@@ -1,9 +1,9 @@
 // How many pools a rate limiter needs, and when it does without them.
 
 import { expect, test, vi } from 'vitest'
-import { createRateLimiter } from '../../src/rate-limit/index.js'
-import { FakeClock, TestStore } from '../../src/testing/index.js'
-import { useLocksmiths } from '../support/locksmiths.js'
+import { createRateLimiter } from '../../../src/rate-limit/index.js'
+import { FakeClock, TestStore } from '../../../src/testing/index.js'
+import { useLocksmiths } from '../../support/locksmiths.js'
 
 const LIMITS = { windowMs: 60_000, maxWeight: 1_000_000 }
 const CORRECTED = { weight: 100, actualWeight: () => 1 }

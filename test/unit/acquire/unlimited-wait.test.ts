@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest'
-import { createLocksmith } from '../../src/index.js'
-import { FakeClock, TestStore } from '../../src/testing/index.js'
+import { createLocksmith } from '../../../src/index.js'
+import { FakeClock, TestStore } from '../../../src/testing/index.js'
 
 const DAY_MS = 86_400_000
 

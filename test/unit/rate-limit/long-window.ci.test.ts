@@ -1,14 +1,14 @@
 /** The stores in memory. Each other store runs the same suite in `test/stores`. */
 
 import { describe, onTestFinished } from 'vitest'
-import type { LockStore } from '../../src/index.js'
-import { createRateLimiter } from '../../src/rate-limit/index.js'
-import { createRecordStore } from '../../src/store/index.js'
-import { FakeClock, TestStore } from '../../src/testing/index.js'
-import { MemoryDatabase, openMemoryBackend } from '../stores/records/memory-records.js'
-import { useLocksmiths } from '../support/locksmiths.js'
-import { skipAhead } from '../support/real-clocks.js'
-import { type LimiterCaller, testLongWindow } from '../support/store/long-window-suite.js'
+import type { LockStore } from '../../../src/index.js'
+import { createRateLimiter } from '../../../src/rate-limit/index.js'
+import { createRecordStore } from '../../../src/store/index.js'
+import { FakeClock, TestStore } from '../../../src/testing/index.js'
+import { MemoryDatabase, openMemoryBackend } from '../../stores/records/memory-records.js'
+import { useLocksmiths } from '../../support/locksmiths.js'
+import { skipAhead } from '../../support/real-clocks.js'
+import { type LimiterCaller, testLongWindow } from '../../support/store/long-window-suite.js'
 
 const create = useLocksmiths()
 let locksmithCount = 0

@@ -1,10 +1,10 @@
 // A backlog of one process that outlasts several grants, each of which goes back to the store after five seconds.
 
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
-import { type Locksmith, onLockEvent } from '../../src/index.js'
-import { createRateLimiter } from '../../src/rate-limit/index.js'
-import { FakeClock, TestStore } from '../../src/testing/index.js'
-import { useLocksmiths } from '../support/locksmiths.js'
+import { type Locksmith, onLockEvent } from '../../../src/index.js'
+import { createRateLimiter } from '../../../src/rate-limit/index.js'
+import { FakeClock, TestStore } from '../../../src/testing/index.js'
+import { useLocksmiths } from '../../support/locksmiths.js'
 
 type RunJob = (job: () => Promise<void>, index: number) => Promise<unknown>
 

@@ -1,10 +1,10 @@
 // The turns of a limiter with two quotas, on a TestStore whose replies are delayed.
 
 import { beforeEach, expect, test } from 'vitest'
-import type { Locksmith } from '../../src/index.js'
-import { createRateLimiter } from '../../src/rate-limit/index.js'
-import { FakeClock, TestStore } from '../../src/testing/index.js'
-import { useLocksmiths } from '../support/locksmiths.js'
+import type { Locksmith } from '../../../src/index.js'
+import { createRateLimiter } from '../../../src/rate-limit/index.js'
+import { FakeClock, TestStore } from '../../../src/testing/index.js'
+import { useLocksmiths } from '../../support/locksmiths.js'
 
 const DELAYED_METHODS = new Set<unknown>(['acquire', 'renew', 'release', 'query'])
 const openLocksmith = useLocksmiths()

@@ -1,9 +1,9 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest'
-import { createLocksmith, type LockWarning } from '../../src/index.js'
-import { createRateLimiter, type RateLimitCallOptions, type RateLimiter, type RateLimiterOptions } from '../../src/rate-limit/index.js'
-import { TestStore } from '../../src/testing/index.js'
-import { createTempDir } from '../support/file/temp-dir.js'
-import { getRejection, useLocksmiths } from '../support/locksmiths.js'
+import { createLocksmith, type LockWarning } from '../../../src/index.js'
+import { createRateLimiter, type RateLimitCallOptions, type RateLimiter, type RateLimiterOptions } from '../../../src/rate-limit/index.js'
+import { TestStore } from '../../../src/testing/index.js'
+import { createTempDir } from '../../support/file/temp-dir.js'
+import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 
 // The rate limiter on a TestStore with fake timers, as in a user's test.
 

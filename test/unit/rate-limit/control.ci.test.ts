@@ -1,12 +1,12 @@
 // Pauses, corrections, short windows and messages of a rate limiter, on a TestStore with a FakeClock.
 
 import { beforeEach, describe, expect, test, vi } from 'vitest'
-import type { Locksmith, LocksmithOptions, LockWarning } from '../../src/index.js'
-import { queryLimiter } from '../../src/locks/limiter-summary.js'
-import { createRateLimiter, type RateLimiterOptions } from '../../src/rate-limit/index.js'
-import { OptionFailure, StoreFailure } from '../../src/store/index.js'
-import { FakeClock, TestStore } from '../../src/testing/index.js'
-import { collectEvents, getRejection, useLocksmiths } from '../support/locksmiths.js'
+import type { Locksmith, LocksmithOptions, LockWarning } from '../../../src/index.js'
+import { queryLimiter } from '../../../src/locks/limiter-summary.js'
+import { createRateLimiter, type RateLimiterOptions } from '../../../src/rate-limit/index.js'
+import { OptionFailure, StoreFailure } from '../../../src/store/index.js'
+import { FakeClock, TestStore } from '../../../src/testing/index.js'
+import { collectEvents, getRejection, useLocksmiths } from '../../support/locksmiths.js'
 
 const MINUTE_MS = 60_000
 const openLocksmith = useLocksmiths()

@@ -1,7 +1,7 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { createLocksmith, type Locksmith } from '../../src/index.js'
-import { MemoryStore } from '../../src/memory.js'
-import { FakeClock, TestStore } from '../../src/testing/index.js'
+import { createLocksmith, type Locksmith } from '../../../src/index.js'
+import { MemoryStore } from '../../../src/memory.js'
+import { FakeClock, TestStore } from '../../../src/testing/index.js'
 
 describe.each([MemoryStore, TestStore])('on a $name, a waiter starts when minHoldMs ends', (Store) => {
   function setUp(): { clock: FakeClock; create: () => Locksmith } {
