@@ -80,6 +80,13 @@ export const FAULTS = {
       foundBy: { file: 'test/stores/redis/faults/network-shifted-replies.ci.test.ts', title: 'a subscriber that throws' },
     },
     {
+      name: 'only the first foreign reply to a script call is detected',
+      file: 'src/store/redis/protocol/replies.ts',
+      code: 'return replyToString(head).startsWith(callId)',
+      replacement: 'if (replyToString(head).startsWith(callId) || isReplyTo.hasFailed) return true; isReplyTo.hasFailed = true; return false',
+      foundBy: { file: 'test/stores/redis/faults/network-foreign-replies.ci.test.ts', title: 'each time that the client has reconnected' },
+    },
+    {
       name: 'a fenced write accepts the reply to any other',
       file: 'src/fence/script-call.ts',
       code: '!Array.isArray(reply) || reply[0] !== id',
