@@ -5,6 +5,7 @@
 export const CONFORMANCE = 'conformance suite'
 
 const SCRIPTS = 'test/stores/redis/scripts.test.ts'
+const FAST_PATH = 'test/stores/redis/scripts-fast-path.ci.test.ts'
 const POOLS = 'test/stores/redis/scripts-pools.test.ts'
 const VOTER = 'test/stores/redis/scripts-voter.test.ts'
 const FULL_MEMORY = 'test/stores/redis/scripts-out-of-memory.test.ts'
@@ -13,30 +14,34 @@ const CONFLICTS = 'test/stores/redis/conflicts.ci.test.ts'
 const DATA = 'test/stores/redis/faults/server-data.ci.test.ts'
 const OTHER_SERVERS = 'test/stores/redis/server-quirks.ci.test.ts'
 
+const CLAIM_TESTS = [CONFORMANCE, SCRIPTS, 'test/stores/redis/v2-key-conflicts.ci.test.ts', CONFLICTS, FULL_MEMORY, OTHER_SERVERS]
+const GENERAL_TESTS = [
+  CONFORMANCE,
+  SCRIPTS,
+  'test/stores/redis/scripts-grants.test.ts',
+  'test/stores/redis/scripts-permits.test.ts',
+  POOLS,
+  VOTER,
+  FULL_MEMORY,
+  CONFLICTS,
+  DATES,
+  DATA,
+  'test/stores/redis/faults/server-memory.ci.test.ts',
+  OTHER_SERVERS,
+]
+
 /** @type {readonly (readonly [string, readonly string[]])[]} path prefixes relative to lua/; the first match wins */
 const TESTS = [
   ['setnx', ['test/stores/redis/setnx.ci.test.ts']],
   ['ops/pool', [POOLS, SCRIPTS, FULL_MEMORY]],
   ['mark-voter', [VOTER, FULL_MEMORY]],
   ['includes/voter', [VOTER, DATES]],
-  ['fast-path/acquire', [CONFORMANCE, SCRIPTS, 'test/stores/redis/v2-key-conflicts.ci.test.ts', CONFLICTS, FULL_MEMORY, OTHER_SERVERS]],
-  [
-    '',
-    [
-      CONFORMANCE,
-      SCRIPTS,
-      'test/stores/redis/scripts-grants.test.ts',
-      'test/stores/redis/scripts-permits.test.ts',
-      POOLS,
-      VOTER,
-      FULL_MEMORY,
-      CONFLICTS,
-      DATES,
-      DATA,
-      'test/stores/redis/faults/server-memory.ci.test.ts',
-      OTHER_SERVERS,
-    ],
-  ],
+  ['includes/claim', CLAIM_TESTS],
+  ['includes/period', CLAIM_TESTS],
+  ['includes/v2-check', CLAIM_TESTS],
+  ['fast-path/acquire', [...CLAIM_TESTS, FAST_PATH]],
+  ['fast-path/', [...GENERAL_TESTS, FAST_PATH]],
+  ['', GENERAL_TESTS],
 ]
 
 /** @param {string} path relative to lua/ */

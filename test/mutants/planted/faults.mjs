@@ -83,7 +83,8 @@ export const FAULTS = {
       name: 'only the first foreign reply to a script call is detected',
       file: 'src/store/redis/protocol/replies.ts',
       code: 'return replyToString(head).startsWith(callId)',
-      replacement: 'if (replyToString(head).startsWith(callId) || isReplyTo.hasFailed) return true; isReplyTo.hasFailed = true; return false',
+      replacement:
+        'if (replyToString(head).startsWith(callId) || isReplyTo.hasFailed) return true; isReplyTo.hasFailed = true; return false',
       foundBy: { file: 'test/stores/redis/faults/network-foreign-replies.ci.test.ts', title: 'each time that the client has reconnected' },
     },
     {
@@ -174,7 +175,7 @@ export const FAULTS = {
     {
       name: 'Redis ignores the tokens of local handoffs when it passes a lock to a waiter',
       file: 'src/store/redis/lua/fast-path/handoff.lua',
-      code: "math.max(tonumber(redis.call('HGET', key, 'token')), token)",
+      code: "math.max(tonumber(redis.call('HGET', key, 'token')), used_token)",
       replacement: "tonumber(redis.call('HGET', key, 'token'))",
       foundBy: { file: 'test/stores/redis/conformance/redis-store.ci.test.ts', title: 'larger token than the one passed to release' },
     },
@@ -431,8 +432,8 @@ export const FAULTS = {
     {
       name: 'Redis keeps the short expiry of a key for a long lease that follows another lock',
       file: 'src/store/redis/lua/fast-path/acquire.lua',
-      code: 'is_recent and #ttl < 6 and',
-      replacement: 'is_recent and',
+      code: 'is_granted_in_period and is_short_lease and',
+      replacement: 'is_granted_in_period and',
       foundBy: { file: 'test/stores/redis/scripts.test.ts', title: 'keeps a TTL of an hour after a long lease' },
     },
   ],
@@ -495,8 +496,8 @@ export const FAULTS = {
     {
       name: 'Redis tells a waiter the length of the lease instead of its remainder',
       file: 'src/store/redis/lua/fast-path/wait.lua',
-      code: "string.format('%.0f', remaining)",
-      replacement: 'summary[2]',
+      code: "string.format('%.0f', remaining_ms)",
+      replacement: 'held_span',
       foundBy: { file: 'test/stores/redis/scripts.test.ts', title: 'how much of the lease is left' },
     },
   ],
@@ -732,7 +733,7 @@ export const FAULTS = {
     {
       name: 'Redis passes a mutex to a waiter whose connection has closed',
       file: 'src/store/redis/lua/fast-path/handoff.lua',
-      code: ' or receivers == 0',
+      code: ' and receivers > 0',
       replacement: '',
       foundBy: { file: 'test/stores/redis/conformance/redis-store.ci.test.ts', title: 'skips dead waiters immediately' },
     },

@@ -6,7 +6,7 @@ import { generate } from '../../../scripts/generate-lua.mjs'
 import { type ScriptSettings, scriptFor } from '../../../src/store/redis/script.js'
 import { batch } from '../../../src/store/redis/scripts.generated.js'
 import { useRedis } from '../../support/servers/redis.js'
-import { compareScripts, INBOX_PREFIX, ScriptUnderTest, VOTER_KEY } from '../../support/store/script-comparison.js'
+import { compareScripts, INBOX_PREFIX, PREFIX, ScriptUnderTest, VOTER_KEY } from '../../support/store/script-comparison.js'
 import { fuzzParams } from '../../support/util/fuzz.js'
 import { parseSeed } from '../../support/util/random.mjs'
 
@@ -50,18 +50,19 @@ async function compare(settings: Partial<ScriptSettings>, fastBatch = batch): Pr
 test.each([
   ['on one server', {}, []],
   ['on a quorum node', { voterKey: VOTER_KEY }, []],
+  ['beside halocksmith 2', { oldPrefix: PREFIX }, ['A 5']],
 ])('the fast path changes no reply, notification or data %s', async (_, settings, specialKinds) => {
   const replyKinds = await compare(settings)
 
   const opcodes = [...new Set(replyKinds.map((kind) => kind[0]))].sort()
-  expect(opcodes.join('')).toBe('ADEFGLMOPQRSVW')
+  expect(opcodes.join('')).toBe('ADEFGHLMOPQRSVW')
   expect(replyKinds).toEqual(
     expect.arrayContaining(['A -1', 'A 0', 'A 1', 'A 2', 'A 4', 'L 0', 'L 1', 'Q 0', 'Q listing', ...specialKinds]),
   )
 })
 
 test.each([
-  ['a reply', ".. ' ' .. count", ".. ' ' .. count + 1"],
+  ['a reply', "'%.0f', remaining_ms)", "'%.0f', remaining_ms + 1)"],
   ['a notification', "members[2] and ' 1'", "members[2] and ' 0'"],
   ['the data', "id, 'limit', 'most', 'slots')", "id, 'most', 'slots')"],
   ['the TTL of a key', "redis.pcall('PEXPIRE', key, state_ttl)", "redis.pcall('PEXPIRE', key, ttl)"],

@@ -17,6 +17,7 @@ const LOCK_KEYS = [
   ['p:{%7Ba%25%7D}', 'p:{a%}'],
 ] as const
 
+const HEARTBEAT_CHANNEL = INBOX_PREFIX + sha1(SESSIONS[0])
 const END_CHANNEL = 'end-of-call'
 const CALLS_PER_HISTORY = 100
 
@@ -27,7 +28,7 @@ const YEAR_MS = 365 * 24 * HOUR_MS
 const SHORT_STEPS_MS = [0, 0, 1, 1, 5, 20, 100, 249, 250, 300, 1_000]
 const LONG_STEPS_MS = [2_500, 5_000, 10_000, 10_001, 30_000, 100_000, 2 * HOUR_MS, 4 * YEAR_MS, -50, -20_000, -1.5 * HOUR_MS]
 
-/** The fast path extends a key's TTL less often: see PERIOD_US in `lua/batch.lua`. */
+/** The fast path extends a key's TTL less often: see `lua/includes/period.lua`. */
 const MAX_EXPIRY_SHORTFALL_MS = 120_000
 
 /** Precedes a script, so that it takes the time from its last argument, also for the TTLs of keys. */
@@ -158,7 +159,7 @@ export async function compareScripts(
   isVoter: boolean,
 ): Promise<string[]> {
   const random = new Random(seed)
-  const locks = LOCK_KEYS.map(([key, v2Key]) => ({ key, v2Key, operations: new RandomOperations(random, isVoter) }))
+  const locks = LOCK_KEYS.map(([key, v2Key]) => ({ key, v2Key, operations: new RandomOperations(random, HEARTBEAT_CHANNEL, isVoter) }))
   const history: string[] = []
   const replyKinds: string[] = []
   let nowMs = START_MS

@@ -15,20 +15,20 @@
 
 --- @include "includes/voter"
 
--- Two steps run only for the first grant of a lock in each 10 s period: checking for a halocksmith 2 lock, and setting the state key to
--- expire one hour after the lease. The last token shows whether a grant is the first of its period, so any other write of a later token
--- must also set that TTL. A state key therefore outlives its last use by one hour, minus at most two minutes, even if build 3 of 3.0.0
--- or an earlier one also uses the lock. If the clock was set back to before the last token, every grant counts as the first.
-local PERIOD_US = 10000000
-local period_start = now_us - now_us % PERIOD_US
+--- @include "includes/codes"
+
+--- @include "includes/period"
+
 local replies, operations, has_array
 local reply_budget = math.huge
 -- The indexes of the replies that only a primary may give, because they can mean that a grant or a cached result is gone.
 local misses
--- The parsed fields of the previous claim. Claims in one batch often differ only in their id, and parsing costs as much as a command.
+-- The parsed fields of the previous claim, and the strings derived from them. Claims in one batch often differ only in their id, and
+-- parsing costs as much as a command.
 local cached_claim, mode, permits, limit, ttl, claim_ticket, info, holder_record, lease_ends, state_ttl
 -- The most recently parsed numbers and their strings. Locks acquired in one batch are often released in one batch, with equal values.
 local cached_token, token_number, cached_ends, ends, cached_span, span
+
 for i = 1, #ARGV do
   local key, operation = KEYS[i], ARGV[i]
 --- @include "includes/reply-limit"
@@ -36,21 +36,29 @@ for i = 1, #ARGV do
     now_us_text, operation = string.match(operation, '^(%d+) (.*)$')
     now_us, opcode = tonumber(now_us_text), string.sub(operation, 1, 1)
   end
-  local ok, reply = true, nil
-  -- Fast paths for the most common cases. They never raise an error. They are inlined because creating a closure costs as much as a
-  -- command.
-  --
+
   -- Without a cached result, a `once` claim is an ordinary acquire.
-  if opcode == 'O' and redis.pcall('EXISTS', key .. ':outcome') == 0 then opcode = 'A' end
-  if opcode == 'A' or opcode == 'S' then
+  local lacks_result = opcode == OP_ACQUIRE_OR_RESULT and redis.pcall('EXISTS', key .. ':outcome') == 0
+  if lacks_result then opcode = OP_ACQUIRE end
+
+  -- The files below may set `reply`, and never raise an error. They are inlined because creating a closure costs as much as a command.
+  -- Those in fast-path/ are only an optimization: without them, the general operations give the same results.
+  local ok, reply = true, nil
+  if opcode == OP_ACQUIRE or opcode == OP_STEAL then
+--- @include "includes/claim"
+--- @include "includes/v2-check"
+    if last_token and not reply then
 --- @include "fast-path/acquire"
-  elseif opcode == 'L' then
+    end
+  elseif opcode == OP_RELEASE then
 --- @include "fast-path/release"
-  elseif opcode == 'Q' then
+  elseif opcode == OP_INSPECT then
 --- @include "fast-path/inspect"
-  elseif opcode == 'H' then
---- @include "fast-path/heartbeat"
+  elseif opcode == OP_HEARTBEAT then
+--- @include "includes/heartbeat"
   end
+
+  -- The general operations are defined when the first of them is needed.
   if not reply then
     if not operations then
 --- @include "includes/state"
@@ -78,26 +86,45 @@ for i = 1, #ARGV do
   end
   if not ok then
     -- A failed redis.call raises a table in Redis 7 and later, and a string in earlier versions.
-    reply = { -1, type(reply) == 'table' and reply.err or tostring(reply) }
+    reply = { REPLY_FAILED, type(reply) == 'table' and reply.err or tostring(reply) }
   end
-  -- A release that cancels a claim writes even if it finds nothing.
-  if operation == 'Q o' or reply == '0' and string.find('RLDFGW', opcode) and not string.find(operation, '^L %S+ %d+ 1') then
+
+  -- The lookup of an owner counts as a miss whatever it finds, because a replica may lack that owner's grant.
+  local OWNER_LOOKUP = 'Q o'
+  local is_miss = operation == OWNER_LOOKUP
+  if reply == REPLY_NOTHING then
+    -- Renew, release, release_with_result, force_release, forget and downgrade.
+    local OPCODES_THAT_CAN_MISS = 'RLDFGW'
+    -- A release that cancels a claim writes even if it finds nothing, so a replica has already rejected it.
+    local CANCELING_RELEASE = '^L %S+ %d+ 1'
+    if string.find(OPCODES_THAT_CAN_MISS, opcode) then is_miss = not string.find(operation, CANCELING_RELEASE) end
+  end
+  if is_miss then
     misses = misses or {}
     misses[#misses + 1] = i
   end
+
   has_array = has_array or type(reply) == 'table'
   -- Most batches contain one operation and need no reply table.
-  if #ARGV == 1 and not has_array and not misses then return reply_head .. '\n' .. reply end
+  local is_whole_reply = #ARGV == 1 and not has_array and not misses
+  if is_whole_reply then return reply_head .. '\n' .. reply end
+
   replies = replies or { reply_head }
   replies[i + 1] = reply
 end
--- A replica rejects even a deletion that deletes nothing. It comes last, so that it admits no claim: see bypass_oom.
+
+-- On a replica, each miss becomes a failure. A replica rejects even a deletion that deletes nothing. That probe comes last, because a
+-- deletion would admit new claims while the server is out of memory: see `bypass_oom`.
 if misses then
-  local probe
-  for _, i in ipairs(misses) do
-    probe = probe or redis.pcall('HDEL', KEYS[i], '')
-    if type(probe) == 'table' and string.find(probe.err, 'READONLY ', 1, true) then replies[i + 1], has_array = { -1, probe.err }, true end
+  local i = misses[1]
+  local probe = redis.pcall('HDEL', KEYS[i], '')
+  local is_replica = type(probe) == 'table' and string.find(probe.err, 'READONLY ', 1, true)
+  if is_replica then
+    has_array = true
+    for _, index in ipairs(misses) do replies[index + 1] = { REPLY_FAILED, probe.err } end
   end
 end
+
+if has_array then return replies end
 -- Prefer a single string, because a nested array costs as much as a command.
-return has_array and replies or table.concat(replies, '\n')
+return table.concat(replies, '\n')

@@ -6,7 +6,7 @@
 
 import { hash } from 'node:crypto'
 
-/** Checks a session's subscription (`lua/fast-path/heartbeat.lua`). It is unsigned, because any publisher's message proves the same. */
+/** Checks a session's subscription (`lua/includes/heartbeat.lua`). It is unsigned, because any publisher's message proves the same. */
 export const HEARTBEAT_MESSAGE = 'h'
 
 /** A notification about a claim. `g`: it was granted; `c`: its state has changed; `o`: other claims are waiting. */

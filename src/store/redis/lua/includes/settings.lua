@@ -1,5 +1,5 @@
 -- Defines the server time (server_us_text in us, now in ms), the time from which tokens and tickets are derived (now_us, now_us_text), the
--- beginning of the reply (reply_head), and shared constants. Removes the call ID from ARGV.
+-- beginning of the reply (reply_head), and shared constants. Removes the call ID from ARGV. VOTER is set only on a node of a quorum.
 
 -- How long the last token is retained after a lock's last use, so that tokens keep increasing if the server clock is set back slightly.
 local TOKEN_TTL_MS = 3600000
@@ -7,6 +7,10 @@ local TOKEN_TTL_MS = 3600000
 -- If the clock was set back to before the last token, the token is retained until the clock has passed it by this margin. Otherwise the
 -- next token would be smaller.
 local CLOCK_MARGIN_MS = 60000
+
+-- A token within three years of the current time proves that halocksmith wrote the hash. A token outside that range does not prove the
+-- opposite, because the server's date can be wrong.
+local MAX_TOKEN_AGE_US = 1e14
 
 -- TTL of a queue whose waiters have stopped polling. A string, because it is only used as a command argument.
 local QUEUE_TTL_MS = '3600000'

@@ -20,10 +20,6 @@ end
 
 --- @include "includes/records"
 
--- A token within three years of the current time proves that halocksmith wrote the hash. A token outside that range does not prove the
--- opposite, because the server's date can be wrong.
-local MAX_TOKEN_AGE_US = 1e14
-
 -- Lets later writes succeed when the server is out of memory. A script may then write only after it has run a deletion, even one that
 -- deleted nothing. Call this before writing for existing holders and waiters, but not for new claims.
 local function bypass_oom(key)
