@@ -2,6 +2,7 @@
 
 import { type HeldLock, LockOptionError } from '../api.js'
 import type { GuardRow } from '../store/index.js'
+import type { Warnings } from '../warnings.js'
 import { createForeignReplyError, createLostError, createRowSecurityError, translateGuardError } from './guard-errors.js'
 import { type GuardedRecord, guardRecords } from './guard-record.js'
 import { createRequestId, type SqlRow, type SqlStatement, type TransactionAdapter, toTransactionAdapter } from './transactions.js'
@@ -24,6 +25,7 @@ interface GuardableLock extends HeldLock {
   readonly locks?: readonly GuardableLock[]
   /** For a nested `reentrant` lock, the outer lock that it shares. */
   readonly hold?: GuardableLock
+  readonly warnings?: Pick<Warnings, 'warnOnce'>
 }
 
 /**
@@ -89,6 +91,40 @@ export async function guard(lock: HeldLock, transaction: object): Promise<void> 
   for (const { hold } of getParts(lock)) {
     if (hold !== undefined) lastNestedXids.set(hold, xid)
   }
+
+  // Behind a pooler, the store may get no connection until this transaction has ended, so guard() does not wait for this check.
+  const lockedTokens = rows.map(([, , token]) => Number(token))
+  void warnAboutOtherDatabase(lock, names, lockedTokens)
+}
+
+/** Warns if the rows that the transaction has locked are not those of the store. A copy of the database has older rows, which pass. */
+async function warnAboutOtherDatabase(lock: HeldLock, names: readonly GuardedName[], lockedTokens: readonly number[]): Promise<void> {
+  // The application's transforms may have changed the values.
+  if (!lockedTokens.every(Number.isFinite)) return
+
+  const areElsewhere = await Promise.all(names.map((name) => isRowElsewhere(name, lockedTokens)))
+  if (!areElsewhere.includes(true)) return
+
+  const [part] = getParts(lock) as [GuardableLock]
+  const cause = `it is not in the database that stores lock ${JSON.stringify(lock.name)}`
+  const message = `guard() does not protect this transaction: ${cause}. Pass the transaction's database to createLocksmith()`
+  const { warnings } = part.hold ?? part
+  warnings?.warnOnce('OTHER_DATABASE', message, 'OTHER_DATABASE', lock.name)
+}
+
+/**
+ * A row with an older token than the lock's may be in another database, but also has the token of the first reader if others have joined
+ * it. The store's own row tells which. Whether that row is locked would not, because the transaction may have ended by then.
+ */
+async function isRowElsewhere({ fencingToken, readToken }: GuardedName, lockedTokens: readonly number[]): Promise<boolean> {
+  if (lockedTokens.includes(fencingToken)) return false
+
+  // The store reports its own outages.
+  const storedToken = await readToken?.().catch(() => undefined)
+  if (storedToken === undefined) return false
+
+  const hasChangedHands = storedToken > fencingToken
+  return !hasChangedHands && !lockedTokens.includes(storedToken)
 }
 
 /**
@@ -192,7 +228,7 @@ const XID_STATEMENT: SqlStatement = { fragments: [`${SELECT_XID} WHERE NOT pg_is
  * locked in name order to prevent deadlocks.
  */
 function createGuardStatement(table: string, names: readonly GuardedName[]): SqlStatement {
-  const select = `${SELECT_XID}, current_setting('transaction_isolation') AS isolation`
+  const select = `${SELECT_XID}, current_setting('transaction_isolation') AS isolation, held.number::text AS token`
   return selectRows(select, table, names, '<=', 'ORDER BY name FOR SHARE')
 }
 

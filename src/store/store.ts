@@ -302,6 +302,8 @@ export interface GuardRow {
   readonly key: string
   /** Whether a transaction has locked the row. Absent if the store cannot tell. */
   readonly isLocked?: () => Promise<boolean>
+  /** On PostgreSQL: the token in the row, as the store's own connection reads it, or undefined if the row is missing. @internal */
+  readonly readToken?: () => Promise<number | undefined>
   /** Present on MySQL and MongoDB, whose row has no `part` or `number`. */
   readonly record?: GuardRecord
 }

@@ -41,6 +41,7 @@ const RELEASED_CODES = [
   'NO_THREAD',
   'NO_WAKE_UP',
   'ONCE_RESULT',
+  'OTHER_DATABASE',
   'TWO_TABLES',
   'UNIT',
   'UNLOGGED',

@@ -71,7 +71,7 @@ export class PostgresBackend implements DocumentBackend, RowStorage {
   readonly guardRow = (name: string): GuardRow => {
     const { table, prefix } = this.settings
     const key = toKey(prefix + name)
-    return { table: table.current.qualifiedName, key, isLocked: () => this.isGuarded(name) }
+    return { table: table.current.qualifiedName, key, isLocked: () => this.isGuarded(name), readToken: () => this.reads.readToken(key) }
   }
 
   isGuarded(name: string): Promise<boolean> {

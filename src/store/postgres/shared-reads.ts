@@ -18,6 +18,7 @@ type LookupOutcome = { readonly rows: readonly PostgresRow[] } | { readonly erro
 
 export class SharedReads {
   readonly isGuarded = coalesce((keys: readonly string[]) => this.probeGuards(keys), LIST_PAGE_SIZE)
+  readonly readToken = coalesce((keys: readonly string[]) => this.readTokens(keys), LIST_PAGE_SIZE)
   private readonly queueLookup = coalesce((lookups: readonly Lookup[]) => this.findAll(lookups), LIST_PAGE_SIZE)
   private readonly scans = new ScanQueue<readonly PostgresRow[]>(1)
 
@@ -64,6 +65,12 @@ export class SharedReads {
       const half = lookups.length >> 1
       return half === 0 ? [{ error }] : [...(await this.findAll(lookups.slice(0, half))), ...(await this.findAll(lookups.slice(half)))]
     }
+  }
+
+  private async readTokens(keys: readonly string[]): Promise<(number | undefined)[]> {
+    const rows = await this.connections.query(() => this.table.current.readTokensSql, JSON.stringify(keys))
+    const tokens = new Map(rows.map(({ name, token }) => [name, Number(token)]))
+    return keys.map((key) => tokens.get(key))
   }
 
   private async probeGuards(keys: readonly string[]): Promise<boolean[]> {

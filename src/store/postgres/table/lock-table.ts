@@ -47,6 +47,8 @@ export class LockTable {
   readonly writeSql: WriteStatements
   /** Returns those of the names that a transaction guards. Does not wait for that transaction. */
   readonly isGuardedSql: string
+  /** Returns the token in the guard row of each name that has one. */
+  readonly readTokensSql: string
   /** Returns the server's time, and the state of each name that is in use. The second parameter says whether a standby may reply. */
   readonly lookUpSql: string
   /** Returns the server's time and the next {@link LIST_PAGE_SIZE} names with a prefix, plus one more row if there is another page. */
@@ -76,6 +78,10 @@ export class LockTable {
       WHERE ${isUnchanged}
         AND EXISTS (${guardRow} OFFSET 0)
         AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED)`
+    this.readTokensSql = `SELECT g AS name, number::text AS token
+      FROM json_array_elements_text($1::text::json) AS g,
+        LATERAL (SELECT number FROM ${qualifiedName} WHERE part = 1 AND name = g OFFSET 0) AS s
+      WHERE ${isUnchanged}`
 
     const timeRow = `SELECT NULL AS name, ${NOW}::text AS state, NULL AS queue, NULL AS omitted WHERE ${isUnchanged}`
     this.lookUpSql = `${timeRow}
