@@ -24,7 +24,8 @@ interface PostgresErrorClass extends ErrorClass {
 /** The code of postgres.js 4 for a server that declines TLS. */
 export const SSL_NOT_SUPPORTED = 'SSL_NOT_SUPPORTED'
 export const INSUFFICIENT_PRIVILEGE = '42501'
-export const UNDEFINED_TABLE = '42P01'
+const UNDEFINED_TABLE = '42P01'
+const UNDEFINED_SCHEMA = '3F000'
 const READ_ONLY = '25006'
 const LIMIT_EXCEEDED = '54000'
 
@@ -141,14 +142,9 @@ export const ERROR_CLASSES: readonly PostgresErrorClass[] = [
     scope: 'value',
     text: "the server rejected a value. Check the lock's name and the table",
   },
-  {
-    codes: ['3F000'], // invalid_schema_name
-    isPermanent: true,
-    needsSetup: true,
-    text: 'the schema does not exist',
-  },
   { codes: [INSUFFICIENT_PRIVILEGE], isPermanent: true, needsSetup: true, text: 'the role lacks the required privileges' },
-  // Every new connection creates the table.
+  // Every new connection creates the table, and the default schema.
+  { codes: [UNDEFINED_SCHEMA], isPermanent: true, scope: 'connection', needsSetup: true, text: 'the schema does not exist' },
   { codes: [UNDEFINED_TABLE], isPermanent: true, scope: 'connection', needsSetup: true, text: 'the lock table does not exist' },
   {
     codes: ['42P05'], // duplicate_prepared_statement
@@ -221,6 +217,11 @@ export function isUnavailableFeature(error: unknown): boolean {
 /** Whether the session's role or settings forbid the statement, which then had no effect. */
 export function isRestrictionError(error: unknown): error is StoreFailure {
   return error instanceof StoreFailure && (error.replyCode === READ_ONLY || error.replyCode === INSUFFICIENT_PRIVILEGE)
+}
+
+/** If the table was dropped together with its schema, a statement can report either. It had no effect. */
+export function isMissingTableError(error: unknown): boolean {
+  return error instanceof StoreFailure && (error.replyCode === UNDEFINED_TABLE || error.replyCode === UNDEFINED_SCHEMA)
 }
 
 /** A full NOTIFY queue has no code of its own. The statement had no effect. */

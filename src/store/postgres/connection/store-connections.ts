@@ -3,7 +3,7 @@
 import type { BackendListener } from '../../engine/documents/backend.js'
 import { StoreFailure } from '../../store.js'
 import type { ConnectFunction, DriverConnection, PostgresDriver, PostgresRow, SqlParameters } from '../drivers/driver-connection.js'
-import { isRestrictionError, translatePostgresError, UNDEFINED_TABLE } from '../failures.js'
+import { isMissingTableError, isRestrictionError, translatePostgresError } from '../failures.js'
 import { ConnectionKeys } from '../table/connection-keys.js'
 import { runLocateSql, type TableSetup } from '../table/table-setup.js'
 import { NotificationListener } from './notification-listener.js'
@@ -77,8 +77,7 @@ export class StoreConnections {
       const rows = await run().catch((error) => {
         if (isRestrictionError(error)) return this.retryWithOtherHooks(connect, run, error)
         // The table was dropped or has to be checked again. The retry opens a new connection, which sets it up.
-        const isTableMissing = error instanceof StoreFailure && error.replyCode === UNDEFINED_TABLE
-        return isTableMissing ? run() : Promise.reject(error)
+        return isMissingTableError(error) ? run() : Promise.reject(error)
       })
       this.failure = undefined
       return rows

@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import type { LocksmithOptions } from '../../../../src/index.js'
+import type { Locksmith, LocksmithOptions } from '../../../../src/index.js'
 import { useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { expectNoFailures } from '../../../support/processes/contention.js'
 import type { LockWorker } from '../../../support/processes/lock-worker.js'
@@ -124,6 +124,23 @@ describe('the table', () => {
     const [, { error }] = await settles(Promise.all([waiting, holder.waitForLoss('mine', 8_000)]))
     // A renewal detected the loss before the lease expired.
     expect(error.message).toContain('no longer has it')
+  })
+
+  // Which error the server reports depends on the statement, and on whether the connection has prepared it.
+  test.each<[string, (locksmith: Locksmith) => Promise<unknown>]>([
+    ['a lock', (locksmith) => locksmith.using('k', () => {})],
+    ['several locks', (locksmith) => Promise.all(['a', 'b'].map((name) => locksmith.using(name, () => {})))],
+    ['a forced release', (locksmith) => locksmith.forceRelease('k')],
+    ['a query', (locksmith) => locksmith.query()],
+    ['a query for a name', (locksmith) => locksmith.query({ name: 'k' })],
+  ])('is recreated for %s if its schema is dropped', async (_, request) => {
+    const database = await postgres.createDatabase()
+    const locksmith = createLocksmith({ url: database.url() })
+    for (const repeatCount of [1, 2, 7, 1]) {
+      for (let i = 0; i < repeatCount; i++) await request(locksmith)
+      expect(await listTables(database)).toEqual(['halocksmith.halocksmith'])
+      await database.query('DROP SCHEMA halocksmith CASCADE')
+    }
   })
 })
 

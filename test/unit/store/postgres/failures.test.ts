@@ -56,7 +56,7 @@ const ROWS: Row[] = [
   ['22023', 'refused', 'connection parameters', ''],
   ['42704', 'refused', 'connection parameters', ''],
   ['23514', 'refused', 'rejected a value', 'value'],
-  ['3F000', 'refused', 'CREATE SCHEMA', ''],
+  ['3F000', 'refused', 'CREATE SCHEMA', 'connection'],
   ['42501', 'refused', 'GRANT', ''],
   ['42P01', 'refused', 'CREATE TABLE', 'connection'],
   ['42P05', 'refused', 'prepare: false', ''],
