@@ -2,6 +2,7 @@ import { AsyncResource } from 'node:async_hooks'
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
+import pg from 'pg'
 import createSql from 'postgres'
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { guard } from '../../../../src/fence/index.js'
@@ -45,6 +46,28 @@ test('the example commits its write, unless another holder has acquired the lock
   const takeOver = "const other = createLocksmith({ client: pool }); await other.forceRelease('stock:7'); await other.acquire('stock:7')"
   await expect(runProgram({ [begin]: `${takeOver}; ${begin}` })).rejects.toMatchObject({ stderr: expect.stringContaining('LOCK_LOST') })
   expect(await postgres.run('SELECT * FROM stock')).toEqual(['7|9'])
+})
+
+test("after its rollback has timed out, the example's next transaction does not commit the failed one", async () => {
+  const example = getGuideExample('transactions', 'PostgreSQL')
+  const [source] = /^async function inTransaction[\s\S]*?^}/m.exec(example)!
+  const pool = new pg.Pool({ connectionString: postgres.url, max: 1, query_timeout: 2_000 })
+  onTestFinished(() => pool.end())
+  const inTransaction = new Function('pool', 'guard', 'logError', `return ${source}`)(pool, guard, () => {})
+  const { locksmith } = createScope()
+  const blocker = await postgres.server.connect()
+  onTestFinished(() => blocker.end())
+
+  await blocker.query('SELECT pg_advisory_lock(7)')
+  const writeAndWait = async (client: pg.PoolClient) => {
+    await client.query('UPDATE stock SET amount = 0')
+    await client.query('SELECT pg_advisory_xact_lock(7)')
+  }
+  await expect(locksmith.using('stock:7', (lock) => inTransaction(lock, writeAndWait))).rejects.toThrow('timeout')
+  await blocker.query('SELECT pg_advisory_unlock(7)')
+
+  await locksmith.using('other', (lock) => inTransaction(lock, () => {}))
+  expect(await postgres.run('SELECT * FROM stock')).toEqual(['7|10'])
 })
 
 test('guard() rejects the lock of a TestStore, so a unit test has to replace it', async () => {
