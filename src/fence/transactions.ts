@@ -48,9 +48,26 @@ function callQueryMethod(tx: Candidate, name: string, statement: SqlStatement): 
   return (tx as Record<string, QueryMethod>)[name]?.(toSqlText(statement), [...statement.values])
 }
 
+/** The members of a transaction of Prisma 8 that are used here. */
+type Prisma8Transaction = {
+  readonly raw: { sql(fragments: readonly string[], ...values: string[]): { returnsRow(columns: object): { build(): object } } }
+  query(plan: object): PromiseLike<readonly { readonly columns: string }[]>
+}
+
+/** Prisma 8 needs the name and type of each column in advance, so the statement returns all of them in one column, as JSON. */
+async function runOnPrisma8(tx: Prisma8Transaction, statement: SqlStatement): Promise<object[]> {
+  const fragments = [...statement.fragments]
+  fragments[0] = `SELECT row_to_json(result)::text AS columns FROM (${fragments[0]}`
+  fragments[fragments.length - 1] += ') AS result'
+
+  const query = tx.raw.sql(fragments, ...statement.values).returnsRow({ columns: 'pg/text@1' })
+  const rows = await tx.query(query.build())
+  return rows.map(({ columns }) => JSON.parse(columns))
+}
+
 /**
- * In detection order: Prisma, MikroORM, TypeORM, Sequelize, Kysely, Drizzle, mysql2, Knex, postgres.js and `pg`. MikroORM has
- * `getRepository` as TypeORM does, and mysql2 has `raw` as Knex does. `pg` matches any object with `query`, as pg-promise has.
+ * In detection order: Prisma up to 7, Prisma 8, MikroORM, TypeORM, Sequelize, Kysely, Drizzle, mysql2, Knex, postgres.js and `pg`.
+ * MikroORM has `getRepository` as TypeORM does, and mysql2 has `raw` as Knex does. `pg` matches any object with `query`, as pg-promise has.
  */
 const LIBRARIES: readonly LibraryAdapter[] = [
   {
@@ -60,6 +77,12 @@ const LIBRARIES: readonly LibraryAdapter[] = [
     cachesStatements: true,
     run: (tx, statement) =>
       (tx as { $queryRawUnsafe(text: string, ...values: string[]): unknown }).$queryRawUnsafe(toSqlText(statement), ...statement.values),
+  },
+  {
+    expectedArgument: 'the `tx` argument of the `db.transaction()` callback',
+    matches: (tx) => hasMethod(Object(tx.raw), 'sql'),
+    isTransaction: (tx) => hasMethod(tx, 'query') && !hasMethod(tx, 'runtime'),
+    run: (tx, statement) => runOnPrisma8(tx as Prisma8Transaction, statement),
   },
   {
     expectedArgument: 'the `em` argument of the `em.transactional()` callback, or an EntityManager after `begin()`',

@@ -8,6 +8,7 @@ const POOL_OR_URL = 'a pg Pool, a postgres.js instance, a mysql2 pool or a Mongo
 /** A member that identifies the library, what the object is, and what to pass. The first match applies. */
 const UNSUPPORTED: readonly (readonly [member: string, description: string, replacement?: string])[] = [
   ['$queryRaw', 'a Prisma client'],
+  ['nativeEnums', 'a client of Prisma 8'],
   [
     '$with',
     'a Drizzle database',

@@ -6,6 +6,7 @@ import { createRequire } from 'node:module'
 import { expect, test } from 'vitest'
 import { createLocksmith } from '../../../src/index.js'
 import { locatePackage } from '../../package/project.js'
+import { createPrisma8, installPrisma8 } from '../../support/databases/prisma.js'
 import { expectOptionError } from '../../support/option-error.js'
 
 const createMikroOrm = ({ MikroORM }: any) => new MikroORM({ dbName: 'shop', entities: [], discovery: { warnWhenNoEntities: false } })
@@ -28,4 +29,9 @@ test.for<[string, string, (library: any, load: NodeJS.Require) => unknown, RegEx
   const { message } = expectOptionError(() => createLocksmith({ client }))
   expect(message).toContain(`client is ${description}: `)
   expect(message).toMatch(replacement)
+})
+
+test('says what to pass instead of a client of Prisma 8', { timeout: 300_000 }, async () => {
+  const client = createPrisma8(createRequire(await installPrisma8()), 'postgres://localhost/shop')
+  expect(expectOptionError(() => createLocksmith({ client })).message).toMatch(/client is a client of Prisma 8: .* as url/)
 })

@@ -8,6 +8,7 @@ import type { LibraryOpener } from './libraries.js'
 /** Prisma is installed separately: it is five times the size of the other libraries together, and its client is generated from a schema. */
 
 const PRISMA_DIR = fileURLToPath(new URL('prisma/', import.meta.url))
+const PRISMA_8_DIR = fileURLToPath(new URL('prisma-8/', import.meta.url))
 
 /** Installs Prisma and generates its client. @returns the `node_modules` directory */
 export async function installPrisma(): Promise<string> {
@@ -28,5 +29,25 @@ export const openPrisma: LibraryOpener = async (load, url) => {
     transact: (work) => prisma.$transaction((tx: any) => work(tx, async (statement) => tx.$executeRawUnsafe(statement))),
     pools: [prisma, prisma.$extends({ name: 'of the shop' })],
     close: () => prisma.$disconnect(),
+  }
+}
+
+/** Prisma 8 has other packages and another API, and needs no generated client. @returns the `node_modules` directory */
+export const installPrisma8 = (): Promise<string> => installPinned(PRISMA_8_DIR)
+
+/** Returns a client of Prisma 8. Raw statements need no model in its contract. */
+export function createPrisma8(load: (name: string) => any, url: string): any {
+  const { defineContract, postgres15, postgresDriver } = load('@prisma/orm-postgres/contract-builder')
+  const contract = defineContract({ requiredCapabilities: [...postgres15, ...postgresDriver] }, () => ({ models: {} }))
+  return load('@prisma/orm-postgres/runtime').default({ contract, url })
+}
+
+export const openPrisma8: LibraryOpener = (load, url) => {
+  const db = createPrisma8(load, url)
+  const run = (tx: any, statement: string) => tx.execute(tx.raw.sql([statement]).affectedCount().build())
+  return {
+    transact: (work) => db.transaction((tx: any) => work(tx, (statement) => run(tx, statement))),
+    pools: [db],
+    close: () => db.close(),
   }
 }

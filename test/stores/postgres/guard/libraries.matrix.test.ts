@@ -5,7 +5,7 @@ import { guard } from '../../../../src/fence/index.js'
 import { createLocksmith, type HeldLock } from '../../../../src/index.js'
 import { MemoryStore } from '../../../../src/memory.js'
 import { createAppRole, LIBRARIES, useLibrary } from '../../../support/databases/libraries.js'
-import { installPrisma, openPrisma } from '../../../support/databases/prisma.js'
+import { installPrisma, installPrisma8, openPrisma, openPrisma8 } from '../../../support/databases/prisma.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
 
 /**
@@ -56,78 +56,76 @@ beforeAll(async () => {
 })
 beforeEach(() => postgres.port && postgres.run('TRUNCATE stock, halocksmith', 'INSERT INTO stock VALUES (0)'))
 
-describe.each([...Object.entries(LIBRARIES), ['Prisma', openPrisma, installPrisma] as const])(
-  '%s',
-  (_, open, install?: () => Promise<string>) => {
-    const library = useLibrary(postgres, open, install)
+const PRISMA_VERSIONS = [['Prisma 7', openPrisma, installPrisma] as const, ['Prisma 8', openPrisma8, installPrisma8] as const]
 
-    test('commits for the current holder, and rejects for a stale one', async () => {
-      await using lock = await locksmith.acquire([SPECIAL_NAME, 'b', 'a'])
-      const write = () =>
-        library.transact(async (transaction, run) => {
-          await run(WRITE)
-          expect(await countUnlockedRows()).toBe(3)
-          await guard(lock, transaction)
-          // The rows are locked, which blocks any other grant of these names.
-          expect(await countUnlockedRows()).toBe(0)
-        })
-      await grant(lock)
-      await write()
-      expect(await readAmount()).toBe(1)
-      await grant(lock, 1)
-      await expect(write()).rejects.toMatchObject({ code: 'LOCK_LOST', key: lock.name })
-      expect(await readAmount()).toBe(1)
-    })
+describe.each([...Object.entries(LIBRARIES), ...PRISMA_VERSIONS])('%s', (_, open, install?: () => Promise<string>) => {
+  const library = useLibrary(postgres, open, install)
 
-    test.each(ISOLATION)('in %s, detects a grant during the transaction', async (isolation) => {
-      await using lock = await locksmith.acquire(SPECIAL_NAME)
-      await grant(lock)
-      const written = library.transact(async (transaction, run) => {
-        await run(`SET TRANSACTION ISOLATION LEVEL ${isolation}`)
+  test('commits for the current holder, and rejects for a stale one', async () => {
+    await using lock = await locksmith.acquire([SPECIAL_NAME, 'b', 'a'])
+    const write = () =>
+      library.transact(async (transaction, run) => {
         await run(WRITE)
-        await grant(lock, 1)
+        expect(await countUnlockedRows()).toBe(3)
         await guard(lock, transaction)
+        // The rows are locked, which blocks any other grant of these names.
+        expect(await countUnlockedRows()).toBe(0)
       })
-      await expect(written).rejects.toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('acquire the lock first') })
-      expect(await readAmount()).toBe(0)
-    })
+    await grant(lock)
+    await write()
+    expect(await readAmount()).toBe(1)
+    await grant(lock, 1)
+    await expect(write()).rejects.toMatchObject({ code: 'LOCK_LOST', key: lock.name })
+    expect(await readAmount()).toBe(1)
+  })
 
-    test('accepts a transaction that has not written anything', async () => {
-      await using lock = await locksmith.acquire('a')
-      await grant(lock)
-      await library.transact((transaction) => guard(lock, transaction))
+  test.each(ISOLATION)('in %s, detects a grant during the transaction', async (isolation) => {
+    await using lock = await locksmith.acquire(SPECIAL_NAME)
+    await grant(lock)
+    const written = library.transact(async (transaction, run) => {
+      await run(`SET TRANSACTION ISOLATION LEVEL ${isolation}`)
+      await run(WRITE)
+      await grant(lock, 1)
+      await guard(lock, transaction)
     })
+    await expect(written).rejects.toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('acquire the lock first') })
+    expect(await readAmount()).toBe(0)
+  })
 
-    test('rejects an object that is not a transaction', async () => {
-      await using lock = await locksmith.acquire('a')
-      await grant(lock)
-      for (const pool of library.pools)
-        await expect(guard(lock, pool)).rejects.toMatchObject({ code: 'LOCK_OPTION', option: 'transaction' })
+  test('accepts a transaction that has not written anything', async () => {
+    await using lock = await locksmith.acquire('a')
+    await grant(lock)
+    await library.transact((transaction) => guard(lock, transaction))
+  })
+
+  test('rejects an object that is not a transaction', async () => {
+    await using lock = await locksmith.acquire('a')
+    await grant(lock)
+    for (const pool of library.pools) await expect(guard(lock, pool)).rejects.toMatchObject({ code: 'LOCK_OPTION', option: 'transaction' })
+  })
+
+  test('rejects a transaction that has ended', async () => {
+    await using lock = await locksmith.acquire('a')
+    await grant(lock)
+    let finished: object = {}
+    await library.transact(async (transaction, run) => {
+      finished = transaction
+      await run(WRITE)
     })
+    await expect(guard(lock, finished)).rejects.toThrow()
+  })
 
-    test('rejects a transaction that has ended', async () => {
-      await using lock = await locksmith.acquire('a')
-      await grant(lock)
-      let finished: object = {}
-      await library.transact(async (transaction, run) => {
-        finished = transaction
-        await run(WRITE)
+  test('rethrows database errors unchanged', async () => {
+    await using lock = await locksmith.acquire('a')
+    const errors: unknown[] = []
+    const failed = library.transact(async (transaction, run) => {
+      await run('SELECT 1 / 0').catch((error) => errors.push(error))
+      await guard(lock, transaction).catch((error) => {
+        errors.push(error)
+        throw error
       })
-      await expect(guard(lock, finished)).rejects.toThrow()
     })
-
-    test('rethrows database errors unchanged', async () => {
-      await using lock = await locksmith.acquire('a')
-      const errors: unknown[] = []
-      const failed = library.transact(async (transaction, run) => {
-        await run('SELECT 1 / 0').catch((error) => errors.push(error))
-        await guard(lock, transaction).catch((error) => {
-          errors.push(error)
-          throw error
-        })
-      })
-      await expect(failed).rejects.toThrow()
-      expect(errors).toEqual([expect.any(Error), expect.objectContaining({ constructor: (errors[0] as object).constructor })])
-    })
-  },
-)
+    await expect(failed).rejects.toThrow()
+    expect(errors).toEqual([expect.any(Error), expect.objectContaining({ constructor: (errors[0] as object).constructor })])
+  })
+})
