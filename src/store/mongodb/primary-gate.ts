@@ -21,11 +21,14 @@ interface Attempt {
 
 export class PrimaryGate {
   private attempt: Attempt | undefined
+  private hasConnected = false
 
   constructor(private readonly runner: CommandRunner) {}
 
   get isOpen(): boolean {
-    return hasPrimary(this.runner.topology)
+    const isOpen = hasPrimary(this.runner.topology)
+    this.hasConnected ||= isOpen
+    return isOpen
   }
 
   /** The primary has responded on the driver's monitoring connection, and commands need a second one. */
@@ -45,7 +48,7 @@ export class PrimaryGate {
         else reject(identifyTlsError(error, this.runner.tlsSettings))
       }
       const check = () => {
-        const error = explainMissingPrimary(this.runner.topology)
+        const error = explainMissingPrimary(this.runner.topology, this.hasConnected)
         if (error === undefined) timer = systemClock.after(EXPLAIN_AFTER_MS, check)
         else settle(error)
       }
@@ -65,13 +68,14 @@ export class PrimaryGate {
     this.runner.run(PING).then(
       () => this.finish(attempt, undefined),
       // A selection error has the topology as its reason.
-      (error) => this.finish(attempt, explainMissingPrimary(error?.reason) ?? error),
+      (error) => this.finish(attempt, explainMissingPrimary(error?.reason, this.hasConnected) ?? error),
     )
     return attempt
   }
 
   private finish(attempt: Attempt, error: unknown): void {
     if (this.attempt === attempt) this.attempt = undefined
+    if (error === undefined) this.hasConnected = true
     for (const settle of attempt.waiters) settle(error)
   }
 }

@@ -8,6 +8,9 @@ export interface Topology {
   readonly servers: ReadonlyMap<string, { readonly type: string; readonly error?: Error | null }>
 }
 
+const PROXY_ADVICE = 'If the address is a proxy, check that MongoDB is running behind it'
+const TLS_ADVICE = 'If the server requires TLS, add tls=true to the URL. If it does not use TLS, set tls=false'
+
 const PRIMARY_TYPES = new Set(['Standalone', 'RSPrimary', 'Mongos', 'LoadBalancer'])
 
 /** Whether the driver has a server for our commands. With a direct connection, any server will do. */
@@ -18,8 +21,12 @@ export function hasPrimary(topology: Topology | undefined): boolean {
   return false
 }
 
-/** Returns undefined if there is a primary, or a server has yet to respond. */
-export function explainMissingPrimary(topology: Topology | undefined): Error | undefined {
+/**
+ * Returns undefined if there is a primary, or a server has yet to respond.
+ *
+ * @param hasConnected the settings have worked before, so they are not the cause
+ */
+export function explainMissingPrimary(topology: Topology | undefined, hasConnected: boolean): Error | undefined {
   if (topology?.servers === undefined || hasPrimary(topology)) return undefined
   const servers = [...topology.servers.values()]
   if (servers.some(({ type, error }) => type === 'Unknown' && !error)) return undefined
@@ -32,9 +39,12 @@ export function explainMissingPrimary(topology: Topology | undefined): Error | u
   }
   if (servers.every(({ type }) => type === 'RSGhost'))
     return create('the replica set has no configuration. If it is new, run rs.initiate()')
-  // The driver has no cause for a connection that the server has closed, as it does if only one side uses TLS.
+  // The driver has no cause for a connection that the server has closed, as it does if only one side uses TLS. A TCP proxy
+  // does the same if it has no server.
   const wasClosed = cause?.name === 'MongoNetworkError' && (cause.cause === undefined || Object(cause.cause).code === 'ECONNRESET')
-  if (wasClosed)
-    return create(`${cause.message}. If the server requires TLS, add tls=true to the URL. If it does not use TLS, set tls=false`)
+  if (wasClosed) {
+    const closed = `${cause.message}. ${PROXY_ADVICE}`
+    return create(hasConnected ? closed : `${closed}. ${TLS_ADVICE}`)
+  }
   return create(cause?.message ?? 'the replica set has no primary')
 }

@@ -4,6 +4,8 @@ import { ClientError } from '../client.js'
 
 const NO_TLS_ADVICE = 'If the server does not use TLS, use redis:// instead of rediss://'
 const TLS_ADVICE = 'If the server requires TLS, use rediss:// instead of redis://. Otherwise, check that the address is a Redis server'
+/** A TCP proxy accepts a connection and closes it if it has no server. So does a server if only one side uses TLS. */
+const CLOSED = 'the server closed the connection immediately. If the address is a proxy, check that Redis is running behind it'
 
 /** Patterns of underlying errors, and their most likely cause with and without TLS. The first match is used. */
 const CAUSES: readonly (readonly [text: RegExp, withTls: string, without: string])[] = [
@@ -13,9 +15,9 @@ const CAUSES: readonly (readonly [text: RegExp, withTls: string, without: string
     'no response. Check that the address is a Redis server and that no firewall blocks the connection',
   ],
   [
-    /closed unexpectedly|ECONNRESET|EPIPE|wrong version number|packet length/,
-    `the server closed the connection immediately. ${NO_TLS_ADVICE}`,
-    `the server closed the connection immediately. ${TLS_ADVICE}`,
+    /closed unexpectedly|disconnected before secure|ECONNRESET|EPIPE|wrong version number|packet length/,
+    `${CLOSED}. ${NO_TLS_ADVICE}`,
+    `${CLOSED}. ${TLS_ADVICE}`,
   ],
   [
     /not valid RESP|sent an unexpected reply/,
