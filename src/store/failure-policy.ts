@@ -4,6 +4,7 @@
  * are retried, and a write counts as in doubt.
  */
 
+import { isOutOfDescriptors } from '../util/process/optional-require.js'
 import { matchesCode, TLS_CODES, TRANSIENT_TLS_CODES, UNUSABLE_TLS_SETTINGS } from './network-codes.js'
 import { StoreFailure } from './store.js'
 
@@ -50,4 +51,14 @@ export function createFailure(
     cause,
     replyCode,
   )
+}
+
+/** Like a socket that cannot be opened for the same reason, this is an outage: it ends when the application closes some of its files. */
+export function createDescriptorFailure(driver: string, cause: unknown): StoreFailure {
+  return new StoreFailure('unreachable', `cannot load "${driver}": too many files are open. Raise the limit on open files`, cause)
+}
+
+/** Returns the failure for a driver that could not be loaded. @param missingText says how to install it */
+export function createLoadFailure(driver: string, missingText: string, cause: unknown): StoreFailure {
+  return isOutOfDescriptors(cause) ? createDescriptorFailure(driver, cause) : new StoreFailure('refused', missingText, cause)
 }

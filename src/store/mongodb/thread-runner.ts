@@ -3,7 +3,8 @@
 import { promises as dns } from 'node:dns'
 import { Worker } from 'node:worker_threads'
 import { withProcessAlive } from '../../util/process/keep-alive.js'
-import { optionalResolve } from '../../util/process/optional-require.js'
+import { isOutOfDescriptors, optionalResolve } from '../../util/process/optional-require.js'
+import { createDescriptorFailure, createLoadFailure } from '../failure-policy.js'
 import { closedFailure, StoreFailure } from '../store.js'
 import { COMMAND_OPTIONS, type CommandRunner, PING, type Reply, type Request } from './client.js'
 import { LOADED, THREAD_SOURCE } from './thread-source.js'
@@ -78,7 +79,7 @@ export class ThreadRunner implements CommandRunner {
     if (this.isClosed) throw closedFailure()
     if (this.worker !== undefined) return this.worker
     const { loaded: driverPath, error } = optionalResolve('mongodb')
-    if (driverPath === undefined) throw new StoreFailure('refused', MISSING_DRIVER, error)
+    if (driverPath === undefined) throw createLoadFailure('mongodb', MISSING_DRIVER, error)
     const worker = startWorker({ driverPath, url: this.#url, options: COMMAND_OPTIONS })
     let failure = closedFailure()
     worker.on('message', (response: Response) => {
@@ -108,6 +109,10 @@ function startWorker(workerData: object): Worker {
   }
 }
 
-function createThreadFailure(cause: Error): StoreFailure {
+function createThreadFailure(cause: NodeJS.ErrnoException): StoreFailure {
+  // A thread needs several descriptors. If it cannot start, the system's code is only at the end of the message.
+  const code = cause.code === 'ERR_WORKER_INIT_FAILED' ? cause.message.split(' ').at(-1) : cause.code
+  if (isOutOfDescriptors({ code })) return createDescriptorFailure('mongodb', cause)
+
   return new StoreFailure('refused', `the thread for the MongoDB driver failed (${cause.message}). Pass a MongoClient as client`, cause)
 }

@@ -4,6 +4,7 @@ import { checkObject, rejectUnknownOptions } from '../../checks.js'
 import { LockOptionError, REDACTED } from '../../errors.js'
 import { optionalRequire } from '../../util/process/optional-require.js'
 import type { Warnings } from '../../warnings.js'
+import { createLoadFailure } from '../failure-policy.js'
 import { toUrlText } from '../misplaced-options.js'
 import type { CommonStoreOptions } from '../provider.js'
 import { StoreFailure } from '../store.js'
@@ -58,7 +59,7 @@ export function resolveMysqlOptions(
 /** A pool opens no connection until it is asked for one. */
 function createPool(config: ConnectionConfig): Pool {
   const { loaded, error } = optionalRequire<{ createPool(config: object): Pool }>('mysql2')
-  if (loaded === undefined) throw new StoreFailure('refused', MISSING_DRIVER, error)
+  if (loaded === undefined) throw createLoadFailure('mysql2', MISSING_DRIVER, error)
   try {
     return loaded.createPool(config)
   } catch (cause) {

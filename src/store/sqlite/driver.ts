@@ -1,7 +1,7 @@
 /** Loads a SQLite driver: `node:sqlite` if the runtime has it, otherwise an installed package. Only methods common to all are used. */
 
 import { runInThisContext } from 'node:vm'
-import { optionalRequire } from '../../util/process/optional-require.js'
+import { isOutOfDescriptors, optionalRequire } from '../../util/process/optional-require.js'
 import { StoreFailure } from '../store.js'
 import { getErrorCode } from './error-codes.js'
 
@@ -116,6 +116,12 @@ function loadInstalledDriver(): SqliteDriver {
   if (prebuilt.loaded !== undefined) return { name: PREBUILT_SQLITE, SqliteDatabase: prebuilt.loaded.DatabaseSync }
   const better = optionalRequire<DatabaseClass>(BETTER_SQLITE)
   if (better.loaded !== undefined) return { name: BETTER_SQLITE, SqliteDatabase: better.loaded }
+
+  // This store rejects a request whenever it lacks a descriptor, also for its database.
+  if (isOutOfDescriptors(prebuilt.error)) {
+    throw new StoreFailure('refused', 'cannot load a SQLite driver: too many files are open. Raise the limit on open files', prebuilt.error)
+  }
+
   const remedy = `Run "npm install ${PREBUILT_SQLITE}@1", or use Node.js 22.13 or later. A bundle needs the package installed where it runs`
   // If a package is installed and failed to load, its error is the useful cause.
   const cause = (prebuilt.error as { code?: string }).code === 'MODULE_NOT_FOUND' ? better.error : prebuilt.error

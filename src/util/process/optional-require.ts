@@ -20,11 +20,21 @@ export function optionalResolve(name: string): Outcome<string> {
   return withRequire((load) => load.resolve(name))
 }
 
+/** Whether the process or the system had no free file descriptor. It is then unknown whether a package is installed. */
+export function isOutOfDescriptors(error: unknown): boolean {
+  const { code } = Object(error)
+  return code === 'EMFILE' || code === 'ENFILE'
+}
+
 /**
  * Resolves the package from this module, then from the working directory, because this code may be bundled. Bundlers do not follow
  * `createRequire()`. If both attempts fail, `error` is the error of the first.
  */
 function withRequire<Package>(use: (load: NodeJS.Require) => Package): Outcome<Package> {
+  // If Node.js cannot open a `package.json`, it reports the package as missing, and caches that until the process ends.
+  const openError = tryOpenFile()
+  if (isOutOfDescriptors(openError)) return { error: openError }
+
   let firstError: unknown
   for (const parentPath of [typeof __filename === 'string' ? __filename || '/' : '/', 'index.js']) {
     try {
@@ -35,4 +45,15 @@ function withRequire<Package>(use: (load: NodeJS.Require) => Package): Outcome<P
     }
   }
   return { error: firstError }
+}
+
+/** Returns the error, if any. The module is not imported, because some edge runtimes lack it. */
+function tryOpenFile(): unknown {
+  try {
+    const { openSync, closeSync } = process.getBuiltinModule('node:fs')
+    closeSync(openSync(process.execPath, 'r'))
+    return undefined
+  } catch (error) {
+    return error
+  }
 }

@@ -1,7 +1,7 @@
 /** Selects the driver for a URL or for the application's client. */
 
 import { optionalRequire } from '../../../util/process/optional-require.js'
-import { StoreFailure } from '../../store.js'
+import { createLoadFailure } from '../../failure-policy.js'
 import type { PostgresDriver } from './driver-connection.js'
 import { createPgDriver, isPgPool, type PgPool } from './pg-driver.js'
 import { createPostgresJsDriver, isPostgresJs } from './postgres-js-driver.js'
@@ -28,7 +28,7 @@ export function createDriverForUrl(url: string, option: keyof typeof MISSING_PG 
     const options = { connectionString: url }
     if (isPgPool(client)) return { Client: client.Client, options }
     const { loaded, error } = optionalRequire<Pick<PgPool, 'Client'>>('pg')
-    if (loaded === undefined) throw new StoreFailure('refused', MISSING_PG[option], error)
+    if (loaded === undefined) throw createLoadFailure('pg', MISSING_PG[option], error)
     return { Client: loaded.Client, options }
   }
   return createPgDriver(getPool, 'url')

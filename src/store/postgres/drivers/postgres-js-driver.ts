@@ -4,7 +4,8 @@
  */
 
 import { connect as connectSocket, type Socket } from 'node:net'
-import { optionalRequire } from '../../../util/process/optional-require.js'
+import { isOutOfDescriptors, optionalRequire } from '../../../util/process/optional-require.js'
+import { createDescriptorFailure } from '../../failure-policy.js'
 import { findTlsSettingsError, identifyTlsError } from '../../tls-settings.js'
 import { SSL_NOT_SUPPORTED, toLoginFailure } from '../failures.js'
 import { CONNECT_TIMEOUT_MS, type ConnectAttempt, withConnectTimeout } from './connect-timeout.js'
@@ -82,7 +83,10 @@ function isVersion3(options: PostgresJsOptions): boolean {
 
 /** Returns undefined if the package is missing, or is another major version, which cannot use the application's parsed options. */
 function loadPackage(options: PostgresJsOptions): PostgresJsFactory | undefined {
-  const { loaded } = optionalRequire<PostgresJsFactory>('postgres')
+  const { loaded, error } = optionalRequire<PostgresJsFactory>('postgres')
+  // Otherwise, a brief shortage would make the store share the application's instance from then on.
+  if (isOutOfDescriptors(error)) throw createDescriptorFailure('postgres', error)
+
   // An instance does not connect until its first query.
   return loaded !== undefined && isVersion3(loaded({}).options) === isVersion3(options) ? loaded : undefined
 }
