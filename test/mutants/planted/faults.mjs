@@ -997,6 +997,20 @@ export const FAULTS = {
       foundBy: { file: 'test/stores/postgres/conformance.ci.test.ts', title: 'replies busy to a try-acquire of a held lock' },
     },
     {
+      name: 'PostgreSQL revives an expired lease if its renewal is sent alone',
+      file: 'src/store/postgres/table/row-writes.ts',
+      code: '$7::text::bigint AND ${NOW} < $6::text::float8',
+      replacement: '$7::text::bigint AND $6::text::float8 > 0',
+      foundBy: { file: 'test/stores/postgres/write-conditions.ci.test.ts', title: 'a renewal of 1 names' },
+    },
+    {
+      name: 'PostgreSQL revives expired leases if their renewals are sent together',
+      file: 'src/store/postgres/table/row-writes.ts',
+      code: '${NOW} < until_ms AND ',
+      replacement: '',
+      foundBy: { file: 'test/stores/postgres/write-conditions.ci.test.ts', title: 'a renewal of 2 names' },
+    },
+    {
       name: 'MongoDB recreates a deleted record when its holder renews',
       file: 'src/store/mongodb/mongodb-backend.ts',
       code: 'upsert: expectedVersion === 0',
@@ -1204,6 +1218,13 @@ export const FAULTS = {
       foundBy: { file: 'test/stores/mysql/store.ci.test.ts', title: 'rejects a snapshot that predates' },
     },
     {
+      name: 'MySQL resets the version of a guard row when it postpones its expiry',
+      file: 'src/store/mysql/guard-rows.ts',
+      code: 'GREATEST(version, ',
+      replacement: 'GREATEST(0, ',
+      foundBy: { file: 'test/stores/mysql/guard.ci.test.ts', title: 'when they postpone its expiry' },
+    },
+    {
       name: 'guard() on MySQL and MongoDB accepts a lock that has lost only some of its names',
       file: 'src/fence/guard-record.ts',
       code: 'record.mark(id))).includes(false))',
@@ -1216,6 +1237,13 @@ export const FAULTS = {
       code: 'rows.every((row) => row.some(isId))',
       replacement: 'true',
       foundBy: { file: 'test/stores/postgres/guard/foreign-replies.ci.test.ts', title: 'never passes' },
+    },
+    {
+      name: 'guard() on PostgreSQL is silent in a copy of the database',
+      file: 'src/fence/guard.ts',
+      code: 'storedToken > fencingToken',
+      replacement: 'storedToken >= fencingToken',
+      foundBy: { file: 'test/stores/postgres/guard/other-database.ci.test.ts', title: 'a mutex causes one warning' },
     },
     {
       name: 'guard() on MongoDB writes its record outside the transaction',

@@ -125,6 +125,15 @@ describe.each([
       expect(proxy.roundTripCount).toBeLessThan(50)
     })
 
+    test("keep a guard row's version when they postpone its expiry", async () => {
+      const [{ backend }, key] = [await openBackend(), 'postponed\tguard']
+      await backend.guard.prepare(key, FOREVER_MS / 2)
+      await backend.guard.tryRevoke(key, 7, FOREVER_MS / 2)
+      await backend.guard.prepare(key, FOREVER_MS)
+      const [rows] = await client.query('SELECT version, expires_at FROM halocksmith WHERE name = ?', [key])
+      expect(rows).toEqual([{ version: 7, expires_at: FOREVER_MS }])
+    })
+
     test('reserve the rows that exist and are free in few statements', async () => {
       const [{ backend, proxy }, keys] = [await openBackend(), toKeys('')]
       await backend.write(
