@@ -39,7 +39,7 @@ export const installPrisma8 = (): Promise<string> => installPinned(PRISMA_8_DIR)
 export function createPrisma8(load: (name: string) => any, url: string): any {
   const { defineContract, postgres15, postgresDriver } = load('@prisma/orm-postgres/contract-builder')
   const contract = defineContract({ requiredCapabilities: [...postgres15, ...postgresDriver] }, () => ({ models: {} }))
-  return load('@prisma/orm-postgres/runtime').default({ contract, url })
+  return load('@prisma/orm-postgres/runtime').default({ contract, url, verifyContractSignature: false })
 }
 
 export const openPrisma8: LibraryOpener = (load, url) => {
