@@ -2,7 +2,6 @@
 
 import { type HeldLock, LockOptionError } from '../api.js'
 import type { GuardRow } from '../store/index.js'
-import type { Warnings } from '../warnings.js'
 import { createForeignReplyError, createLostError, createRowSecurityError, translateGuardError } from './guard-errors.js'
 import { type GuardedRecord, guardRecords } from './guard-record.js'
 import { createRequestId, type SqlRow, type SqlStatement, type TransactionAdapter, toTransactionAdapter } from './transactions.js'
@@ -25,7 +24,7 @@ interface GuardableLock extends HeldLock {
   readonly locks?: readonly GuardableLock[]
   /** For a nested `reentrant` lock, the outer lock that it shares. */
   readonly hold?: GuardableLock
-  readonly warnings?: Pick<Warnings, 'warnOnce'>
+  readonly warnings?: { warnOnce(code: string, message: string, key: string, name: string): void }
 }
 
 /**
