@@ -32,7 +32,7 @@ export class ResultThrottle {
 
   constructor(
     private readonly clock: Pick<Clock, 'now'>,
-    private readonly leases: { readonly shortestTtlMs: number },
+    private readonly leases: { getShortestTtlMs(): number },
   ) {}
 
   /** Calls `release` at once if its result is short or there is room for it, and otherwise when earlier results have been stored. */
@@ -51,7 +51,7 @@ export class ResultThrottle {
   }
 
   private get hasRoom(): boolean {
-    return this.inFlightLength < this.lengthPerMs * this.leases.shortestTtlMs * TRANSFER_FRACTION
+    return this.inFlightLength < this.lengthPerMs * this.leases.getShortestTtlMs() * TRANSFER_FRACTION
   }
 
   private async send<Outcome extends Released>(handle: Handle, length: number, release: () => Promise<Outcome>): Promise<Outcome> {

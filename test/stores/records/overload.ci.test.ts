@@ -106,6 +106,18 @@ testInVirtualTime('finished jobs keep their locks while their results take two l
   await process.locksmith.close()
 })
 
+testInVirtualTime('a short lease that has ended does not slow down later results', async (database) => {
+  const { locksmith, warnings } = openProcess(database)
+  const unrelated = await locksmith.acquire('unrelated')
+  await locksmith.using('short', { ttlMs: 400 }, () => {})
+
+  // One at a time, these results would take longer than their leases.
+  const run = () => 'x'.repeat(2_000)
+  await Promise.all(times(500, (name) => locksmith.once(name, { ...KEEP, ttlMs: 6_000, autoExtend: false }, run)))
+  expect([unrelated.state, warnings]).toEqual(['held', []])
+  await locksmith.close()
+})
+
 for (const options of [{ maxHoldMs: 30_000 }, { autoExtend: false }]) {
   testInVirtualTime(`with ${JSON.stringify(options)}, a result that waits does not prolong the lock`, async (database) => {
     const process = openProcess(database)
