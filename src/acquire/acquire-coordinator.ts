@@ -389,7 +389,11 @@ export class AcquireCoordinator {
     if (hasRemoteWaiters) return
 
     const slot = queue.waiters.first?.slot
-    if (slot !== undefined) afterRelease(() => this.requester.resend(slot))
+    if (slot === undefined) return
+
+    const poll = () => this.requester.resend(slot)
+    // A synchronous store notifies in a microtask. A poll before that would delay the grant, and change the order of a test's callbacks.
+    afterRelease(this.context.store.isSynchronous === true ? () => afterRelease(poll) : poll)
   }
 
   /**

@@ -120,6 +120,21 @@ test.each(['none', 'uncontended'] as const)(
   },
 )
 
+test('on a TestStore, the waiters of jobs that end together after over five seconds start in the order of the releases', async () => {
+  const clock = new FakeClock(0)
+  const store = new TestStore({ clock })
+  const [local, remote] = [createLocksmith({ store, onWarning() {} }), createLocksmith({ store, onWarning() {} })]
+  const finished = new Promise<void>((resolve) => void clock.after(6_000, resolve))
+  const jobs = ['a', 'b'].map((name) => local.using(name, () => finished))
+  await clock.advance(10)
+
+  const starts: string[] = []
+  const waiters = [local.using('a', () => starts.push('a')), remote.using('b', () => starts.push('b'))]
+  await Promise.all([clock.advance(7_000), ...jobs, ...waiters])
+  expect(starts).toEqual(['a', 'b'])
+  await Promise.all([local.close(), remote.close()])
+})
+
 test.each(['uncontended', 'contended'] as const)(
   'the requests that keep the order grow with the backlog, not with its square (outer locks: %s)',
   async (outerLock) => {
