@@ -18,7 +18,7 @@
  * - `vacate`: the claim was settled locally, by a handoff, a timeout or an abort. The slot is transferred, parked or canceled.
  * - `shareCachedResult`: another claim has received the result that it waits for.
  * - `requeueLocally`: it tried to join the first claim, but no permit was free. It keeps waiting.
- * - `withdraw`: its early slot could be granted before an earlier local claim, or has been. It keeps waiting.
+ * - `withdraw`: its slot could be granted before an earlier local claim, or has been. It keeps waiting.
  */
 
 import type { SessionContext } from '../lease/session-context.js'
@@ -118,6 +118,7 @@ export class AcquireCoordinator {
     const fencingToken = sharedGrant.handOff(nowMs, nextWaiter.priority, queue.contention, this.options.handoffLimits)
     if (fencingToken === undefined) {
       if (sharedGrant.isTooOldForHandoff(nowMs)) this.pollAfterRelease(queue)
+      this.requeueResultWaiters(queue, sharedGrant.isTooOldForHandoff(nowMs))
       return false
     }
 
@@ -362,6 +363,23 @@ export class AcquireCoordinator {
     afterRelease(() => {
       for (const pending of rejoining) runInContext(pending.context, () => this.sendRequest(pending))
     })
+  }
+
+  /**
+   * A `once` claim has a slot before its turn, which a handoff would ignore. When the age of a grant has prevented one, that slot must not
+   * overtake the first claim either. This also applies to the following grants, whose claims have joined the store's queue at its end.
+   */
+  private requeueResultWaiters(queue: WaitQueue, isGrantOld: boolean): void {
+    // The slots would lose their places to the waiters of other processes.
+    if (queue.contention !== 'none') return
+    queue.hasReturnedOldGrant ||= isGrantOld
+    const shouldRequeue = isGrantOld || (queue.hasReturnedOldGrant && queue.queuedSlotCount <= MAX_REJOINING_SLOTS)
+    if (!shouldRequeue) return
+
+    for (const slot of queue.getResultSlotsToRequeue()) {
+      this.withdraw(slot)
+      this.admitInContext(slot.pending, queue)
+    }
   }
 
   /** An early slot was granted out of turn, for example after a release by another process. Canceling the slot releases that grant. */

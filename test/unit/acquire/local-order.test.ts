@@ -135,6 +135,21 @@ test('on a TestStore, the waiters of jobs that end together after over five seco
   await Promise.all([local.close(), remote.close()])
 })
 
+test('once() does not overtake the earlier requests that follow jobs of over five seconds', async () => {
+  const clock = new FakeClock(0)
+  const locksmith = createLocksmith({ store: new TestStore({ clock }), onWarning() {} })
+  const starts: string[] = []
+  const createJob = (label: string, holdMs: number) => () => {
+    starts.push(label)
+    return new Promise<void>((resolve) => void clock.after(holdMs, resolve))
+  }
+
+  const calls = [6_000, 6_000, 0, 300, 300].map((holdMs, index) => locksmith.using('a', createJob(`job ${index}`, holdMs)))
+  await Promise.all([...calls, locksmith.once('a', createJob('once', 300)), clock.advance(20_000)])
+  expect(starts).toEqual(['job 0', 'job 1', 'job 2', 'job 3', 'job 4', 'once'])
+  await locksmith.close()
+})
+
 test.each(['uncontended', 'contended'] as const)(
   'the requests that keep the order grow with the backlog, not with its square (outer locks: %s)',
   async (outerLock) => {
