@@ -1,6 +1,7 @@
 /** The library's error classes. Each error has a stable `code` and, if it concerns a lock, the lock's name in `key`. */
 
 import { types } from 'node:util'
+import { redactParameters } from './util/redact.js'
 
 /** All error codes. The manual documents each of them. */
 export const ERROR_CODES = [
@@ -228,7 +229,7 @@ function redactUrl(text: string): string {
 
 /** Formats a value briefly and unambiguously. Must not run user code such as `toString()`. @internal */
 export function formatValue(value: unknown): string {
-  if (typeof value === 'string') return JSON.stringify(truncate(redactUrl(value)))
+  if (typeof value === 'string') return JSON.stringify(truncate(redactParameters(redactUrl(value))))
   if (value === REDACTED) return '[redacted]'
   if (typeof value === 'bigint') return `${value}n`
   if (typeof value === 'function') return 'a function'

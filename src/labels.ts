@@ -1,5 +1,7 @@
 /** The descriptions that the dashboard and the command line have in common. */
 
+import { redactParameters } from './util/redact.js'
+
 /** The fields of a locksmith's JSON form that identify its store. They contain no credentials. */
 interface StoreFields {
   readonly store?: string
@@ -13,7 +15,10 @@ interface StoreFields {
 export function getStoreLabel(locksmith: object): string {
   const { store = '', servers = [], directory, database, prefix } = (locksmith as { toJSON?(): StoreFields }).toJSON?.() ?? {}
   const location = `${store === 'custom' ? 'Custom store' : store} ${directory ?? servers.join(', ')}`.trim()
-  return [location, database && `database ${database}`, prefix && `prefix ${JSON.stringify(prefix)}`].filter(Boolean).join(', ')
+  // After a wrong separator, as in `/app;password=…`, a parameter of the URL is part of the database's name.
+  return [location, database && `database ${redactParameters(String(database))}`, prefix && `prefix ${JSON.stringify(prefix)}`]
+    .filter(Boolean)
+    .join(', ')
 }
 
 const STORES_WITH_GUARD = ['PostgreSQL', 'MySQL', 'MongoDB']

@@ -24,7 +24,7 @@ export function formatCommand(subcommand: string, flags: ParsedArgs['values'], n
     ...(name.startsWith('-') ? ['--'] : []),
     hasPassword(name) ? formatSecret('name', name) : quoteShellWord(name),
     ...(command.length > 0 ? ['--'] : []),
-    ...command.map((word) => (PASSWORD.test(word) ? formatSecret('argument', word) : quoteShellWord(word))),
+    ...command.map((word) => (PASSWORD.test(word) || hasPassword(word) ? formatSecret('argument', word) : quoteShellWord(word))),
   ].join(' ')
 }
 

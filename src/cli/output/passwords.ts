@@ -11,7 +11,9 @@ const BEFORE_PASSWORD = /:\/\/[^/:]*(?=:)|(?:redis|valkey)s?:\/(?=\/[^:]*$)/i
 /** Lock names can resemble URLs, as `app://tenant:42/a@b` does. With an unknown scheme, only a well-formed URL counts. */
 const WELL_FORMED_CREDENTIALS = /:\/\/[^/:]*:[^/]*@[^/:@]*(?::\d+)?(?:[/?,]|$)/
 /** A parameter of a URL or a connection string, but not the end of a name such as `reset-password=1`. */
-const PASSWORD_PARAMETER = /(?<=^|[?&;\s])(\w*password\d?=).+/is
+const PASSWORD_PARAMETER = /(?<=^|[?&;,=\s])(\w*(?:password\d?|passwd|passphrase|pwd)=).+/is
+/** The drivers have too many secret parameters to list, such as `authMechanismProperties` or the JSON of `ssl`, so all count as secret. */
+const FIRST_PARAMETER = /[?&;][^?&;=@]+=/
 
 type Replacement = readonly [secret: string, mask: string]
 
@@ -42,9 +44,15 @@ function findPasswords(argument: string): Replacement[] {
   const beforeHost = argument.slice(0, argument.lastIndexOf('@') + 1)
   const start = BEFORE_PASSWORD.exec(beforeHost)
   const isUrl = STORE_SCHEME.test(argument) || WELL_FORMED_CREDENTIALS.test(argument)
-  if (start !== null && isUrl) {
-    const secret = beforeHost.slice(start.index + start[0].length)
-    found.push([secret, `${secret[0]}***@`])
+  const passwordIndex = start !== null && isUrl ? start.index + start[0].length : undefined
+  if (passwordIndex !== undefined) found.push([beforeHost.slice(passwordIndex), `${argument[passwordIndex]}***@`])
+
+  const queryIndex = STORE_SCHEME.test(argument) ? argument.search(FIRST_PARAMETER) : -1
+  if (queryIndex !== -1) {
+    // If an `@` follows, it belongs to a parameter, or else the apparent parameter belongs to the password.
+    const isAmbiguous = passwordIndex !== undefined && queryIndex < beforeHost.length
+    const secret = argument.slice(isAmbiguous ? Math.min(passwordIndex, queryIndex) : queryIndex)
+    found.push([secret, `${secret[0]}***`])
   }
 
   const parameter = PASSWORD_PARAMETER.exec(argument)

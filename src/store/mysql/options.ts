@@ -63,6 +63,10 @@ function createPool(config: ConnectionConfig): Pool {
   try {
     return loaded.createPool(config)
   } catch (cause) {
-    throw new StoreFailure('refused', `mysql2 rejected a parameter of the URL: ${(cause as Error).message}`, cause)
+    const { message } = cause as Error
+    // mysql2 repeats an `ssl` that is not valid JSON, with its key and its passphrase.
+    const repeatsJson = message.includes('{')
+    if (repeatsJson) throw new StoreFailure('refused', 'mysql2 rejected a parameter of the URL that is not valid JSON')
+    throw new StoreFailure('refused', `mysql2 rejected a parameter of the URL: ${message}`, cause)
   }
 }

@@ -18,7 +18,7 @@ export function parseFileUrl(url: unknown, warnings: Warnings, platform: Platfor
   const [, host, absolute] = /^\/\/([^/]*)(.*)$/s.exec(normalized) ?? []
   if (host !== undefined && host !== '' && host !== 'localhost') {
     // The remedy repeats the URL, which may be that of a server with the wrong scheme.
-    const mayHavePassword = /[@?]/.test(rest)
+    const mayHavePassword = /[@?=]/.test(rest)
     if (mayHavePassword) throw new LockOptionError('url', text, 'must name a local directory, but has a host')
     const remedy = `Write file:${host}${absolute} for a relative path, or file:///… for an absolute path`
     throw new LockOptionError('url', text, `must name a local directory, but has the host ${host}. ${remedy}`)

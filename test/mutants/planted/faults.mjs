@@ -1557,8 +1557,8 @@ export const FAULTS = {
     {
       name: 'an option error repeats a URL in full',
       file: 'src/errors.ts',
-      code: 'truncate(redactUrl(value))',
-      replacement: 'truncate(value)',
+      code: 'redactParameters(redactUrl(value))',
+      replacement: 'redactParameters(value)',
       foundBy: { file: 'test/unit/fuzz-parsers.ci.test.ts', title: 'without revealing its password' },
     },
     {
@@ -1567,6 +1567,27 @@ export const FAULTS = {
       code: 'hidePasswords(text)',
       replacement: 'text',
       foundBy: { file: 'test/cli/misplaced-url.ci.test.ts', title: 'run x -- URL' },
+    },
+    {
+      name: 'the command line repeats an sslpassword',
+      file: 'src/cli/output/passwords.ts',
+      code: '(\\w*(?:password',
+      replacement: '((?:password',
+      foundBy: { file: 'test/unit/cli/fuzz-arguments.ci.test.ts', title: 'is printed as' },
+    },
+    {
+      name: 'the command line repeats the parameters of a URL',
+      file: 'src/cli/output/passwords.ts',
+      code: 'queryIndex !== -1',
+      replacement: 'false',
+      foundBy: { file: 'test/unit/cli/fuzz-arguments.ci.test.ts', title: 'is printed as' },
+    },
+    {
+      name: 'an option error repeats the password of a connection string',
+      file: 'src/errors.ts',
+      code: 'redactParameters(redactUrl(value))',
+      replacement: 'redactUrl(value)',
+      foundBy: { file: 'test/unit/secret-parameters.ci.test.ts', title: 'in the place of another option' },
     },
   ],
   "A request's secret has 128 random bits, and is in no error or event": [

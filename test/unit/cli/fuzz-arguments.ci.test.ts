@@ -18,6 +18,8 @@ const anyUrl = fc
       'postgres://app:*@localhost/db',
       'mysql://localhost/db?password=*',
       'mongodb://app:*@localhost',
+      'postgres://app:*@localhost/db?sslpassword=sesame',
+      'mongodb://localhost/?authMechanismProperties=AWS_SESSION_TOKEN:*',
     ),
     anyPassword,
   )
@@ -61,6 +63,15 @@ test.each([
   ['rediss://sesame@cache', 'rediss://***@cache'],
   ['postgres://app:123/4@db', 'postgres://app:***@db'],
   ['https://app:sesame@example.com', 'https://app:***@example.com'],
+  ['host=db sslpassword=sesame', 'host=db sslpassword=***'],
+  ['Server=db;Uid=app;Pwd=sesame', 'Server=db;Uid=app;Pwd=***'],
+  ['cache:6380,password=sesame', 'cache:6380,password=***'],
+  ['--prefix=password=sesame', '--prefix=password=***'],
+  ['postgres://app:sesame@db/app?sslpassword=sesame', 'postgres://app:***@db/app?***'],
+  ['postgres://app:sesame@db/app?oauth_client_secret=a@sesame', 'postgres://app:***'],
+  ['mysql://db/app?ssl={"key":"sesame","passphrase":"sesame"}', 'mysql://db/app?***'],
+  ['mongodb://db/?authMechanismProperties=AWS_SESSION_TOKEN:sesame', 'mongodb://db/?***'],
+  ['redis://cache?auth=sesame', 'redis://cache?***'],
 ])('%s is printed as %s', (argument, printed) => {
   expect(hidePasswords(argument, [argument])).toBe(printed)
 })
