@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { createLocksmith } from '../locksmith/locksmith.js'
 import { ALL_STORES } from '../store/all-stores.js'
 import { parseCommandLine } from './args/options.js'
-import { getStoreOptions, hideArguments } from './args/store-options.js'
+import { describeIgnoredVariables, getStoreOptions, hideArguments } from './args/store-options.js'
 import { UsageError } from './args/usage.js'
 import { getCommand, getCommandOptions } from './commands.js'
 import { type CliResult, EXIT } from './output/cli-result.js'
@@ -36,6 +36,7 @@ async function main(args: readonly string[]): Promise<CliResult> {
   // Only the first validation of an option emits its warning.
   validate(parsed)
   const options = getStoreOptions(parsed)
+  if (name !== '__names') describeIgnoredVariables(parsed).forEach(printMessage)
   const locksmith = createLocksmith(ALL_STORES, options)
   const removeShutdownHandlers = installShutdownHandlers(() => locksmith.close())
   try {

@@ -11,6 +11,8 @@ import type { LockStore } from './store.js'
 import type { StoreOptions } from './store-options.js'
 import { findUrlProvider, type StoreSet } from './store-set.js'
 
+export const DEFAULT_PREFIX = '__halocksmith:'
+
 /** Mutually exclusive options that select the store. */
 const SOURCES = ['url', 'nodes', 'sentinels', 'client', 'store'] as const
 const MAX_PREFIX_BYTES = 512
@@ -42,7 +44,7 @@ export function resolveStoreOptions(stores: StoreSet, options: StoreOptions, war
     if (option !== undefined) throw new LockOptionError(option, options[option], reason)
   }
 
-  const checkedPrefix = checkPrefix(prefix ?? '__halocksmith:')
+  const checkedPrefix = checkPrefix(prefix ?? DEFAULT_PREFIX)
   warnAboutNamespace('prefix', checkedPrefix, warnings)
   return { provider, settings: provider.resolve(options, checkedPrefix, warnings, stores), ownsStore: true }
 }

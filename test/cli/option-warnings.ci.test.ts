@@ -1,4 +1,4 @@
-import { beforeEach, expect, test } from 'vitest'
+import { beforeEach, describe, expect, test } from 'vitest'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { useCli } from '../support/processes/cli.js'
 
@@ -44,4 +44,36 @@ test('a prefix with a carriage return causes one warning', async () => {
   const { code, err } = await call('run', '--prefix', 'shop:\r', 'x', '--', 'true')
   expect(code).toBe(0)
   expect(err.match(/The prefix "shop:\\r"/g)).toHaveLength(1)
+})
+
+describe('a variable that looks like a store option', () => {
+  beforeEach(() => {
+    backend.url = `file:${createTempDir()}/locks`
+  })
+
+  test.each([
+    ['HALOCKSMITH_PREFIX', '--prefix'],
+    ['HALOCKSMITH_TABLE', '--table'],
+    ['HALOCKSMITH_NODES', '--nodes'],
+    ['HALOCKSMITH_SENTINELS', '--sentinels'],
+    ['HALOCKSMITH_SENTINEL_NAME', '--sentinel-name'],
+  ])('%s is ignored with a message', async (variable, flag) => {
+    const { code, out, err } = await start(['show', 'x'], { env: { [variable]: 'shop' } }).exited
+    expect({ code, out }).toEqual({ code: 0, out: expect.stringContaining('prefix "__halocksmith:"') })
+    expect(err).toMatch(new RegExp(`^halocksmith: ${variable} is ignored.* pass ${flag}$`, 'm'))
+  })
+
+  test.each(['run x -- true', 'hold x', 'doctor'])('is reported once by %s', async (command) => {
+    const { err } = await shell(`halocksmith ${command}; exit $?`, { env: { HALOCKSMITH_PREFIX: 'shop:' } }).exited
+    expect(err.match(/HALOCKSMITH_PREFIX is ignored/g)).toHaveLength(1)
+  })
+
+  test.each([
+    ['its option is passed', 'shop:', '--prefix "$HALOCKSMITH_PREFIX"'],
+    ['it has the default value', '__halocksmith:', ''],
+    ['it is empty', '', ''],
+  ])('causes no message if %s', async (_, value, flags) => {
+    const command = shell(`halocksmith run ${flags} x -- true`, { env: { HALOCKSMITH_PREFIX: value } })
+    expect(await command.exited).toMatchObject({ code: 0, err: '' })
+  })
 })

@@ -3,15 +3,18 @@
 import { readSync } from 'node:fs'
 import { type LocksmithOptions, resolveLocksmithOptions } from '../../options/locksmith.js'
 import { ALL_STORES } from '../../store/all-stores.js'
+import { DEFAULT_PREFIX } from '../../store/factory.js'
 import { parseFileUrl } from '../../store/sqlite/url.js'
 import { findUrlProvider } from '../../store/store-set.js'
 import { monotonicMs } from '../../util/time/native-timers.js'
 import { processWarnings } from '../../warnings.js'
+import { hasPassword } from '../output/passwords.js'
 import { sleepSync } from '../output/terminal.js'
-import type { ParsedArgs } from './options.js'
+import { type ParsedArgs, STORE_OPTIONS } from './options.js'
 import { UsageError } from './usage.js'
 
 const DEFAULT_URL = 'redis://127.0.0.1:6379'
+const ADDRESS_FLAGS = ['url', 'nodes', 'sentinels']
 const NEWLINE = 10
 const MAX_LINE_BYTES = 4_096
 const READ_TIMEOUT_MS = 10_000
@@ -28,6 +31,24 @@ export function getStoreOptions(parsed: ParsedArgs): LocksmithOptions {
     if (name === undefined) throw error
     throw new UsageError(name + message.slice(option.length))
   }
+}
+
+/**
+ * Returns a message for each variable, such as `HALOCKSMITH_PREFIX`, that looks as if it selected the store. Reading such a variable
+ * would move the locks of every script that already has it in its environment.
+ */
+export function describeIgnoredVariables({ values }: ParsedArgs): string[] {
+  const hasAddressFlag = ADDRESS_FLAGS.some((flag) => values[flag] !== undefined)
+  const isDecided = (flag: string) => values[flag] !== undefined || (hasAddressFlag && ADDRESS_FLAGS.includes(flag))
+  const openFlags = Object.keys(STORE_OPTIONS).filter((flag) => flag !== 'url' && !isDecided(flag))
+
+  return openFlags.flatMap((flag) => {
+    const variable = `HALOCKSMITH_${flag.toUpperCase().replace('-', '_')}`
+    const value = process.env[variable]
+    const isDefault = flag === 'prefix' && value === DEFAULT_PREFIX
+    if (!value || isDefault) return []
+    return [`${variable} is ignored, so this command may use other locks than your application. To use its value, pass --${flag}`]
+  })
 }
 
 /**
@@ -121,5 +142,6 @@ function readByte(): number | undefined {
 
 /** Overwrites the process title if the arguments may contain a password, because other users can read them. */
 export function hideArguments(args: readonly string[]): void {
-  if (args.some((arg) => arg.includes('@') || /password/i.test(arg))) process.title = `halocksmith ${args[0] ?? ''} …`
+  const mayBeSecret = (arg: string) => arg.includes('@') || /password/i.test(arg) || hasPassword(arg)
+  if (args.some(mayBeSecret)) process.title = `halocksmith ${args[0] ?? ''} …`
 }
