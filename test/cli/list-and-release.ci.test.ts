@@ -77,7 +77,7 @@ describe('release', () => {
 
   test('notifies the holder', async () => {
     const lock = await makeLocksmith().acquire('x')
-    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x: notified 1 holder\n' })
+    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x from 1 holder\n' })
     await expect.poll(() => lock.signal.aborted).toBe(true)
   })
 
@@ -90,7 +90,7 @@ describe('release', () => {
     expect(await releaseHolder('second')).toMatchObject({ code: 1, err: expect.stringMatching(ambiguous) })
     expect(await releaseHolder('third')).toMatchObject({ code: 1, err: expect.stringMatching(/no holder matches "third"/) })
     expect(states()).toEqual([false, false, false])
-    expect(await releaseHolder('first')).toMatchObject({ code: 0, out: 'released x: notified 1 holder\n' })
+    expect(await releaseHolder('first')).toMatchObject({ code: 0, out: 'released x from 1 holder\n' })
     await expect.poll(states).toEqual([true, false, false])
     expect(await releaseHolder(locks[2]!.fencingToken)).toMatchObject({ code: 0 })
     await expect.poll(states).toEqual([true, false, true])

@@ -185,7 +185,7 @@ describe('losing the lock', () => {
   test('terminates the command and all its descendants', async () => {
     const running = start(['run', 'x', '--', 'sh', '-c', FORKS])
     const pids = await readPids(running)
-    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x: notified 1 holder\n' })
+    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x from 1 holder\n' })
     const { code, out, err } = await running.exited
     // No process is left when the CLI exits.
     expect(pids.map(processState)).toEqual(['gone', 'gone'])

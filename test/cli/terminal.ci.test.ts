@@ -118,7 +118,7 @@ describe('release', () => {
     ] as const) {
       screen.type('clear; halocksmith release x; echo "code $?"', 'Enter')
       // Do not match output that the previous invocation left on the screen.
-      expect(await screen.shows(/\[y\/N\](?![\s\S]*^code \d)/m)).toMatch(/holds +\S+:\d+ .*exclusive/)
+      expect(await screen.shows(/\[y\/N\](?![\s\S]*^code \d)/m)).toMatch(/holds +\S+:\d+\s+\d+m?s .* \d{16}\b/)
       screen.type(...(key === 'y' ? ['y', 'Enter'] : [key]))
       expect(await screen.shows(/^code \d/m)).toContain(message)
     }
@@ -155,7 +155,7 @@ describe('top', () => {
     await createRateLimiter(createTestLocksmith(), 'llm', { windowMs: 3_600_000, maxCalls: 5 }).using(() => {})
     const screen = openTerminal()
     screen.type('halocksmith top', 'Enter')
-    await screen.shows(/1 lock, 1 rate limiter, 1 held, 0 waiting\n\nNAME.*\nllm .*\nllm +1 of 5 calls/)
+    await screen.shows(/1 lock, 1 rate limiter, 1 held, 0 waiting\n+NAME.*\nllm .*\nllm +1 of 5 calls/)
     screen.type('Down', 'Enter')
     await screen.shows(/^llm: 1 of 5 calls\nPROCESS +CALLS +WAITING\n/m)
     await call('reset', '--yes', 'llm')
@@ -166,9 +166,9 @@ describe('top', () => {
     await hold('alpha', 'beta')
     const screen = openTerminal()
     screen.type('halocksmith top; echo "code $?"', 'Enter')
-    await screen.shows(/halocksmith {2}Redis 127\.0\.0\.1:\d+.* {2}2 locks, 2 held, 0 waiting\n\nNAME.*\nalpha.*\nbeta/)
+    await screen.shows(/halocksmith {2}Redis 127\.0\.0\.1:\d+.*\s+2 locks, 2 held, 0 waiting\n+NAME.*\nalpha.*\nbeta/)
     start(['run', 'beta', '--', 'true'])
-    await screen.shows(/2 locks, 2 held, 1 waiting\n\nNAME.*\nbeta.*\nalpha/)
+    await screen.shows(/2 locks, 2 held, 1 waiting\n+NAME.*\nbeta.*\nalpha/)
     screen.type('Down', 'Enter')
     await screen.shows(/^alpha\n.*PROCESS.*\nholds/m)
     screen.type('Escape')
@@ -189,6 +189,20 @@ describe('top', () => {
     expect(text.split('\n').length).toBeLessThanOrEqual(rows)
     screen.type(...names.map(() => 'Down'))
     await screen.shows(/^名/m)
+    screen.type('q')
+  })
+
+  test('keeps the prefix and long names whole in 80 columns, and scrolls to a lock that takes several rows', async () => {
+    const prefix = 'shop:production:eu-west-1:invoicing:'
+    const names = Array.from({ length: 6 }, (_, i) => `tenant:${'0198c5f2-'.repeat(4)}${i}${'-7b1e7c3a'.repeat(3)}`)
+    const locksmith = createTestLocksmith({ prefix })
+    held.push(...(await Promise.all(names.map((name) => locksmith.acquire(name)))))
+    const screen = openTerminal(80, 10)
+    screen.type(`halocksmith top --prefix ${prefix}`, 'Enter')
+    expect(await screen.shows(/6 locks, 6 held[\s\S]*q quit/)).toContain(`prefix "${prefix}"`)
+    await screen.shows(new RegExp(`^${names[0]}\\n.*\\n${names[1]}$`, 'm'))
+    screen.type('End')
+    await screen.shows(new RegExp(`^${names[5]}\\n.*:${process.pid} `, 'm'))
     screen.type('q')
   })
 

@@ -24,14 +24,10 @@ import { toStoreFlags } from '../args/store-options.js'
 import { requireSingleName, UsageError } from '../args/usage.js'
 import { formatCommand } from '../output/advice.js'
 import { type CliResult, EXIT } from '../output/cli-result.js'
-import { createStyler, formatTable, getDisplayWidth, toSafeJson, truncate } from '../output/table.js'
+import { createStyler, formatTable, getDisplayWidth, toSafeJson, wrapWords } from '../output/table.js'
 import { getTerminalInfo, type TerminalInfo } from '../output/terminal.js'
 import { getLockWithRuns, listGroups, listWithRuns } from './lock-groups.js'
 import { describeMissingStore, queryOrReport } from './missing-store.js'
-
-/** The widths that a narrow table keeps for names, and for a short owner with its process. */
-const MIN_NAME_WIDTH = 16
-const MIN_REQUESTER_WIDTH = 34
 
 export function validatePrefixArg({ positionals }: ParsedArgs): void {
   if (positionals.length > 1) throw new UsageError('expected at most one name prefix. Quote a prefix that contains spaces')
@@ -52,7 +48,7 @@ export async function listCommand(locksmith: Locksmith, parsed: ParsedArgs, opti
 }
 
 export function formatList(locksmith: Locksmith, groups: readonly LockGroup[], prefix: string | undefined): string {
-  if (groups.length > 0) return formatLockTable(groups, getTerminalInfo(), supportsGuard(locksmith)).join('\n')
+  if (groups.length > 0) return formatLockTable(groups, getTerminalInfo(), supportsGuard(locksmith)).flat().join('\n')
   return `no locks ${prefix === undefined ? '' : `starting with "${escapeControls(prefix)}" `}in ${formatStore(locksmith)}`
 }
 
@@ -61,8 +57,8 @@ export const formatStore = (locksmith: Locksmith): string => escapeControls(getS
 
 const toLimiterJson = ({ name, limiter }: LimiterGroup) => ({ name, ...limiter })
 
-/** Returns the header, and one line for each group. @param canGuard see {@link supportsGuard} */
-export function formatLockTable(groups: readonly LockGroup[], stream: TerminalInfo, canGuard = false): string[] {
+/** Returns the lines of the header, and then those of each group. @param canGuard see {@link supportsGuard} */
+export function formatLockTable(groups: readonly LockGroup[], stream: TerminalInfo, canGuard = false): string[][] {
   const rows = groups.map((group) => {
     const { name, held, pending, limiter } = group
     if (limiter !== undefined) return [escapeControls(name)]
@@ -77,21 +73,22 @@ export function formatLockTable(groups: readonly LockGroup[], stream: TerminalIn
     const { heldMs = 0 } = first
     return [escapeControls(name), formatHolder(first) + others, formatDuration(heldMs), formatLease(first), waiting, formatPastTime(heldMs)]
   })
-  const ownerWidth = getOwnerWidth(groups.flatMap(({ held, limiter }) => (limiter === undefined ? held.slice(0, 1) : [])))
-  const layout = ownerWidth === 0 ? {} : { minWidths: { NAME: MIN_NAME_WIDTH, HOLDER: ownerWidth }, optional: ['SINCE', 'LEASE', 'AGE'] }
-  const [header = '', ...lines] = formatTable([['NAME', 'HOLDER', 'AGE', 'LEASE', 'WAITERS', 'SINCE'], ...rows], stream.columns, layout)
-  // The state of a limiter spans all columns after its name.
-  const body = lines.map((line, i) => {
-    const limiter = groups[i]?.limiter
-    if (limiter === undefined) return line
-    const { columns = Number.POSITIVE_INFINITY } = stream
-    const start = line + ' '.repeat(Math.max(2, header.indexOf('HOLDER') - getDisplayWidth(line)))
-    const parts = describeLimiter(limiter)
-    // If the line is too long, the usage comes last and is truncated.
-    const fits = getDisplayWidth(start + parts.join(', ')) <= columns
-    return truncate(start + (fits ? parts : parts.toReversed()).join(', '), columns)
-  })
-  return [createStyler(stream)('bold', header), ...body]
+  const titles = ['NAME', 'HOLDER', 'AGE', 'LEASE', 'WAITERS', 'SINCE']
+  const layout = { flexible: ['NAME', 'HOLDER'], optional: ['LEASE', 'SINCE'] }
+  const [[header = ''] = [], ...body] = formatTable([titles, ...rows], stream.columns, layout)
+  const groupLines = groups.map((group, i) =>
+    isLimiter(group) ? formatLimiterRow(group, header.indexOf('HOLDER'), stream) : (body[i] as string[]),
+  )
+  return [[createStyler(stream)('bold', header)], ...groupLines]
+}
+
+/** The state of a limiter spans all columns after its name. @param offset where the second column starts */
+function formatLimiterRow({ name, limiter }: LimiterGroup, offset: number, { columns }: TerminalInfo): string[] {
+  const title = escapeControls(name)
+  const state = describeLimiter(limiter).join(', ')
+  const line = title + ' '.repeat(Math.max(2, offset - getDisplayWidth(title))) + state
+  if (getDisplayWidth(line) <= columns) return [line]
+  return [title, ...wrapWords(state, columns - 2).map((part) => `  ${part}`)]
 }
 
 /** Returns the usage, such as `20 of 20 calls`, and then any delay, such as `12 waiting, next in 44s`. */
@@ -168,27 +165,27 @@ function formatLimiterDetails(group: LimiterGroup, stream: TerminalInfo): string
     usage.pausedMs > 0 ? `until ${formatPastTime(-usage.pausedMs)}` : '',
   ])
   const titles = ['PROCESS', ...shown.map(([title]) => title), 'WAITING', limiter.pausedMs > 0 ? 'PAUSE' : '']
-  const [header = '', ...lines] = formatTable([titles, ...rows], stream.columns)
-  const { columns = Number.POSITIVE_INFINITY } = stream
+  const { columns } = stream
+  const [header = '', ...lines] = formatTable([titles, ...rows], columns, { flexible: ['PROCESS'] }).flat()
   const [usage, ...delay] = describeLimiter(limiter)
   const parts = [`${escapeControls(name)}: ${usage ?? 'in use'}`, ...delay]
   const summary = getDisplayWidth(parts.join(', ')) <= columns ? [parts.join(', ')] : parts
-  return [...summary.map((line) => style('bold', truncate(line, columns))), style('dim', header), ...lines]
+  return [...summary.map((line) => style('bold', line)), style('dim', header), ...lines]
 }
 
 function formatLockDetails({ name, held, pending }: LockGroup, stream: TerminalInfo): string[] {
   const style = createStyler(stream)
   const entries = [...held, ...pending]
-  const ownerWidth = getOwnerWidth(entries)
-  const requester = ownerWidth === 0 ? 'PROCESS' : 'OWNER OR PROCESS'
-  const whole = Number.POSITIVE_INFINITY
-  const minWidths = { [requester]: Math.max(ownerWidth, MIN_REQUESTER_WIDTH), PERMITS: whole, TOKEN: whole }
-  const [header = '', ...lines] = formatTable(
-    [['STATE', requester, 'AGE', 'LEASE', 'PERMITS', 'TOKEN', 'SINCE', 'METADATA'], ...entries.map(formatEntry)],
-    stream.columns,
-    ownerWidth === 0 ? {} : { minWidths, optional: ['SINCE', 'METADATA', 'PERMITS', 'TOKEN', 'LEASE'] },
-  )
-  // The title repeats the owner, because the table truncates a very long one.
+  const requester = entries.some(({ owner }) => owner !== undefined) ? 'OWNER OR PROCESS' : 'PROCESS'
+  const titles = ['STATE', requester, 'AGE', 'LEASE', 'PERMITS', 'TOKEN', 'SINCE', 'METADATA']
+  // Only the permits of a semaphore or a read-write lock can explain a wait.
+  const isMutex = entries.every(({ mode }) => mode === 'exclusive')
+  const hasMetadata = entries.some((info) => formatMetadata(info) !== '')
+  const extras = [...(isMutex ? ['PERMITS'] : []), 'SINCE']
+  const optional = hasMetadata ? ['METADATA', ...extras] : [...extras, 'METADATA']
+  const layout = { flexible: [requester, 'STATE'], optional, truncated: 'METADATA' }
+  const [header = '', ...lines] = formatTable([titles, ...entries.map(formatEntry)], stream.columns, layout).flat()
+
   const owner = getSoleOwner(held)
   const title = escapeControls(name) + (owner === undefined ? '' : `: held by ${formatOwner(owner)}`)
   return [style('bold', title), style('dim', header), ...lines, ...describeTurn(entries[0], stream)]
@@ -209,18 +206,14 @@ function formatEntry(info: LockInfo): string[] {
   return [state, requester, age, '', permits, '', since, formatMetadata(info)]
 }
 
-/** Returns the width of a column that shows each owner whole, with a separator and an ellipsis after it. 0 if there is no owner. */
-const getOwnerWidth = (entries: readonly LockInfo[]): number =>
-  entries.reduce((widest, { owner }) => (owner === undefined ? widest : Math.max(widest, getDisplayWidth(formatOwner(owner)) + 2)), 0)
-
 /** Explains an idempotent turn, whose name is only a hash. Returns no lines for any other lock. */
-function describeTurn(info: LockInfo | undefined, { columns = Number.POSITIVE_INFINITY }: TerminalInfo): string[] {
+function describeTurn(info: LockInfo | undefined, { columns }: TerminalInfo): string[] {
   const turn = getTurn(info)
   if (turn === undefined) return []
   return [
     `Attempts of ${formatOwner(turn.owner)} to acquire ${escapeControls(turn.lock)} take turns under this lock.`,
     'It ends with the last attempt, and needs no action.',
-  ].map((line) => truncate(line, columns))
+  ].flatMap((line) => wrapWords(line, columns))
 }
 
 /** With SQLite, a lock that is bound to its process has no expiry. */

@@ -82,7 +82,10 @@ export async function releaseCommand(
     }
 
     const count = await locksmith.forceRelease(name, selectedHolder)
-    const lines = [`released ${escapeControls(name)}${describeReleased(held, count)}`, ...(await describeRemainingBlock(locksmith, name))]
+    const lines = [
+      `released ${escapeControls(name)} from ${describeReleased(held, count)}`,
+      ...(await describeRemainingBlock(locksmith, name)),
+    ]
     return { code: EXIT.success, output: lines.join('\n') }
   }
 }
@@ -105,12 +108,11 @@ async function describeRemainingBlock(locksmith: Locksmith, name: string): Promi
   return isBlocked ? ['No waiter has acquired the lock yet.', ...WAIT_HINTS.transaction] : []
 }
 
-/** An owner may have no running process to notify. @param count how many of the holders still had the lock */
+/** Does not say that a holder was notified, because its process may have ended. @param count how many of the holders still had the lock */
 function describeReleased(held: readonly LockInfo[], count: number): string {
-  const holders = `${count} ${count === 1 ? 'holder' : 'holders'}`
-  if (!hasOwner(held)) return `: notified ${holders}`
-  const owner = count === 1 ? getSoleOwner(held) : undefined
-  return ` from ${owner === undefined ? holders : formatOwner(owner)}`
+  if (count !== 1) return `${count} holders`
+  const owner = getSoleOwner(held)
+  return owner === undefined ? '1 holder' : formatOwner(owner)
 }
 
 const hasOwner = (held: readonly LockInfo[]): boolean => held.some(({ owner }) => owner !== undefined)
@@ -208,16 +210,16 @@ function formatSelectorError(locksmith: Locksmith, { name, held }: LockGroup, se
 }
 
 function getReleaseQuestion({ held }: LockGroup): string {
-  if (held.length === 1)
-    return `Force-release this lock? ${hasOwner(held) ? OWNER_RISK : 'The holder is notified, but may still be writing.'}`
-  const risk = hasOwner(held) ? OWNER_RISK : 'They are notified, but may still be writing.'
+  if (held.length === 1) return `Force-release this lock? ${hasOwner(held) ? OWNER_RISK : 'The holder may still be running and writing.'}`
+  const risk = hasOwner(held) ? OWNER_RISK : 'They may still be running and writing.'
   return `Force-release all ${held.length} holders? ${risk} To release only one, pass --holder TOKEN.`
 }
 
 /** Shows the lock or limiter, and prompts for confirmation. Ctrl-C, Ctrl-D and any answer other than yes decline. */
 function confirm(group: LockGroup, question: string): Promise<boolean> {
   const { stdin: input, stderr: output } = process
-  output.write(`${formatDetails(withWaitingRuns(group), getTerminalInfo('stderr')).join('\n')}\n`)
+  const details = formatDetails(withWaitingRuns(group), getTerminalInfo('stderr'))
+  output.write(`${hidePasswords(details.join('\n'))}\n`)
   const prompt = createInterface({ input, output })
   return new Promise((resolve) => {
     prompt.once('close', () => resolve(false))

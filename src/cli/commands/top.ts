@@ -1,6 +1,7 @@
 /** `halocksmith top`: a live, interactive view of holders and waiters. */
 
 import { emitKeypressEvents } from 'node:readline'
+import { stripVTControlCharacters } from 'node:util'
 import { supportsGuard } from '../../labels.js'
 import { countRequests, isLimiter, type LockGroup } from '../../locks/limiter-summary.js'
 import type { QueryResult } from '../../locks/lock-info.js'
@@ -13,7 +14,8 @@ import type { ParsedArgs } from '../args/options.js'
 import { toStoreFlags } from '../args/store-options.js'
 import { formatCommand } from '../output/advice.js'
 import { type CliResult, EXIT } from '../output/cli-result.js'
-import { createStyler, getDisplayWidth, truncate } from '../output/table.js'
+import { hidePasswords } from '../output/passwords.js'
+import { createStyler, getDisplayWidth, truncate, wrapCharacters, wrapWords } from '../output/table.js'
 import { isTerminal } from '../output/terminal.js'
 import { formatDetails, formatHolder, formatList, formatLockTable, formatRequester, formatStore, toQueryFilter } from './list.js'
 import { listWithRuns } from './lock-groups.js'
@@ -23,7 +25,7 @@ const REFRESH_INTERVAL_MS = 1_000
 /** Escape sequences that switch to the alternate screen and hide the cursor, and that undo both. */
 const ENTER_ALT_SCREEN = '\u001b[?1049h\u001b[?25l'
 const LEAVE_ALT_SCREEN = '\u001b[?25h\u001b[?1049l'
-/** Rows that show no lock: the title, a blank row, the table header and the footer. */
+/** Rows that show no lock: two for the title, the table header and the footer. */
 const RESERVED_ROWS = 4
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
@@ -37,7 +39,7 @@ export async function topCommand(locksmith: Locksmith, parsed: ParsedArgs, optio
   const query = async () => toGroups(await queryExisting(locksmith, options, filter))
   const screen = new TopScreen(
     query,
-    formatStore(locksmith),
+    hidePasswords(formatStore(locksmith)),
     toStoreFlags(options),
     supportsGuard(locksmith),
     groups,
@@ -59,6 +61,33 @@ function formatTotals(groups: readonly LockGroup[]): string {
   const limiterCount = limiters === 0 ? '' : `, ${limiters} rate ${limiters === 1 ? 'limiter' : 'limiters'}`
   return `${locks} ${locks === 1 ? 'lock' : 'locks'}${limiterCount}, ${held} held, ${waiting} waiting`
 }
+
+/** Returns the two rows of the title. The second is blank if the store and the totals fit in the first. */
+function formatTitle(storeLabel: string, totals: string, columns: number): string[] {
+  const title = `halocksmith  ${storeLabel}`
+  if (getDisplayWidth(`${title}  ${totals}`) <= columns) return [`${title}  ${totals}`, '']
+  return [getDisplayWidth(title) <= columns ? title : shortenStoreLabel(storeLabel, columns), truncate(totals, columns)]
+}
+
+/** Truncates a long path or list of servers. The database and the prefix follow it, and a mistake in those is harder to notice. */
+function shortenStoreLabel(label: string, columns: number): string {
+  const locationEnd = label.search(/, (database|prefix) |$/)
+  const namespace = label.slice(locationEnd)
+  const location = truncate(label.slice(0, locationEnd), Math.max(1, columns - getDisplayWidth(namespace)))
+  return truncate(location + namespace, columns)
+}
+
+/** Returns the rows of the screen that the lines take. A line that the terminal wrapped would move the rest of the frame. */
+function toScreenRows(lines: readonly string[], columns: number): string[] {
+  return lines.flatMap((line) => {
+    const visible = hidePasswords(line)
+    const plain = stripVTControlCharacters(visible)
+    return getDisplayWidth(plain) <= columns ? [visible] : wrapCharacters(plain, columns)
+  })
+}
+
+const highlight = (row: string, columns: number): string =>
+  `\u001b[7m${row}${' '.repeat(Math.max(0, columns - getDisplayWidth(row)))}\u001b[27m`
 
 interface KeyPress {
   readonly name?: string
@@ -199,49 +228,57 @@ class TopScreen {
     const width = (columns || 80) - 1
     const style = createStyler(process.stdout)
     const filterNote = this.search === '' ? '' : `, matching ${JSON.stringify(this.search)}`
-    const counts = formatTotals(this.groups) + filterNote
-    // The counts take precedence over a long path or list of servers.
-    const title = `${truncate(`halocksmith  ${this.storeLabel}`, Math.max(1, width - getDisplayWidth(counts) - 2))}  ${counts}`
+    const title = formatTitle(this.storeLabel, formatTotals(this.groups) + filterNote, width)
     const footer = this.renderFooter(width, style)
-    const body = this.renderBody(width, height - 3)
+    const body = this.opened === undefined ? this.renderList(width, height - 3) : this.renderDetails(this.opened, width, height - 3)
     const blank = Array<string>(Math.max(0, height - 3 - body.length)).fill('')
     // Overwrite the previous frame. Clearing the screen first would flicker.
-    const lines = [style('bold', truncate(title, width)), '', ...body, ...blank, footer].slice(-height)
+    const lines = [...title.map((row) => style('bold', row)), ...body, ...blank, footer].slice(-height)
     process.stdout.write(`\u001b[H${lines.map((line) => `${line}\u001b[K`).join('\r\n')}\u001b[J`)
   }
 
   private renderFooter(width: number, style: ReturnType<typeof createStyler>): string {
     if (this.isTyping) return truncate(`/${this.search}_`, width)
-    if (this.errorMessage !== '') return style('red', truncate(escapeControls(this.errorMessage), width))
+    if (this.errorMessage !== '') return style('red', truncate(escapeControls(hidePasswords(this.errorMessage)), width))
 
     const keyHelp = this.opened === undefined ? '↑↓ select  ⏎ details  / search  q quit' : 'esc back  q quit'
     return style('dim', truncate(keyHelp, width))
   }
 
-  private renderBody(columns: number, maxRows: number): string[] {
-    const size = { isTTY: true, columns }
-    if (this.opened !== undefined) {
-      const group = this.allGroups.find((candidate) => isSameGroup(candidate, this.opened))
-      if (group === undefined)
-        return [`${escapeControls(this.opened.name)} ${isLimiter(this.opened) ? 'is idle' : 'has no holders or waiters'}`]
-      const details = formatDetails(group, size)
-      const hint = getWaitHint(group, this.canGuard).map((line) => truncate(line, columns))
-      if (details.length <= maxRows) return [...details, ...hint].slice(0, maxRows)
-      const more = `and ${details.length - maxRows + 1} more`
-      const advice = `${more}. To see all: ${formatCommand('show', this.storeFlags, group.name)}`
-      // A truncated command would name another lock.
-      const rest = getDisplayWidth(advice) <= columns ? advice : `${more}, which the show command lists`
-      return [...details.slice(0, maxRows - 1), truncate(rest, columns)]
+  private renderDetails(opened: LockGroup, columns: number, maxRows: number): string[] {
+    const group = this.allGroups.find((candidate) => isSameGroup(candidate, opened))
+    if (group === undefined) {
+      const state = isLimiter(opened) ? 'is idle' : 'has no holders or waiters'
+      return toScreenRows([`${escapeControls(opened.name)} ${state}`], columns).slice(0, maxRows)
     }
+
+    const details = toScreenRows(formatDetails(group, { isTTY: true, columns }), columns)
+    const hint = toScreenRows(wrapWords(getWaitHint(group, this.canGuard).join(' '), columns), columns)
+    if (details.length <= maxRows) return [...details, ...hint].slice(0, maxRows)
+
+    const more = `and ${details.length - maxRows + 1} more lines`
+    const advice = `${more}. To see all: ${formatCommand('show', this.storeFlags, group.name)}`
+    // A truncated command would name another lock.
+    const rest = getDisplayWidth(advice) <= columns ? advice : `${more}, which the show command lists`
+    return [...details.slice(0, maxRows - 1), truncate(rest, columns)]
+  }
+
+  private renderList(columns: number, maxRows: number): string[] {
     const { groups } = this
     if (groups.length === 0) return [this.search === '' ? 'no locks' : 'no matching locks']
+
+    // Scroll to keep the selected lock visible.
     const selectedIndex = this.getSelectedIndex()
-    // Scroll to keep the selected row visible.
     const firstIndex = Math.max(0, selectedIndex - maxRows + 2)
-    const [header = '', ...lines] = formatLockTable(groups.slice(firstIndex, firstIndex + maxRows - 1), size, this.canGuard)
-    const rows = lines.map((line, i) =>
-      firstIndex + i === selectedIndex ? `\u001b[7m${line}${' '.repeat(Math.max(0, columns - getDisplayWidth(line)))}\u001b[27m` : line,
-    )
-    return [header, ...rows]
+    const candidates = groups.slice(firstIndex, firstIndex + maxRows - 1)
+    const [[header = ''] = [], ...entries] = formatLockTable(candidates, { isTTY: true, columns }, this.canGuard)
+    const rowsByEntry = entries.map((lines) => toScreenRows(lines, columns))
+    const above = rowsByEntry.slice(0, selectedIndex - firstIndex)
+    const [selected = [], ...below] = rowsByEntry.slice(above.length)
+
+    // Long values make a lock take several rows, which may require scrolling further.
+    while (above.length > 0 && above.flat().length + selected.length > maxRows - 1) above.shift()
+    const [headerRow = ''] = toScreenRows([header], columns)
+    return [headerRow, ...above.flat(), ...selected.map((row) => highlight(row, columns)), ...below.flat()].slice(0, maxRows)
   }
 }

@@ -56,7 +56,7 @@ describe('run', () => {
     // No renewal is due during the test.
     const running = start(['run', '--ttl', '1h', ...HOLD])
     await running.waitForOutput(/ready/)
-    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x: notified 1 holder\n' })
+    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x from 1 holder\n' })
     expect((await settles(running.exited)).code).toBe(75)
   })
 })

@@ -56,8 +56,9 @@ test.each<[string, LockInfo[], LockInfo[], string[]]>([
 test.each(['run-42', '0198c5f2-7b1e-7c3a-9d4f-2a6b8e0c1d35'])('the owner %s is whole in a terminal of 80 columns', (owner) => {
   const group = { name: 'tenant:8841:cart:'.repeat(3), held: [holder(owner)], pending: [waiter({ owner })] }
   const terminal = { isTTY: false, columns: 79 }
-  for (const line of [...formatLockTable([group], terminal).slice(1), ...formatDetails(group, terminal).slice(2)]) {
-    expect(line).toContain(`owner ${owner}`)
-    expect(line.length).toBeLessThanOrEqual(79)
-  }
+  const [list, details] = [formatLockTable([group], terminal).flat(), formatDetails(group, terminal)]
+  const countOwners = (lines: string[]) => lines.filter((line) => line.includes(`owner ${owner}`)).length
+  expect([countOwners(list), countOwners(details.slice(1))]).toEqual([1, 2])
+  expect(details.join('\n')).toContain('1798673909081888')
+  for (const line of [...list, ...details.slice(1)]) expect(line.length).toBeLessThanOrEqual(79)
 })

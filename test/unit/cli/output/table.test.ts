@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, test, vi } from 'vitest'
-import { createStyler, formatTable, getDisplayWidth, toSafeJson, truncate } from '../../../../src/cli/output/table.js'
+import { createStyler, formatTable, toSafeJson, truncate, wrapCharacters, wrapWords } from '../../../../src/cli/output/table.js'
 import { escapeControls } from '../../../../src/util/quote.js'
 
 afterEach(() => vi.unstubAllEnvs())
@@ -12,7 +12,7 @@ const ROWS = [
 
 describe('a table', () => {
   test('aligns columns that contain wide and zero-width characters', () => {
-    const lines = formatTable(ROWS)
+    const lines = formatTable(ROWS).flat()
     expect(lines).toEqual([
       'NAME                        WHO     N',
       'a very long name of a lock  host:1  3',
@@ -21,7 +21,7 @@ describe('a table', () => {
   })
 
   test('lets one long cell overflow instead of padding every row', () => {
-    const [head, short, long] = formatTable([ROWS[0]!, ['short', 'host:1', '3'], ['L'.repeat(300), 'host:1', '3']])
+    const [head, short, long] = formatTable([ROWS[0]!, ['short', 'host:1', '3'], ['L'.repeat(300), 'host:1', '3']]).flat()
     expect(head!.indexOf('WHO')).toBe(short!.indexOf('host'))
     expect(short!.length).toBeLessThan(80)
     expect(long).toBe(`${'L'.repeat(300)}  host:1  3`)
@@ -31,9 +31,22 @@ describe('a table', () => {
     expect(formatTable(Array.from({ length: 200_000 }, () => ['a']))).toHaveLength(200_000)
   })
 
-  test.each([30, 24, 10, 1])('fits into %i columns', (columns) => {
-    for (const line of formatTable(ROWS, columns)) expect(getDisplayWidth(line)).toBeLessThanOrEqual(columns)
+  test('continues a row on the next line after a value that is wider than its column', () => {
+    expect(formatTable(ROWS, 30, { flexible: ['NAME'] })).toEqual([
+      ['NAME  WHO     N'],
+      ['a very long name of a lock', '      host:1  3'],
+      ['名前  e\u0301       12'],
+    ])
   })
+
+  test('omits optional columns before it breaks a row', () => {
+    expect(formatTable(ROWS, 30, { flexible: ['NAME'], optional: ['WHO', 'N'] })[1]).toEqual(['a very long name of a lock  3'])
+  })
+})
+
+test('wraps text at its spaces, or wherever a line is full', () => {
+  expect(wrapWords('a bc defghi j', 4)).toEqual(['a bc', 'defghi', 'j'])
+  expect(wrapCharacters('名前名前a', 5)).toEqual(['名前', '名前a'])
 })
 
 test('truncates strings at character boundaries', () => {
