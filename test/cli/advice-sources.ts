@@ -46,6 +46,7 @@ export const FOLLOWED_ELSEWHERE: Readonly<Record<string, readonly Source[]>> = {
     ['store/mysql/table-definition.ts', 'ENGINE=InnoDB'],
   ],
   'stores/mysql/operation.ci.test.ts': [['store/mysql/failures.ts', 'Have an administrator run']],
+  'stores/postgres/cli.ci.test.ts': [['cli/commands/doctor/postgres/old-transaction.ts', 'pg_terminate_backend']],
   'stores/postgres/guard/transactions.ci.test.ts': [
     ['fence/guard-errors.ts', 'TO <role>'],
     ['fence/guard-errors.ts', 'row-level security hides'],

@@ -1,3 +1,4 @@
+import pg from 'pg'
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { send } from '../../support/dashboard/http.js'
 import { type CliResult, useCli } from '../../support/processes/cli.js'
@@ -46,7 +47,7 @@ describe('run', () => {
     const second = start(['run', 'x', '--', 'sh', '-c', 'exit 7'])
     await expect.poll(async () => JSON.parse((await call('show', '--json', 'x')).out).pending, { timeout: 20_000 }).toHaveLength(1)
     for (const command of ['ls', 'top']) expect((await call(command)).out).toMatch(new RegExp(`^x +\\S+:${first.pid} .* 1 +[\\d:]+$`, 'm'))
-    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x: notified 1 holder\n' })
+    expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x from 1 holder\n' })
     expect((await first.exited).code).toBe(75)
     expect(await second.exited).toMatchObject({ code: 7, err: '' })
     expect((await call('ls')).out).toMatch(/^no locks in PostgreSQL .*\n$/)
@@ -161,6 +162,39 @@ describe('doctor', () => {
         expect.stringMatching(/^warning: the clock of the server is 1h \d+m( \d+s)? behind the local clock$/),
         ...SUCCESS_NOTES,
       ],
+    })
+  })
+
+  describe('an open transaction', () => {
+    async function beginTransaction(url: string): Promise<number> {
+      const client = new pg.Client(url).on('error', () => {})
+      await client.connect()
+      onTestFinished(() => client.end())
+      await client.query('BEGIN')
+      const { rows } = await client.query('SELECT pg_backend_pid() AS pid, txid_current()')
+      return rows[0].pid
+    }
+    const findNotes = async () => (await doctor()).findings.filter((finding) => finding.includes('a transaction has been open'))
+
+    test('is noted once it is old', async () => {
+      const pid = await beginTransaction(`postgres://app:${encodeURIComponent(PASSWORD)}@127.0.0.1:${postgres.port}/postgres`)
+      expect(await findNotes()).toEqual([])
+      await createFake("FUNCTION fake.clock_timestamp() RETURNS timestamptz RETURN pg_catalog.clock_timestamp() + interval '90 minutes'")
+      expect(await findNotes()).toEqual([
+        expect.stringMatching(`^note: .* for 1h 30m.*: server process ${pid}, role app, database postgres$`),
+      ])
+    })
+
+    test('of another role is noted after many later ones, and the advice ends it', async () => {
+      const pid = await beginTransaction(postgres.server.url())
+      expect(await findNotes()).toEqual([])
+      await postgres.run('DO $$ BEGIN FOR i IN 1..10000 LOOP PERFORM txid_current(); COMMIT; END LOOP; END $$')
+      const { code, out } = await call('doctor')
+      expect(code).toBe(0)
+      expect(out).toMatch(new RegExp(`^note +a transaction has been open during \\d+ later transactions: server process ${pid},`, 'm'))
+
+      await postgres.run(/administrator run: (.*)/.exec(out)![1]!)
+      await expect.poll(findNotes, { timeout: 20_000 }).toEqual([])
     })
   })
 

@@ -9,9 +9,10 @@ import { Warnings } from '../../../warnings.js'
 import type { ParsedArgs } from '../../args/options.js'
 import { UsageError } from '../../args/usage.js'
 import { type CliResult, EXIT } from '../../output/cli-result.js'
-import { createStyler, escapeMultiline, type TextStyle, toSafeJson } from '../../output/table.js'
+import { toSafeJson } from '../../output/table.js'
 import { getTerminalInfo } from '../../output/terminal.js'
 import { type Finding, unchecked, warning } from './finding.js'
+import { formatFinding } from './format-finding.js'
 import { checkMongodb } from './mongodb/checks.js'
 import { checkMysql } from './mysql/checks.js'
 import { checkPostgres } from './postgres/checks.js'
@@ -31,13 +32,6 @@ const CHECKS: { [Provider in BuiltInProvider as Provider['name']]: StoreCheck<Re
 
 /** The most severe finding determines the exit code. */
 const EXIT_CODES = { note: EXIT.success, warning: 1, problem: 2 } as const
-const INDENT = ' '.repeat(9)
-const LABELS: Record<Finding['level'], [string, TextStyle]> = {
-  note: ['ok', 'green'],
-  warning: ['warning', 'yellow'],
-  problem: ['problem', 'red'],
-}
-const UNCHECKED_LABEL: [string, TextStyle] = ['skipped', 'dim']
 
 export function validateDoctorArgs({ positionals }: ParsedArgs): void {
   if (positionals.length > 0) throw new UsageError('doctor does not take arguments. Select the store with --url')
@@ -50,7 +44,10 @@ export async function doctorCommand(locksmith: Locksmith, { values }: ParsedArgs
   const { provider, settings } = resolveStoreOptions(ALL_STORES, options, warnings)
   findings.push(...(await withProcessAlive(() => CHECKS[provider.name as keyof typeof CHECKS](locksmith, settings as never, options))))
   const code = Math.max(...findings.map(({ level }) => EXIT_CODES[level]))
-  return { code, output: values.json ? toSafeJson(findings) : findings.map(formatFinding).join('\n') }
+  if (values.json) return { code, output: toSafeJson(findings) }
+
+  const terminal = getTerminalInfo()
+  return { code, output: findings.map((finding) => formatFinding(finding, terminal)).join('\n') }
 }
 
 class WarningsAsFindings extends Warnings {
@@ -64,9 +61,3 @@ class WarningsAsFindings extends Warnings {
 }
 
 const getRemedy = (warningCode: string): string => `See docs/errors.md#${warningCode.toLowerCase()}.`
-
-function formatFinding({ level, what, risk, remedy, unchecked }: Finding): string {
-  const [label, style] = unchecked ? UNCHECKED_LABEL : LABELS[level]
-  const lines = [what, risk, remedy].filter((text) => text !== undefined).map((text) => escapeMultiline(text, INDENT))
-  return `${createStyler(getTerminalInfo())(style, label.padEnd(7))}  ${lines.join(`\n${INDENT}`)}`
-}

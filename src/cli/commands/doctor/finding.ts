@@ -1,5 +1,7 @@
 /** The findings that `halocksmith doctor` reports. `--json` prints them as they are, so the field names are public. */
 
+export const IS_OBSERVATION = Symbol('isObservation')
+
 export interface Finding {
   /** A `note` needs no action, a `warning` is a risk, and a `problem` is a current failure. */
   readonly level: 'note' | 'warning' | 'problem'
@@ -8,8 +10,10 @@ export interface Finding {
   readonly risk?: string
   /** The fix. Absent for notes, unless they are `unchecked`. */
   readonly remedy?: string
-  /** Marks a note about a skipped check. */
+  /** Marks a note about something that `doctor` could not check or judge. */
   readonly unchecked?: true
+  /** See {@link observation}. JSON omits a symbol. */
+  readonly [IS_OBSERVATION]?: true
 }
 
 export const note = (what: string): Finding => ({ level: 'note', what })
@@ -21,4 +25,12 @@ export const unchecked = (what: string, risk: string, remedy: string): Finding =
   risk,
   remedy,
   unchecked: true,
+})
+/** Reports something that may be a fault or ordinary slow work. It does not affect the exit code, because only the user can tell which. */
+export const observation = (what: string, risk: string, remedy: string): Finding => ({
+  ...note(what),
+  risk,
+  remedy,
+  unchecked: true,
+  [IS_OBSERVATION]: true,
 })

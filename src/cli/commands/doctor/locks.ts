@@ -15,7 +15,7 @@ import { toStoreFlags } from '../../args/store-options.js'
 import { formatCommand } from '../../output/advice.js'
 import { getStartTime, isAlive } from '../../process/proc.js'
 import { adviseFreeingSlots } from '../list.js'
-import { type Finding, note, problem, unchecked, warning } from './finding.js'
+import { type Finding, note, observation, problem, unchecked, warning } from './finding.js'
 
 const WAIT_MS = 5_000
 const TTL_MS = 10_000
@@ -72,11 +72,11 @@ async function findBlockedWaiters(snapshot: QueryResult, canGuard: boolean, opti
     const name = JSON.stringify(group.name)
     const reason = getWaitReason(group, canGuard)
     if (reason === 'transaction') {
-      const [risk = '', remedy = ''] = WAIT_HINTS.transaction
-      findings.push(unchecked(`why requests wait for lock ${name}, which has no holder`, risk, remedy))
+      const [risk = '', ...remedyLines] = WAIT_HINTS.transaction
+      findings.push(observation(`requests wait for lock ${name}, which has no holder`, risk, remedyLines.join(' ')))
     } else if (reason === 'slots') {
       const remedy = adviseFreeingSlots(group, options)
-      findings.push(unchecked(`whether the calls of rate limiter ${name} hang`, WAIT_HINTS.slots.join(' '), remedy))
+      findings.push(observation(`calls wait for a slot of rate limiter ${name}`, WAIT_HINTS.slots.join(' '), remedy))
     }
   }
   return findings

@@ -11,6 +11,7 @@ import { wallMs } from '../../../../util/time/native-timers.js'
 import { type Finding, note, problem, unchecked, warning } from '../finding.js'
 import { checkClockSkew, measureLatency } from '../latency.js'
 import { checkAcquire, checkStuckLocks, collectWarnings } from '../locks.js'
+import { checkOldTransaction, OLD_TRANSACTION_RISK } from './old-transaction.js'
 import { checkPooler } from './pooler.js'
 import { checkOtherRoles, checkPrivileges } from './table.js'
 
@@ -68,6 +69,7 @@ async function checkServer(
     ...(await checkPooler(first, await tryConnect(config, connections)).catch(
       reportSkipped('for a connection pooler', 'A pooler may drop notifications.'),
     )),
+    ...(await checkOldTransaction(first).catch(reportSkipped('for old transactions', OLD_TRANSACTION_RISK))),
     ...(await checkTable(first, config).catch(reportSkipped('privileges on the lock table', 'Lock requests may fail.'))),
   ]
 }
