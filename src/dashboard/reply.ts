@@ -46,6 +46,8 @@ export interface LockListRow {
   readonly turn?: Turn | undefined
   /** Set if requests wait although the lock has no holder, on a store that supports `guard()`. */
   readonly mayBeGuarded?: boolean
+  /** Set if requests wait and the queue has stopped. The details of the name then have a `hint`. */
+  readonly isStalled?: boolean
 }
 
 /** The details of one lock, with its first holders and waiters. */
@@ -72,6 +74,8 @@ export interface NameReply extends BaseReply {
   readonly canGuard?: boolean
   /** Why requests may be waiting, if the entries do not show it. The text can change between versions. */
   readonly hint?: string | undefined
+  /** The lock of a rate limiter's concurrency slots, if the same calls have had all of them for long. */
+  readonly stalledSlots?: string
 }
 
 export interface LimiterDetails extends LimiterSummary {

@@ -97,6 +97,8 @@ export async function searchLocks(
 
 const toRow = (lock: LockSummary, canGuard: boolean): LockListRow => {
   const { name, held, pending, waiting, waitedMs, limiter } = lock
+  const reason = getWaitReason(lock, canGuard)
+  const stall = waiting > 0 && reason !== undefined && { isStalled: true }
   if (limiter !== undefined)
     return {
       name,
@@ -106,6 +108,7 @@ const toRow = (lock: LockSummary, canGuard: boolean): LockListRow => {
       waiting,
       waitedMs,
       rateLimiter: limiter,
+      ...stall,
     }
   return {
     name,
@@ -115,7 +118,8 @@ const toRow = (lock: LockSummary, canGuard: boolean): LockListRow => {
     waiting,
     waitedMs,
     turn: getTurn(held[0] ?? pending[0]),
-    ...(getWaitReason(lock, canGuard) === 'transaction' && { mayBeGuarded: true }),
+    ...(reason === 'transaction' && { mayBeGuarded: true }),
+    ...stall,
   }
 }
 
@@ -135,6 +139,7 @@ export function getLockDetails(summaries: Summaries, form: ListForm, name: strin
   const limiter = grouped.find((group): group is LockSummary & LimiterGroup => isLimiter(group) && group.name === name)
   const isMatch = (lock: LockSummary) => lock.name === name && !isLimiter(lock)
   const { held, pending, waiting } = summaries[form].find(isMatch) ?? locks.find(isMatch) ?? { held: [], pending: [], waiting: 0 }
+  const hasStalledSlots = limiter !== undefined && getWaitReason(limiter, canGuard) === 'slots'
   return {
     name,
     holders: held.length,
@@ -149,6 +154,7 @@ export function getLockDetails(summaries: Summaries, form: ListForm, name: strin
     ...(held.length > 0 && held.every(isQuota) && { isQuota: true }),
     ...(canGuard && { canGuard }),
     hint: getHint({ name, held, pending }, limiter, canGuard).join(' ') || undefined,
+    ...(hasStalledSlots && { stalledSlots: toSlotsName(name) }),
   }
 }
 

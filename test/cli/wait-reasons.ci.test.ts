@@ -11,6 +11,7 @@ import pg from 'pg'
 import { afterAll, describe, expect, test } from 'vitest'
 import type { Finding } from '../../src/cli/commands/doctor/finding.js'
 import { createDashboard } from '../../src/dashboard/index.js'
+import type { LockListRow } from '../../src/dashboard/reply.js'
 import { guard } from '../../src/fence/index.js'
 import { type AcquireOptions, createLocksmith, type HeldLock, type Locksmith } from '../../src/index.js'
 import { createRateLimiter } from '../../src/rate-limit/index.js'
@@ -362,6 +363,7 @@ const ROWS: readonly Row[] = [
               const busy = /is busy\. Retry later\. If .* lists no holder, an open transaction/
               expect(await scene.run(`halocksmith run --no-wait ${NAME} -- true`)).toMatch(busy)
               expect(await scene.run(`halocksmith hold --no-wait --pid ${process.pid} ${NAME}`)).toMatch(busy)
+              expect(await scene.run('halocksmith doctor')).toMatch(/^note +requests wait for lock "report"/m)
               expect(await scene.run('halocksmith top')).toContain('none (open transaction?)')
               for (const command of ['show', 'release'])
                 expect(await scene.run(`halocksmith ${command} unused`)).toContain('\nIf requests for it still time out')
@@ -373,7 +375,7 @@ const ROWS: readonly Row[] = [
       timeout: GUARD,
       warning: GUARD,
       show: GUARD,
-      doctor: GUARD,
+      doctor: /^requests wait for lock .*\n.*guard\(\).*\n.*find and end the transaction: see docs\S+\.$/,
       dashboard: { holders: 0, canGuard: true, ...hint(GUARD) },
     }),
   ),
@@ -604,6 +606,9 @@ describe('a waiting request', { timeout: 180_000 }, () => {
       expect(shown).toMatch(row.show)
       expect(findings).toMatch(row.doctor ?? /^$/)
       expect({ hint: undefined, ...body }).toMatchObject({ hint: undefined, ...row.dashboard })
+      const { rows = [] } = (await send(`${dashboard}/locks.json?runs`)).body
+      const isStalled = rows.some(({ name, isStalled }: LockListRow) => name === NAME && isStalled)
+      expect(isStalled, 'the list marks the locks that have a hint').toBe('hint' in row.dashboard)
       expect(wait.outcome).toBe('waiting')
 
       if (wait.retryWith === undefined) {

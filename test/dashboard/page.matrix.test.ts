@@ -119,6 +119,11 @@ describe('on a store with guard()', () => {
     expect(await findLowContrastText(page)).toEqual([])
     await page.getByRole('link', { name: 'All locks' }).click()
     await waitForText(page, 'an open transaction may block it')
+    expect(await row(page, 'stock').innerText()).toContain('not moving')
+    expect(await findLowContrastText(page)).toEqual([])
+    await page.getByRole('link', { name: 'stock' }).click()
+    await page.getByRole('link', { name: 'docs/errors.md#an-open-transaction' }).click()
+    await waitForText(page, 'pg_terminate_backend')
 
     await client.query('ROLLBACK')
     expect(await waiting).toBeGreaterThan(lock.fencingToken)
@@ -132,6 +137,26 @@ describe('a rate limiter', () => {
     const { using } = createRateLimiter(locksmith, 'llm', { windowMs: 1_000, maxCalls: 5, concurrency: 1 })
     await using(() => waitForText(page, 'If the calls hang, force-release the lock llm:concurrency.'))
     await page.locator('#wait-hint').waitFor({ state: 'hidden' })
+  })
+
+  test('offers to release the slots of calls that hang, instead of a reset', async () => {
+    const { locksmith, url } = await serveLocks({ allowRelease: true })
+    const limits = { windowMs: 600_000, maxCalls: 5, concurrency: 1 }
+    createRateLimiter(locksmith, 'llm', limits)
+      .using(() => new Promise(() => {}))
+      .catch(() => {})
+    const page = await open(url)
+    await waitForText(page, '1 of 1 slot')
+    const waiting = createRateLimiter(makeLocksmith(), 'llm', limits).using({ waitMs: 60_000 }, () => 'started')
+    await waitForText(page, 'not moving')
+    await page.getByRole('link', { name: 'llm' }).click()
+    await page.locator('#wait-hint').getByRole('link', { name: 'llm:concurrency' }).waitFor()
+    expect(await page.locator('#reset').isVisible()).toBe(false)
+
+    await page.getByRole('button', { name: 'Force release slots' }).click()
+    await waitForText(page, 'Force-release llm:concurrency?')
+    await page.locator('#confirm-release').click()
+    expect(await waiting).toBe('started')
   })
 
   /** Uses up the quota, and leaves one call waiting. */

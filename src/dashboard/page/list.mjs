@@ -80,18 +80,25 @@ export const focusLock = (name) => (rowElements.get(`lock ${name}`) ?? rowElemen
 
 /** @param {import('../reply.js').LockListRow} row */
 function createRow(row) {
-  const { name, usage, waiting, waitedMs, rateLimiter } = row
+  const { name, usage, waiting, waitedMs, rateLimiter, isStalled } = row
   const nameCell = element('td', 'name', createLink(name))
   if (rateLimiter !== undefined) nameCell.append(element('span', 'small', 'rate limiter'))
   else if (usage !== undefined) nameCell.append(element('span', 'small', `${usage} in use`))
-  const queueCell = element('td', 'queue', element('span', waiting > 0 ? 'count' : 'zero', waiting.toLocaleString('en')))
+  const queueCell = element('td', 'queue', element('span', getCountClass(row), waiting.toLocaleString('en')))
   if (waiting > 0) queueCell.append(element('span', 'small', `for ${formatDuration(waitedMs)}`))
+  if (isStalled) queueCell.append(element('span', 'small stalled', 'not moving'))
   const cells = rateLimiter === undefined ? createHolderCells(row) : createLimiterCells(rateLimiter, usage)
   const tr = element('tr', '', nameCell, ...cells, queueCell)
   // Explicit roles, for the reason given in index.html.
   tr.setAttribute('role', 'row')
   for (const cell of tr.children) cell.setAttribute('role', 'cell')
   return tr
+}
+
+/** @param {import('../reply.js').LockListRow} row */
+function getCountClass({ waiting, isStalled }) {
+  if (isStalled) return 'count stalled'
+  return waiting > 0 ? 'count' : 'zero'
 }
 
 /** @param {import('../../locks/limiter-summary.js').LimiterSummary} limiter */

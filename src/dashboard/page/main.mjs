@@ -3,7 +3,7 @@
 import { hasToken, request, saveToken } from './ask.mjs'
 import { focusLock, showList } from './list.mjs'
 import { onReleaseHolder, showDetails } from './name.mjs'
-import { release, reset } from './release.mjs'
+import { release, releaseSlots, reset } from './release.mjs'
 import { byId, sanitize, setText } from './text.mjs'
 
 const RETRY_MS = 2000
@@ -138,6 +138,7 @@ async function runAction(action) {
   await refresh()
 }
 byId('release').addEventListener('click', () => runAction(release))
+byId('release-slots').addEventListener('click', () => runAction(releaseSlots))
 byId('reset').addEventListener('click', () => runAction((reply) => reset(reply.isQuota ? (reply.partOf ?? '') : reply.name)))
 onReleaseHolder((index) => runAction((reply) => release(reply, reply.held[index])))
 document.addEventListener('keydown', (event) => {

@@ -16,11 +16,15 @@ import {
   updateChildren,
 } from './text.mjs'
 
+/** The dashboard serves its own copy of this section, because it may have no access to the internet. */
+const MANUAL_SECTION = 'docs/errors.md#an-open-transaction'
+
 /** @param {import('../reply.js').NameReply} reply */
-export function showDetails({ name, holders, usage, waiting, held, pending, allowRelease, rateLimiter, partOf, isQuota, turn, hint }) {
+export function showDetails(reply) {
+  const { name, holders, usage, waiting, held, pending, allowRelease, rateLimiter, partOf, isQuota, turn, hint, stalledSlots } = reply
   setText(byId('name'), sanitize(name) || '(empty name)')
   byId('wait-hint').hidden = hint === undefined
-  setText(byId('wait-hint'), sanitize(hint ?? ''))
+  updateChildren(byId('wait-hint'), [createHint(hint ?? '', stalledSlots)])
 
   byId('limiter').hidden = rateLimiter === undefined
   if (rateLimiter !== undefined) showLimiter(rateLimiter)
@@ -36,7 +40,10 @@ export function showDetails({ name, holders, usage, waiting, held, pending, allo
   updateChildren(byId('turn-lock'), turn === undefined ? [] : [createLink(turn.lock)])
 
   const hasQuota = rateLimiter !== undefined || isQuota
-  byId('reset').hidden = !allowRelease || !hasQuota
+  // While the slots are stalled, the quota has room, so a reset would start no call.
+  const needsSlots = stalledSlots !== undefined
+  byId('reset').hidden = !allowRelease || !hasQuota || needsSlots
+  byId('release-slots').hidden = !allowRelease || !needsSlots
   const canRelease = allowRelease && !isQuota
   byId('release').hidden = !canRelease || holders === 0
   setText(byId('release'), holders > 1 ? `Force release all ${holders.toLocaleString('en')}` : 'Force release')
@@ -53,6 +60,26 @@ export function showDetails({ name, holders, usage, waiting, held, pending, allo
     byId('queue'),
     pending.map((claim) => (claim.position === undefined ? createLocalCard(claim) : createCard(claim, false))),
   )
+}
+
+/**
+ * Returns a hint with a link to the lock or the section of the manual that ends it.
+ *
+ * @param {string} hint
+ * @param {string | undefined} lockName
+ */
+function createHint(hint, lockName) {
+  const target = lockName ?? MANUAL_SECTION
+  if (!hint.endsWith(`${target}.`)) return element('span', '', sanitize(hint))
+
+  const link = lockName === undefined ? createManualLink() : createLink(lockName)
+  return element('span', '', sanitize(hint.slice(0, -`${target}.`.length)), link, '.')
+}
+
+function createManualLink() {
+  const link = element('a', '', MANUAL_SECTION)
+  link.setAttribute('href', 'open-transaction.html')
+  return link
 }
 
 /**

@@ -28,6 +28,19 @@ export async function release({ name, held, holders, newestToken, canGuard = fal
 }
 
 /**
+ * Like {@link release}, for the lock of a rate limiter's concurrency slots. The details of the limiter do not list its holders.
+ *
+ * @param {import('../reply.js').NameReply} reply
+ */
+export async function releaseSlots({ stalledSlots }) {
+  if (stalledSlots === undefined) return undefined
+  const response = await request('locks.json', { name: stalledSlots })
+  const slots = await response.json()
+  if (!response.ok) return `The slots were not released. ${slots.error}`
+  return slots.holders === 0 ? 'No call has a slot any more.' : release(slots)
+}
+
+/**
  * Prompts for confirmation and resets a rate limiter. Resolves to a status message, or to undefined if the user cancels.
  *
  * @param {string} name

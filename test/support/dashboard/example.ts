@@ -23,7 +23,15 @@ const LIMITER = {
 /** Invented values in the real format. */
 const ROWS: readonly LockListRow[] = [
   { name: 'llm', holder: undefined, holders: 0, usage: '20 of 20 calls', waiting: 12, waitedMs: 16 * SECOND_MS, rateLimiter: LIMITER },
-  row('invoice:8841', 'billing', 'web-3', 4127, 108, { customer: '1042', step: 'pdf' }, { waiting: 9, waitedMs: 31 * SECOND_MS }),
+  row(
+    'invoice:8841',
+    'billing',
+    'web-3',
+    4127,
+    108,
+    { customer: '1042', step: 'pdf' },
+    { waiting: 9, waitedMs: 31 * SECOND_MS, isStalled: true },
+  ),
   withOwner('run-42', row('cart:7', 'checkout', 'worker-1', 640, 12, undefined, { waiting: 3, waitedMs: 9 * SECOND_MS })),
   row('encoders', 'media', 'worker-2', 977, 216, undefined, { holders: 5, usage: '5 of 5 permits', waiting: 2, waitedMs: 22 * SECOND_MS }),
   row('cron:nightly-report', 'cron', 'worker-2', 350, 420, { date: '2026-05-04' }),
