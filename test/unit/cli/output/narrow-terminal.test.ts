@@ -46,7 +46,7 @@ describe('a finding of doctor', () => {
   test.each([
     ['To release it now:', "halocksmith release --url redis://cache.eu-west-1.example:6379 --holder 1798673909081888 'a b'"],
     ['Have an administrator run:', 'GRANT SELECT ON pg_stat_replication, pg_replication_slots TO a_role_with_a_long_name'],
-    ['Use another directory, or run as root:', 'chmod o+x /home/deploy && install -d -o 1000 /home/deploy/applications/shop/locks'],
+    ['Use another directory, or run as root:', 'chmod o+x /srv/deploy && install -d -o 1000 /srv/deploy/applications/shop/locks'],
   ])('is wrapped, except for the command after "%s"', (advice, command) => {
     const lines = formatFinding(warning(RISK, RISK, `${advice} ${command}`), TERMINAL).split('\n')
     expect(lines.pop()?.trim()).toBe(command)
