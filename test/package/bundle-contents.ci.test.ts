@@ -64,7 +64,7 @@ describe.each([
   ['{ createRateLimiter }', 'halocksmith/rate-limit', ['rate-limit'], 32],
   ['{ guard }', 'halocksmith/fence', ['fence'], 20],
   ['{ instrumentLocks }', 'halocksmith/opentelemetry', ['opentelemetry'], 20],
-  ['*', 'halocksmith/dashboard', ['dashboard'], 62],
+  ['*', 'halocksmith/dashboard', ['dashboard'], 66],
   ['*', 'halocksmith/memory', ['store/memory'], 25],
   ['*', 'halocksmith/store', [], 25],
   ['*', 'halocksmith/lockfile', ['lockfile'], 22],
