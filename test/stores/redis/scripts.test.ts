@@ -402,6 +402,18 @@ test('ignores foreign data at the queue key when it lists only the holders', asy
   expect(await firstReply('Q h')).toMatch(/^0,.*,h\.1,/)
 })
 
+test('a halocksmith 2 lock rejects only the first request of a claim', async () => {
+  const callBesideV2 = createScriptRunner(redis, { oldPrefix: 'p:' })
+  const [, queued] = await callBesideV2(acquireOperation('h.1'), acquireOperation('w.1'))
+  const ticket = Number(String(queued).split(' ')[1])
+  // The key is checked only if the lock has had no recent grant.
+  await redis.command('HINCRBY', STATE_KEY, 'token', -60_000_000)
+  await redis.command('SET', 'p:k', Math.floor(Date.now() / 1_000) + 60)
+
+  const replies = await callBesideV2(acquireOperation('w.2'), acquireOperation('w.1', { ticket }), acquireOperation('h.1'))
+  expect(replies).toEqual([[5, 'p:k'], expect.stringMatching(/^0 /), expect.stringMatching(/^1 /)])
+})
+
 /** A fast path that falls back to the general operation gives the same reply, so only the commands show the difference. */
 describe('command counts', () => {
   test('an idle lock is inspected by the fast path', async () => {
