@@ -5,7 +5,7 @@ import { beforeAll, expect, onTestFinished, test, vi } from 'vitest'
 import { createLocksmith } from '../../src/index.js'
 import { FakeClock, TestStore } from '../../src/testing/index.js'
 import { locatePackage } from '../package/project.js'
-import { getGuideExample } from '../support/guides.js'
+import { getGuideBlock, getGuideExample } from '../support/guides.js'
 
 const DAY_MS = 86_400_000
 const code = getGuideExample('scheduled-jobs', 'Local time and late retries', { "import { Cron } from 'croner'": '' })
@@ -72,4 +72,24 @@ test('the other instance takes over from a run that hangs', async () => {
   sendReport.mockReturnValueOnce(new Promise(() => {}))
   await vi.advanceTimersByTimeAsync(65 * 60_000)
   expect(sendReport.mock.calls.flat()).toEqual(['2030-05-02', '2030-05-02'])
+})
+
+test('a job that is named after its scheduled time runs once in each interval, however late or early its calls are', async () => {
+  vi.useFakeTimers({ now: new Date('2030-05-01T11:59:58Z') })
+  const locksmith = createLocksmith({ store: new TestStore() })
+  onTestFinished(async () => {
+    await Promise.all([locksmith.close(), vi.advanceTimersByTimeAsync(5_000)])
+    vi.useRealTimers()
+  })
+  const job = vi.fn()
+  const example = getGuideBlock('scheduled-jobs', 'Local time and late retries', 'js', 1)
+  const runCleanup = new Function('locksmith', 'deleteExpiredSessions', `${example}\nreturn runCleanup`)(locksmith, job)
+
+  const runCounts: number[] = []
+  for (const time of ['11:59:58', '12:00:01', '12:08:00', '12:09:30', '12:10:00']) {
+    await vi.advanceTimersByTimeAsync(Date.parse(`2030-05-01T${time}Z`) - Date.now())
+    await runCleanup()
+    runCounts.push(job.mock.calls.length)
+  }
+  expect(runCounts).toEqual([1, 1, 2, 2, 3])
 })
