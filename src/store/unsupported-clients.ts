@@ -16,7 +16,11 @@ const UNSUPPORTED: readonly (readonly [member: string, description: string, repl
   ],
   ['queryBuilder', 'a Knex instance'],
   ['selectFrom', 'a Kysely instance', 'the pg Pool of its PostgresDialect, or the mysql2 pool of its MysqlDialect'],
-  ['createQueryRunner', 'a TypeORM DataSource', 'dataSource.driver.master after initialize(), or dataSource.driver.pool for MySQL. With replication, pass the URL of the primary as url'],
+  [
+    'createQueryRunner',
+    'a TypeORM DataSource',
+    'dataSource.driver.master after initialize(), or dataSource.driver.pool for MySQL. With replication, pass the URL of the primary as url',
+  ],
   ['getQueryInterface', 'a Sequelize instance'],
   ['getUnitOfWork', 'a MikroORM EntityManager'],
   ['discoverEntity', 'a MikroORM instance'],

@@ -40,6 +40,8 @@ const V3_4_0 = load('236b8e8')
 const V3_5_0 = load('2b22b0f')
 /** Added no format. */
 const V3_5_1 = load('544b9f6')
+/** Added no format. */
+const V3_5_2 = load('e212d09')
 
 /** The versions whose processes may share locks with the current version. */
 export const RELEASES: readonly ReleasedVersion[] = [
@@ -53,6 +55,7 @@ export const RELEASES: readonly ReleasedVersion[] = [
   V3_4_0,
   V3_5_0,
   V3_5_1,
+  V3_5_2,
 ]
 
 const since = (first: ReleasedVersion): ReleasedVersion[] => RELEASES.slice(RELEASES.indexOf(first))
@@ -74,7 +77,7 @@ export const SINCE_3_5 = since(V3_5_0)
 /** The versions that exchange a document with their backend as a state and a queue, as the current one does. */
 export const WITH_SPLIT_DOCUMENTS = since(V3_2_0)
 /** The versions that store and send exactly what their predecessor does. */
-const WITHOUT_NEW_FORMAT: readonly ReleasedVersion[] = [V3_5_1]
+const WITHOUT_NEW_FORMAT: readonly ReleasedVersion[] = [V3_5_1, V3_5_2]
 
 /**
  * Selects the versions for a slow suite. With `HALOCKSMITH_FEWER_VERSIONS`, which `.ci/run` sets, releases without a new format are left out.

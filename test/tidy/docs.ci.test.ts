@@ -34,6 +34,7 @@ const RELEASED_CODES = [
   'LOCK_TIMEOUT',
   'LOCK_UNAVAILABLE',
   'MISSING_SCHEME',
+  'NAMESPACE',
   'NESTED',
   'NODES',
   'NO_CHANNEL_RIGHT',
@@ -55,6 +56,7 @@ const CITED_BY_RELEASES = [
   'cli.md',
   'custom-stores.md',
   'errors.md',
+  'errors.md#an-open-transaction',
   'fencing.md',
   'fencing.md#privileges',
   'internals/databases.md#write-deadlines',
@@ -72,6 +74,7 @@ const CITED_BY_RELEASES = [
   'redis-acl.md',
   'redis.md',
   'sqlite.md',
+  'stores.md#damaged-rows',
   'upgrading.md',
   ...RELEASED_CODES.map((code) => `errors.md#${code.toLowerCase()}`),
 ]
