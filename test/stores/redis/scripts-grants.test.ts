@@ -96,6 +96,19 @@ describe.each(['queue', 'setnx'] as const)('with protocol %s, the next grant ski
   })
 })
 
+test.each([
+  ['just under an hour', 3_590_000],
+  ['two hours', 7_200_000],
+])('if the clock was set back by %s, the key outlasts any lease that sets no TTL when the clock reaches the token', async (_, leadMs) => {
+  const tokenMs = Date.now() + leadMs
+  const expectSufficientTtl = async () => expect((await redis.command('PTTL', STATE_KEY)) + Date.now()).toBeGreaterThan(tokenMs + 110_000)
+
+  await call(acquireOperation('o.1', { ttlMs: 1_000 }), `L o.1 0 0 ${tokenMs * 1_000}`)
+  await expectSufficientTtl()
+  await call(acquireOperation('h.1', { ttlMs: 1_000 }), 'L h.1 0 0 0')
+  await expectSufficientTtl()
+})
+
 test('a steal skips the tokens of an exclusive holder', async () => {
   const [first, next] = await call(acquireOperation('h.1'), acquireOperation('n.1').replace('A', 'S'))
   expect(getToken(next)).toBeGreaterThan(getToken(first) + HANDOFF_TOKENS)

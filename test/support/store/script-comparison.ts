@@ -26,7 +26,7 @@ const START_MS = Date.UTC(2200, 0, 1)
 const HOUR_MS = 3_600_000
 const YEAR_MS = 365 * 24 * HOUR_MS
 const SHORT_STEPS_MS = [0, 0, 1, 1, 5, 20, 100, 249, 250, 300, 1_000]
-const LONG_STEPS_MS = [2_500, 5_000, 10_000, 10_001, 30_000, 100_000, 2 * HOUR_MS, 4 * YEAR_MS, -50, -20_000, -1.5 * HOUR_MS]
+const LONG_STEPS_MS = [2_500, 5_000, 10_000, 10_001, 30_000, 100_000, 2 * HOUR_MS, 4 * YEAR_MS, -50, -20_000, -2 * HOUR_MS]
 
 /** The fast path extends a key's TTL less often: see `lua/includes/period.lua`. */
 const MAX_EXPIRY_SHORTFALL_MS = 120_000

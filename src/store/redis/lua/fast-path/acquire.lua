@@ -62,9 +62,9 @@
         end
 
         if is_granted then
-          -- If the clock was set back by more than the key's TTL, the key must remain until the clock has passed the token.
+          -- If the clock was set back by about the key's TTL or more, the key must remain until the clock has passed the token.
           local token_lead_ms = token / 1000 - now
-          if token_lead_ms > TOKEN_TTL_MS then
+          if token_lead_ms + CLOCK_MARGIN_MS > TOKEN_TTL_MS then
             redis.pcall('PEXPIRE', key, string.format('%.0f', token_lead_ms + ttl + CLOCK_MARGIN_MS))
           end
 

@@ -5,8 +5,8 @@
 local TOKEN_TTL_MS = 3600000
 
 -- If the clock was set back to before the last token, the token is retained until the clock has passed it by this margin. Otherwise the
--- next token would be smaller.
-local CLOCK_MARGIN_MS = 60000
+-- next token would be smaller. A grant in that token's period sets no TTL, so the margin must cover a period and a lease of 100 s.
+local CLOCK_MARGIN_MS = 120000
 
 -- A token within three years of the current time proves that halocksmith wrote the hash. A token outside that range does not prove the
 -- opposite, because the server's date can be wrong.
