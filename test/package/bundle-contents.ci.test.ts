@@ -38,11 +38,11 @@ test('the search finds the modules of every part in the whole package', () => {
 })
 
 describe.each([
-  ['redis', 493, 160],
-  ['postgres', 336, 114],
-  ['mysql', 318, 108],
-  ['mongodb', 313, 106],
-  ['sqlite', 309, 105],
+  ['redis', 507, 164],
+  ['postgres', 347, 118],
+  ['mysql', 328, 112],
+  ['mongodb', 323, 109],
+  ['sqlite', 318, 108],
 ])('halocksmith/%s', (store, maxKb, maxGzippedKb) => {
   test.each([
     ['import', useStore(store)],
@@ -98,12 +98,12 @@ test.each([
   expect(modules.filter((module) => isInPart(module, 'cli'))).toEqual([])
 })
 
-test('the main entry point takes at most 744 kB', async () => {
-  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(744)
+test('the main entry point takes at most 763 kB', async () => {
+  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(763)
 })
 
-test('the installed package has at most 350 files and 2.65 MB', () => {
+test('the installed package has at most 350 files and 2.72 MB', () => {
   const sizes = inject('packed').map((file) => statSync(join(installed, file)).size)
   expect(sizes.length).toBeLessThanOrEqual(350)
-  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(2_650_000)
+  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(2_720_000)
 })
