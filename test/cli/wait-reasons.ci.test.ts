@@ -1,5 +1,5 @@
 /**
- * Produces each reason for waiting that the table in docs/errors.md lists. Checks what the timeout, `show`, `doctor` and the dashboard say,
+ * Produces each reason for waiting that the tables in docs/errors.md list. Checks what the timeout, `show`, `doctor` and the dashboard say,
  * applies the remedy as it is printed, and expects the waiting request to start.
  */
 
@@ -30,7 +30,9 @@ const HOUR_MS = 3_600_000
 /** The age of the holders from which the tools take a queue for stopped. */
 const STALLED_MS = 10_000
 const PATIENT = { timeoutMs: 40_000, intervalMs: 100 }
-const TABLE = getGuideSection('errors', 'A lock request that never completes')
+const TABLE = ['A lock request that never completes', 'A rate-limited call that does not start']
+  .map((heading) => getGuideSection('errors', heading))
+  .join('\n')
 const REMEDIES = new Map(Array.from(TABLE.matchAll(/^\| (?!What).+ \| (.+) \| (.+) \|$/gm), ([, reason, remedy]) => [reason!, remedy!]))
 
 const [redis, stoppedRedis, postgres] = [useRedis({ shared: true }), useRedis({ shared: true }), usePostgres()]
@@ -235,7 +237,7 @@ const HUNG_HOLDER: Row = {
   dashboard: { held: [{ label: 'holder' }], ...hint(/hangs/) },
 }
 const SLOTS = {
-  reason: "A limiter's slots",
+  reason: 'As many calls are running as `concurrency` allows',
   timeout: /its concurrency is 1, and no call has ended.*"report:concurrency" is force-released/,
   show: /1 of 1 slot.*All slots are taken/s,
   dashboard: hint(/force-release the lock report:concurrency/),
@@ -245,7 +247,7 @@ const ROWS: readonly Row[] = [
   HUNG_HOLDER,
   { ...HUNG_HOLDER, store: 'sqlite' },
   {
-    reason: 'The holder has crashed',
+    reason: 'The holder has crashed, is frozen or disconnected, or is near its `maxHoldMs`',
     async produce(scene) {
       await scene.runAndCrash(`await locksmith.acquire('${NAME}')`)
       return { remedy: ({ findings }) => scene.follow(findings) }
@@ -256,7 +258,7 @@ const ROWS: readonly Row[] = [
     dashboard: hint(/crashed/),
   },
   {
-    reason: '`minHoldMs`',
+    reason: '`minHoldMs` has not elapsed',
     produce: (scene) => scene.runAndCrash(`await locksmith.using('${NAME}', { minHoldMs: ${HOUR_MS} }, () => {})`).then(() => ({})),
     timeout: /minHoldMs/,
     show: /minHoldMs/,
@@ -281,7 +283,7 @@ const ROWS: readonly Row[] = [
     dashboard: hint(/waits for another lock/),
   },
   {
-    reason: 'A nested request',
+    reason: 'The caller waits for its own lock',
     produce: ({ holder }) =>
       new Promise((resolve) => {
         const section = holder.using(NAME, { reentrant: true }, () => {
@@ -296,14 +298,14 @@ const ROWS: readonly Row[] = [
     dashboard: { held: [{ label: 'holder' }], ...hint(/waits for/) },
   },
   {
-    reason: "An owner's lock",
+    reason: 'A run has not released its lock',
     produce: (scene) => scene.runAndCrash(`await locksmith.acquire('${NAME}', { owner: 'run-1', ttlMs: ${HOUR_MS} })`).then(() => ({})),
     timeout: /is held by the owner "run-1" for \d+ s\. Retry later or increase waitMs$/,
     show: /held by owner run-1/,
     dashboard: { held: [{ owner: 'run-1' }] },
   },
   {
-    reason: 'A repeated request',
+    reason: 'The run has requested its lock again',
     async produce({ holder }) {
       const request: Request = (locksmith, options) => locksmith.acquire(NAME, { owner: 'run-1', ttlMs: HOUR_MS, ...options })
       await request(holder, {})
@@ -314,14 +316,14 @@ const ROWS: readonly Row[] = [
     dashboard: { held: [{ owner: 'run-1' }] },
   },
   {
-    reason: 'Readers ahead of a writer',
+    reason: 'The writer waits for all readers',
     produce: (scene) => scene.hold(scene.holder.readWriteLock(NAME).read.acquire()).then(() => ({})),
     timeout: /A writer waits for all readers/,
     show: /A writer waits for all readers/,
     dashboard: hint(/A writer waits for all readers/),
   },
   {
-    reason: 'Readers ahead of a writer',
+    reason: 'The writer waits for all readers',
     variant: 'a later reader',
     async produce(scene) {
       await scene.hold(scene.holder.readWriteLock(NAME).read.acquire())
@@ -335,7 +337,7 @@ const ROWS: readonly Row[] = [
     dashboard: hint(/later readers wait behind it/),
   },
   {
-    reason: 'A larger request is ahead',
+    reason: 'The first waiter does not fit yet, and later ones may not pass it',
     async produce(scene) {
       const semaphore = scene.holder.semaphore(NAME, 3)
       await scene.hold(semaphore.acquire())
@@ -349,7 +351,7 @@ const ROWS: readonly Row[] = [
   },
   ...(['postgres', 'mariadb', 'mongodb'] as const).map(
     (store): Row => ({
-      reason: 'An open transaction',
+      reason: 'A transaction that called `guard()` is still open',
       store,
       async produce(scene) {
         const lock = await scene.hold(scene.holder.acquire(NAME))
@@ -416,7 +418,7 @@ const ROWS: readonly Row[] = [
     doctor: /"report:concurrency" is held by process \d+, which has exited/,
   },
   {
-    reason: "A limiter's quota",
+    reason: 'The quota is used up',
     variant: 'the waiting call has the only slot',
     async produce(scene) {
       const request = requestCall({ maxCalls: 1, concurrency: 1 })
@@ -428,7 +430,7 @@ const ROWS: readonly Row[] = [
     dashboard: { rateLimiter: { calls: 1, maxCalls: 1 } },
   },
   {
-    reason: "A limiter's pause",
+    reason: 'A process has called `pause()`',
     async produce({ holder }) {
       await createLimiter(holder, {}).pause(HOUR_MS)
       return { request: requestCall({}) }
@@ -438,8 +440,8 @@ const ROWS: readonly Row[] = [
     dashboard: { rateLimiter: { pausedMs: expect.toSatisfy((ms) => ms > 0) } },
   },
   ...[
-    { reason: "A limiter's quota", maxCalls: 1, isPaused: false, timeout: /1 of 1 calls are used.*increase waitMs$/ },
-    { reason: "A limiter's pause", maxCalls: 100, isPaused: true, timeout: /it is paused.*increase waitMs$/ },
+    { reason: 'The quota is used up', maxCalls: 1, isPaused: false, timeout: /1 of 1 calls are used.*increase waitMs$/ },
+    { reason: 'A process has called `pause()`', maxCalls: 100, isPaused: true, timeout: /it is paused.*increase waitMs$/ },
   ].map(
     ({ reason, maxCalls, isPaused, timeout }): Row => ({
       reason,
@@ -465,7 +467,7 @@ const ROWS: readonly Row[] = [
     }),
   ),
   {
-    reason: 'A backlog',
+    reason: 'Requests arrive faster than they finish',
     variant: 'of a limiter',
     moves: true,
     async produce(scene) {
@@ -488,7 +490,7 @@ const ROWS: readonly Row[] = [
     dashboard: { rateLimiter: { concurrency: 1 } },
   },
   {
-    reason: 'A higher priority',
+    reason: 'Requests with a higher priority go first',
     moves: true,
     async produce(scene) {
       scene.cleanups.push(await startJobs(scene, { priority: 5 }))
@@ -500,7 +502,7 @@ const ROWS: readonly Row[] = [
     dashboard: { pending: expect.arrayContaining([expect.objectContaining({ priority: 5 })]) },
   },
   {
-    reason: 'A backlog',
+    reason: 'Requests arrive faster than they finish',
     moves: true,
     async produce(scene) {
       // The jobs of one locksmith hand the lock on locally.
