@@ -47,7 +47,7 @@ export class LockTable {
   readonly writeSql: WriteStatements
   /** Returns those of the names that a transaction guards. Does not wait for that transaction. */
   readonly isGuardedSql: string
-  /** Returns the token in the guard row of each name that has one. */
+  /** Returns the token in the guard row of each name that has one. A standby returns nothing, because its rows may be outdated. */
   readonly readTokensSql: string
   /** Returns the server's time, and the state of each name that is in use. The second parameter says whether a standby may reply. */
   readonly lookUpSql: string
@@ -81,7 +81,7 @@ export class LockTable {
     this.readTokensSql = `SELECT g AS name, number::text AS token
       FROM json_array_elements_text($1::text::json) AS g,
         LATERAL (SELECT number FROM ${qualifiedName} WHERE part = 1 AND name = g OFFSET 0) AS s
-      WHERE ${isUnchanged}`
+      WHERE ${isUnchanged} AND NOT pg_is_in_recovery()`
 
     const timeRow = `SELECT NULL AS name, ${NOW}::text AS state, NULL AS queue, NULL AS omitted WHERE ${isUnchanged}`
     this.lookUpSql = `${timeRow}

@@ -149,6 +149,8 @@ test('leaves no setting, advisory lock or LISTEN on a cached connection', async 
 })
 
 describe('with a standby that gets all balanced reads, and has stopped replaying', () => {
+  const MANUAL_SETTINGS = { allow_sql_comments: 'on', write_function_list: 'nextval,clock_timestamp,pg_is_in_recovery,txid_.*' }
+
   async function setUp(settings: Settings = {}) {
     const database = await postgres.createDatabase()
     await createLocksmith({ url: database.url() }).using('a', () => {})
@@ -183,9 +185,26 @@ describe('with a standby that gets all balanced reads, and has stopped replaying
     await expectListedAndGuarded(createLocksmith({ url }), await database.connect({ port }))
   })
 
+  test("guard() does not take the standby's old row for that of another database", async () => {
+    const { database, port, url } = await setUp(MANUAL_SETTINGS)
+    const warnings: string[] = []
+    const locksmith = createLocksmith({ url, onWarning: ({ code }) => warnings.push(code) })
+    // Only a reader that has joined another makes guard() read the store's row.
+    await createLocksmith({ url }).readWriteLock('a').read.acquire()
+    const lock = await locksmith.readWriteLock('a').read.acquire()
+    const client = await database.connect({ port })
+    onTestFinished(() => client.end())
+
+    await client.query('BEGIN')
+    await guard(lock, client)
+    await client.query('COMMIT')
+    // The store's connection runs its statements in order, so the check has ended when a later one has.
+    await locksmith.query().then(() => locksmith.query())
+    expect(warnings).not.toContain('OTHER_DATABASE')
+  })
+
   test('the functions that the manual lists for write_function_list keep reads on the primary', async () => {
-    const functions = 'nextval,clock_timestamp,pg_is_in_recovery,txid_.*'
-    const { database, port, url } = await setUp({ allow_sql_comments: 'on', write_function_list: functions })
+    const { database, port, url } = await setUp(MANUAL_SETTINGS)
     await createLocksmith({ url: database.url() }).acquire('a')
     const locksmith = createLocksmith({ url })
     expect(await locksmith.tryAcquire('a')).toBeFalsy()
