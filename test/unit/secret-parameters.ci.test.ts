@@ -43,3 +43,9 @@ test("a parameter that has become part of the database's name", () => {
   const locksmith = { toJSON: () => ({ store: 'MongoDB', servers: ['db'], database: 'app;password=sesame', prefix: 'a:' }) }
   expect(getStoreLabel(locksmith)).toBe('MongoDB db, database app;password=***, prefix "a:"')
 })
+
+test.each(['mysql', 'mongodb'])("the JSON of a locksmith, if the parameter is in the database's name of a %s URL", async (scheme) => {
+  await using locksmith = createLocksmith({ url: `${scheme}://127.0.0.1:1/app;password=sesame`, onWarning: () => {} })
+  expect(JSON.parse(JSON.stringify(locksmith))).toMatchObject({ database: 'app;password=***' })
+  expect(inspect(locksmith)).not.toContain('sesame')
+})
