@@ -335,7 +335,8 @@ function reviveProperty(kind: string, json: unknown): unknown {
 
 function reviveBuffer(json: { data?: unknown }): Buffer {
   // For a Buffer that a `toJSON()` has returned, 3.5.2 and earlier stored an object with a property for each byte.
-  const { data = Object.values(json) } = json
+  const hasByteProperties = typeof json === 'object' && Object.values(json).every(Number.isInteger)
+  const data = hasByteProperties && json.data === undefined ? Object.values(json) : json.data
   // For an object with a `length`, `Buffer.from()` would allocate and fill that many bytes.
   if (typeof data === 'object' && !Array.isArray(data)) throw new TypeError('The data of a Buffer is not an array')
   return Buffer.from(data as number[])

@@ -39,6 +39,8 @@ test('decoding a damaged result neither throws nor modifies a prototype', () => 
 test.each([
   ['a path through a prototype', withTypes({}, { leaves: [['NaN', '__proto__', 'polluted']] })],
   ['a length instead of bytes', withTypes({ data: { length: 1_000 } }, { leaves: [['Buffer']] })],
+  ['a Buffer without its data', withTypes({ type: 'Buffer' }, { leaves: [['Buffer']] })],
+  ['a string instead of a Buffer', withTypes('abc', { leaves: [['Buffer']] })],
 ])('type information with %s counts as damaged', (_, encoded) => {
   expect(decodeResult(encoded)).toEqual({ isDamaged: true })
 })
