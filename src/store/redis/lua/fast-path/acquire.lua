@@ -1,5 +1,7 @@
 -- Defines `reply` for the most common cases of acquire and steal (see ops/): the lock is free and has no queue, or the claim must wait
 -- (fast-path/wait). In all other cases `reply` stays nil, and the general operation runs.
+--
+-- batch.lua runs this only if includes/claim has read a `last_token`, and includes/v2-check has found no halocksmith 2 lock.
 --- @include "includes/settings"
 --- @include "includes/codes"
 --- @include "includes/claim"
@@ -34,7 +36,8 @@
         end
 
         -- Write the summary (see includes/state) and the holder's record (see includes/records). `lease_ends`, `holder_record` and
-        -- `state_ttl` are kept for further claims of this batch that have the same fields.
+        -- `state_ttl` are kept for further claims of this batch that have the same fields. `used` counts the permits in use, and `span`
+        -- is the duration of the lease. Unlike a counted holder, an exclusive one has its lease and its token only in the summary.
         lease_ends = lease_ends or string.format('%.0f', now + ttl)
         local is_exclusive = mode == 'x'
         local written

@@ -3,7 +3,7 @@
 --- @include "includes/claim"
 
         -- The fields are: mode permits limit ttl priority ticket queue wake. The claim must be exclusive, have the default priority, be
-        -- willing to queue, and not need SPUBLISH. `wake` says how it is notified.
+        -- willing to queue, and not need SPUBLISH. `wake` says how it is notified: p PUBLISH, c PUBLISH on a Cluster, - not at all.
         local PLAIN_WAITING_CLAIM = '^ x 1 0 %d+ 0 %d+ 1 ([pc-]) '
         local wake = string.match(claim, PLAIN_WAITING_CLAIM)
         local held_mode, held_span
