@@ -1376,7 +1376,7 @@ export const FAULTS = {
       file: 'src/locksmith/diagnostics/holder-lookup.ts',
       code: 'this.store.guardRow !== undefined',
       replacement: 'this.store.guardRow === undefined',
-      foundBy: { file: 'test/cli/wait-reasons.ci.test.ts', title: 'An open transaction' },
+      foundBy: { file: 'test/cli/wait-reasons.ci.test.ts', title: 'is still open' },
     },
   ],
   'A lock file has one holder': [
