@@ -8,7 +8,6 @@ import { parseFileUrl } from '../../store/sqlite/url.js'
 import { findUrlProvider } from '../../store/store-set.js'
 import { monotonicMs } from '../../util/time/native-timers.js'
 import { processWarnings } from '../../warnings.js'
-import { hasPassword } from '../output/passwords.js'
 import { sleepSync } from '../output/terminal.js'
 import { type ParsedArgs, STORE_OPTIONS } from './options.js'
 import { UsageError } from './usage.js'
@@ -140,8 +139,11 @@ function readByte(): number | undefined {
   }
 }
 
+/** Scripts find a process by its title, so unlike in messages, an ordinary parameter of a URL does not count. */
+export const mayBeSecret = (arg: string): boolean => /@|password/i.test(arg) || SECRET_PARAMETER.test(arg)
+const SECRET_PARAMETER = /[?&;,]\w*(?:passwd|passphrase|pwd|authMechanismProperties)=|[?&;]ssl=(?:\{|%7B)/i
+
 /** Overwrites the process title if the arguments may contain a password, because other users can read them. */
 export function hideArguments(args: readonly string[]): void {
-  const mayBeSecret = (arg: string) => arg.includes('@') || /password/i.test(arg) || hasPassword(arg)
   if (args.some(mayBeSecret)) process.title = `halocksmith ${args[0] ?? ''} …`
 }
