@@ -23,7 +23,7 @@ let isDisableScheduled = false
 // With `--no-async-context-frame`, Node.js 24 enables a storage in its constructor.
 if (usesPromiseHooks()) contextStorage.disable()
 
-/** Keeps the storage from being disabled until {@link releaseContextStorage}. Whoever runs work in a lock context must call this first. */
+/** Keeps the storage from being disabled until {@link releaseContextStorage}. Call it before running work in a lock context. */
 export function retainContextStorage(): void {
   retainCount++
 }
