@@ -49,3 +49,8 @@ test.each(['mysql', 'mongodb'])("the JSON of a locksmith, if the parameter is in
   expect(JSON.parse(JSON.stringify(locksmith))).toMatchObject({ database: 'app;password=***' })
   expect(inspect(locksmith)).not.toContain('sesame')
 })
+
+test("the JSON of a locksmith keeps the number of Redis' database", async () => {
+  await using locksmith = createLocksmith({ url: 'redis://127.0.0.1:1/2' })
+  expect(JSON.parse(JSON.stringify(locksmith))).toMatchObject({ database: 2 })
+})
