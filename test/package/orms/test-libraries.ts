@@ -10,12 +10,15 @@ import { runWithEnv } from '../run.js'
 import { LIBRARIES, type Library } from './libraries.js'
 
 const TABLE = getGuideSection('orms', 'Libraries')
-/** The code in each row of the table of libraries, except for the rows that link to another database. */
+/**
+ * The code in each row of the table of libraries, except for the rows that link to another database. Prisma 8 needs an installation of its
+ * own, and is in `test/stores/postgres/guard/libraries.matrix.test.ts`.
+ */
 const ROWS = new Map(
-  Array.from(TABLE.matchAll(/^\| ([\w.-]+) \| `(\{.*?\})`.* \| `(.*?guard\(.*?)`/gm), ([, name = '', options = '', line = '']) => [
-    name,
-    { options, line },
-  ]),
+  Array.from(
+    TABLE.matchAll(/^\| ([\w.-]+)(?: \d+ or earlier)? \| `(\{.*?\})`.* \| `(.*?guard\(.*?)`/gm),
+    ([, name = '', options = '', line = '']) => [name, { options, line }],
+  ),
 )
 /** The documented grants and policy. */
 const STATEMENTS = Array.from(getGuideSection('fencing', 'Privileges').matchAll(/^```sql\n([\s\S]*?)^```/gm), ([, code]) => code)
