@@ -1,7 +1,7 @@
 // It replaces the library's timers, so it must come first.
 import './virtual-suite.js'
 import { expect, test } from 'vitest'
-import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
+import { createLocksmith, type HeldLock, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
 import { createRateLimiter } from '../../../src/rate-limit/index.js'
 import { createRecordStore, type RecordBackend } from '../../../src/store/index.js'
 import { MemoryDatabase, openMemoryBackend } from './memory-records.js'
@@ -49,10 +49,15 @@ const countResults = ({ records }: MemoryDatabase) => [...records.values()].filt
 /** Starts jobs that all finish with a large result, and resolves at that moment. */
 async function finishTogether({ locksmith }: ReturnType<typeof openProcess>, count: number, options = {}) {
   const finished = sleep(5_000)
-  const calls = times(count, (name) => locksmith.once(name, { ...KEEP, ...options }, () => finished.then(() => LARGE_RESULT)))
+  const locks: HeldLock[] = []
+  const job = (lock: HeldLock) => {
+    locks.push(lock)
+    return finished.then(() => LARGE_RESULT)
+  }
+  const calls = times(count, (name) => locksmith.once(name, { ...KEEP, ...options }, job))
   await finished
   await sleep(1)
-  return { done: Promise.all(calls) }
+  return { locks, done: Promise.all(calls) }
 }
 
 for (const jobCount of [500, 5_000]) {
@@ -121,11 +126,17 @@ testInVirtualTime('a short lease that has ended does not slow down later results
 for (const options of [{ maxHoldMs: 30_000 }, { autoExtend: false }]) {
   testInVirtualTime(`with ${JSON.stringify(options)}, a result that waits does not prolong the lock`, async (database) => {
     const process = openProcess(database)
+    // Results wait only while some lease is renewed.
+    await process.locksmith.acquire('unrelated')
     const startedAtMs = Date.now()
-    const { done } = await finishTogether(process, 300, options)
-    await sleep(startedAtMs + 35_000 - Date.now())
+    const { locks, done } = await finishTogether(process, 300, options)
+    await sleep(startedAtMs + 32_000 - Date.now())
+    expect(new Set(locks.map(({ state }) => state))).toEqual(new Set(['released', 'lost']))
+
+    // The store counts a renewal from its arrival, which the results in flight delay. All results would take a minute.
     const other = openProcess(database)
-    expect(await other.locksmith.tryUsing('job 299', () => {})).toMatchObject({ ran: true })
+    const { name } = locks.find(({ state }) => state === 'lost') as HeldLock
+    expect(await other.locksmith.using(name, () => Date.now() - startedAtMs)).toBeLessThan(50_000)
     await done
     expect(process.warnings).toContain('LOCK_LOST')
     await Promise.all([process.locksmith.close(), other.locksmith.close()])
