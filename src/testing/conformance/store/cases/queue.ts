@@ -1,6 +1,7 @@
 /** Conformance cases for the order of grants: by priority, then first in, first out, with no barging. */
 
 import assert from 'node:assert/strict'
+import { CLOCK_ERROR_MS } from '../../time.js'
 import { countedClaim, READER, type StoreCase, type StoreFixture } from '../fixture.js'
 import type { ClaimOverrides, PushedGrant, SentClaim, TestSession, WaitingReply } from '../session.js'
 
@@ -203,7 +204,8 @@ export const queueCases: StoreCase[] = [
         let reply = await session.resend(waiter)
         for (let polls = 1; reply.status === 'waiting'; polls++) {
           assert.ok(polls < 5, 'the waiter must need only about one poll per lease')
-          await fixture.advance(Math.max(0, reply.nextEndMs - fixture.now()))
+          // A store that estimates the server's clock reports an expiry slightly early. A fast one would answer many polls in that time.
+          await fixture.advance(Math.max(CLOCK_ERROR_MS, reply.nextEndMs - fixture.now()))
           reply = await session.resend(waiter)
         }
         assert.equal(reply.status, 'granted')
