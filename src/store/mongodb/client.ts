@@ -29,7 +29,7 @@ interface Client {
     readonly s?: { readonly servers?: ReadonlyMap<string, Server> }
     isDestroyed?(): boolean
   }
-  readonly options?: { readonly tls?: boolean }
+  readonly options?: { readonly tls?: boolean; readonly autoEncryption?: object }
   connect(): Promise<unknown>
   startSession(): Session
 }
@@ -60,6 +60,8 @@ export interface CommandRunner {
   readonly topology: Topology | undefined
   /** The options of the application's client, if it uses TLS. */
   readonly tlsSettings?: object | undefined
+  /** The application's client has `autoEncryption`, which restricts the commands for all collections. */
+  readonly hasAutoEncryption?: boolean
   /** Rejects with the driver's error, or a copy of it. */
   run(request: Request): Promise<Reply>
   /** Gives up the connections that may be dead, but not those that are being opened. */
@@ -94,6 +96,10 @@ export class ClientRunner implements CommandRunner {
   get tlsSettings(): object | undefined {
     const options = this.client?.options
     return options?.tls ? options : undefined
+  }
+
+  get hasAutoEncryption(): boolean {
+    return Boolean(this.client?.options?.autoEncryption)
   }
 
   run(request: Request): Promise<Reply> {

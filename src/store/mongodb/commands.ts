@@ -14,6 +14,9 @@ const FOREIGN_REPLY_TEXT =
   "the mongodb driver returned the reply to another command, so the application's own results may be wrong too. Create a new " +
   'MongoClient. Versions 6.11 to 6.21 and 7.0 to 7.7 do this after a timeout of timeoutMS: install mongodb 6.22, or 7.8 or later'
 
+/** The fields that a query without a projection needs. */
+const RECORD_FIELDS = { version: 1, value: 1, reservedUntil: 1 }
+
 export interface Call extends Request {
   /** Whether a reply can be the one to this command. Absent if nothing depends on the reply. */
   readonly isAnswer?: (reply: Reply) => boolean
@@ -68,12 +71,12 @@ export class Commands {
 
   /** Reads the documents that fit into one reply, and leaves no cursor open. */
   async find<Document>(query: Query): Promise<Found<Document>> {
-    if (this.runner.isShared) return this.findWithCallId(query)
+    const { isShared, hasAutoEncryption } = this.runner
+    if (isShared && !hasAutoEncryption) return this.findWithCallId(query)
 
     const { options, ...members } = query
-    const { cursor } = await this.run({
-      command: { find: this.collection, ...members, batchSize: query.limit, singleBatch: true, ...options },
-    })
+    const command = { find: this.collection, ...members, batchSize: query.limit, singleBatch: true, ...options }
+    const { cursor } = await this.run(isShared ? this.addCallIdToDocuments(command) : { command })
     return { documents: cursor.firstBatch, limit: query.limit }
   }
 
@@ -102,6 +105,20 @@ export class Commands {
     return reply
   }
 
+  private get namespace(): string {
+    return `${this.runner.databaseName}.${this.collection}`
+  }
+
+  /** For a client with automatic encryption, which rejects `$facet`. An empty result has no ID, and names only its collection. */
+  private addCallIdToDocuments(command: { readonly projection?: object }): Call {
+    const callId = randomUUID()
+    const projection = { ...(command.projection ?? RECORD_FIELDS), callId: { $literal: callId } }
+    return {
+      command: { ...command, projection },
+      isAnswer: ({ cursor }) => cursor?.ns === this.namespace && cursor.firstBatch?.every((document: Reply) => document.callId === callId),
+    }
+  }
+
   /** `$facet` returns one document even if nothing matches, so an empty result has the ID too. */
   private async findWithCallId<Document>(query: Query): Promise<Found<Document>> {
     const { filter, limit, sort, projection, options } = query
@@ -113,8 +130,7 @@ export class Commands {
       { $facet: { documents: [projection === undefined ? { $match: {} } : { $project: projection }] } },
       { $addFields: { callId, now: '$$NOW' } },
     ]
-    const namespace = () => `${this.runner.databaseName}.${this.collection}`
-    const isEmpty = ({ cursor }: Reply) => cursor?.ns === namespace() && cursor.firstBatch?.length === 0
+    const isEmpty = ({ cursor }: Reply) => cursor?.ns === this.namespace && cursor.firstBatch?.length === 0
     const call: Call = {
       command: { aggregate: this.collection, pipeline, cursor: {}, ...options },
       isAnswer: (reply) => reply.cursor?.firstBatch?.[0]?.callId === callId || isEmpty(reply),

@@ -48,6 +48,42 @@ function unlessFailed<T>(operation: Promise<T>): Promise<T | undefined> {
   return operation.catch((error) => (isLockError(error) ? undefined : Promise.reject(error)))
 }
 
+describe('a client with automatic encryption', () => {
+  /** Real encryption needs a library of MongoDB Enterprise, so the proxy rejects `$facet` in its place. */
+  async function startEncryptingApplication() {
+    const application = await startApplication()
+    Object.assign(application.client.options, { autoEncryption: {} })
+    const rejection = toMessage({ ok: 0, code: 31_011, errmsg: 'this stage is not allowed or supported with automatic encryption' })
+    application.proxy.onReply = (exchange) =>
+      JSON.stringify(exchange.command).includes('$facet') ? exchange.send(rejection) : forward(exchange)
+    return application
+  }
+
+  test('locks, lists and shares results', async () => {
+    const { locksmith, getForeignWarnings } = await startEncryptingApplication()
+    await create().acquire('busy', LONG)
+    await create().once('job', KEEP, () => 'first')
+
+    expect(await locksmith.tryAcquire('busy')).toBeNull()
+    expect(await locksmith.tryAcquire('free')).not.toBeNull()
+    expect(await locksmith.once('job', KEEP, () => 'second')).toBe('first')
+    expect((await locksmith.query()).held.map(({ name }) => name)).toEqual(['busy', 'free'])
+    expect(getForeignWarnings()).toEqual([])
+  })
+
+  test('does not accept the documents of an earlier read', async () => {
+    const { proxy, locksmith, getForeignWarnings } = await startEncryptingApplication()
+    const lock = await create().acquire('k', LONG)
+    const earlierReply = await proxy.record(isRead, () => locksmith.query({ name: 'k' }))
+    await locksmith.acquire('other')
+    await lock.release()
+
+    proxy.replaceNext(isRead, earlierReply)
+    expect((await locksmith.query({ name: 'k' })).held).toEqual([])
+    expect(getForeignWarnings()).toHaveLength(1)
+  })
+})
+
 describe('one foreign reply', () => {
   test('does not grant a busy lock, and causes one warning with the remedy', async () => {
     const { proxy, locksmith, getForeignWarnings } = await startApplication()
