@@ -36,7 +36,7 @@ async function main(args: readonly string[]): Promise<CliResult> {
   // Only the first validation of an option emits its warning.
   validate(parsed)
   const options = getStoreOptions(parsed)
-  if (name !== '__names') describeIgnoredVariables(parsed).forEach(printMessage)
+  if (name !== '__names') describeIgnoredVariables(parsed, options).forEach(printMessage)
   const locksmith = createLocksmith(ALL_STORES, options)
   const removeShutdownHandlers = installShutdownHandlers(() => locksmith.close())
   try {

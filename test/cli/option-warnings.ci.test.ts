@@ -51,16 +51,15 @@ describe('a variable that looks like a store option', () => {
     backend.url = `file:${createTempDir()}/locks`
   })
 
-  test.each([
-    ['HALOCKSMITH_PREFIX', '--prefix'],
-    ['HALOCKSMITH_TABLE', '--table'],
-    ['HALOCKSMITH_NODES', '--nodes'],
-    ['HALOCKSMITH_SENTINELS', '--sentinels'],
-    ['HALOCKSMITH_SENTINEL_NAME', '--sentinel-name'],
-  ])('%s is ignored with a message', async (variable, flag) => {
-    const { code, out, err } = await start(['show', 'x'], { env: { [variable]: 'shop' } }).exited
+  test('is ignored with a message', async () => {
+    const { code, out, err } = await start(['show', 'x'], { env: { HALOCKSMITH_PREFIX: 'shop' } }).exited
     expect({ code, out }).toEqual({ code: 0, out: expect.stringContaining('prefix "__halocksmith:"') })
-    expect(err).toMatch(new RegExp(`^halocksmith: ${variable} is ignored.* pass ${flag}$`, 'm'))
+    expect(err).toMatch(/^halocksmith: HALOCKSMITH_PREFIX is ignored.* pass --prefix$/m)
+  })
+
+  test('causes no message if it does not apply to the store', async () => {
+    const env = { HALOCKSMITH_TABLE: 'shop', HALOCKSMITH_NODES: 'a,b', HALOCKSMITH_SENTINELS: 'a,b', HALOCKSMITH_SENTINEL_NAME: 'shop' }
+    expect(await shell('halocksmith run x -- true', { env }).exited).toMatchObject({ code: 0, err: '' })
   })
 
   test.each(['run x -- true', 'hold x', 'doctor'])('is reported once by %s', async (command) => {

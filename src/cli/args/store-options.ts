@@ -9,11 +9,11 @@ import { findUrlProvider } from '../../store/store-set.js'
 import { monotonicMs } from '../../util/time/native-timers.js'
 import { processWarnings } from '../../warnings.js'
 import { sleepSync } from '../output/terminal.js'
-import { type ParsedArgs, STORE_OPTIONS } from './options.js'
+import type { ParsedArgs } from './options.js'
 import { UsageError } from './usage.js'
 
 const DEFAULT_URL = 'redis://127.0.0.1:6379'
-const ADDRESS_FLAGS = ['url', 'nodes', 'sentinels']
+const DEFAULT_VALUES: Readonly<Record<string, string>> = { prefix: DEFAULT_PREFIX, table: 'halocksmith' }
 const NEWLINE = 10
 const MAX_LINE_BYTES = 4_096
 const READ_TIMEOUT_MS = 10_000
@@ -33,19 +33,19 @@ export function getStoreOptions(parsed: ParsedArgs): LocksmithOptions {
 }
 
 /**
- * Returns a message for each variable, such as `HALOCKSMITH_PREFIX`, that looks as if it selected the store. Reading such a variable
- * would move the locks of every script that already has it in its environment.
+ * Returns a message for each variable, such as `HALOCKSMITH_PREFIX`, whose value would select other locks as a flag. Reading such a
+ * variable would move the locks of every script that already has it in its environment. Cron mails each message, so there is none for a
+ * variable that does not apply to the selected store.
  */
-export function describeIgnoredVariables({ values }: ParsedArgs): string[] {
-  const hasAddressFlag = ADDRESS_FLAGS.some((flag) => values[flag] !== undefined)
-  const isDecided = (flag: string) => values[flag] !== undefined || (hasAddressFlag && ADDRESS_FLAGS.includes(flag))
-  const openFlags = Object.keys(STORE_OPTIONS).filter((flag) => flag !== 'url' && !isDecided(flag))
+export function describeIgnoredVariables({ values }: ParsedArgs, { url, nodes, sentinels }: LocksmithOptions): string[] {
+  const hasAddress = (url ?? nodes ?? sentinels) !== undefined
+  const hasTable = findUrlProvider(ALL_STORES, url)?.tableOption !== undefined
+  const applicableFlags = ['prefix', ...(hasTable ? ['table'] : []), ...(hasAddress ? [] : ['nodes', 'sentinels'])]
 
-  return openFlags.flatMap((flag) => {
-    const variable = `HALOCKSMITH_${flag.toUpperCase().replace('-', '_')}`
+  return applicableFlags.flatMap((flag) => {
+    const variable = `HALOCKSMITH_${flag.toUpperCase()}`
     const value = process.env[variable]
-    const isDefault = flag === 'prefix' && value === DEFAULT_PREFIX
-    if (!value || isDefault) return []
+    if (!value || value === DEFAULT_VALUES[flag] || values[flag] !== undefined) return []
     return [`${variable} is ignored, so this command may use other locks than your application. To use its value, pass --${flag}`]
   })
 }
