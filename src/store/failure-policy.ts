@@ -5,6 +5,7 @@
  */
 
 import { isOutOfDescriptors } from '../util/process/optional-require.js'
+import { redactParameters } from '../util/redact.js'
 import { matchesCode, TLS_CODES, TRANSIENT_TLS_CODES, UNUSABLE_TLS_SETTINGS } from './network-codes.js'
 import { StoreFailure } from './store.js'
 
@@ -45,12 +46,20 @@ export function createFailure(
   { label, message, cause, replyCode, remedy }: ErrorDetails,
 ): StoreFailure {
   const reason = errorClass?.text === undefined ? message : `${errorClass.text} (${message})`
-  return new StoreFailure(
-    errorClass?.isPermanent ? 'refused' : 'unreachable',
-    `${label}: ${reason}${remedy ? `. ${remedy}` : ''}`,
-    cause,
-    replyCode,
-  )
+  // After a wrong separator, as in `/app;password=…`, a parameter of the URL is part of the database's name, which the server repeats.
+  const text = redactParameters(`${label}: ${reason}${remedy ? `. ${remedy}` : ''}`)
+  redactCause(cause, message)
+  return new StoreFailure(errorClass?.isPermanent ? 'refused' : 'unreachable', text, cause, replyCode)
+}
+
+/** Changes the error itself, because a store may recognize it by its identity. */
+function redactCause(cause: unknown, message: string): void {
+  const redacted = redactParameters(message)
+  if (redacted === message) return
+
+  const error: Error = Object(cause)
+  Reflect.set(error, 'stack', error.stack?.split(message).join(redacted))
+  Reflect.set(error, 'message', redacted)
 }
 
 /** Like a socket that cannot be opened for the same reason, this is an outage: it ends when the application closes some of its files. */
