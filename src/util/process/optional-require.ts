@@ -49,6 +49,9 @@ function withRequire<Package>(use: (load: NodeJS.Require) => Package): Outcome<P
 
 /** Returns the error, if any. The module is not imported, because some edge runtimes lack it. */
 function tryOpenFile(): unknown {
+  // Without `--allow-read`, Deno would stop the process and prompt for that permission.
+  if ('Deno' in globalThis) return undefined
+
   try {
     const { openSync, closeSync } = process.getBuiltinModule('node:fs')
     closeSync(openSync(process.execPath, 'r'))

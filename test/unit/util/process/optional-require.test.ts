@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterEach, beforeEach, expect, test, vi } from 'vitest'
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest'
 import { optionalRequire } from '../../../../src/util/process/optional-require.js'
 
 let dir: string
@@ -28,4 +28,16 @@ test('prefers a package that is installed next to the library', () => {
 test('falls back to the working directory', () => {
   installInWorkingDirectory('application-driver')
   expect(optionalRequire('application-driver')).toEqual({ loaded: { isFromWorkingDirectory: true } })
+})
+
+test('opens no file on Deno, which would prompt for a permission', () => {
+  const open = vi.spyOn(process.getBuiltinModule('node:fs'), 'openSync')
+  vi.stubGlobal('Deno', {})
+  onTestFinished(() => {
+    open.mockRestore()
+    vi.unstubAllGlobals()
+  })
+
+  expect(optionalRequire('node:path').loaded).toBeDefined()
+  expect(open).not.toHaveBeenCalled()
 })
