@@ -58,7 +58,8 @@ export function applyFenced(client: object, { script, keys, args, token, allowsO
       checkKey: adapter.isCluster === true ? undefined : scriptKeys[0],
     })
     const [isApplied, reply = null] = await retryOnTryAgain(() => call.run()).catch((error) => {
-      throw explainFailure(adapter, error)
+      // The application's own script can return an error with the same text as a proxy's.
+      throw error.code === 'REPLY' && !isIdempotent ? error : explainFailure(adapter, error)
     })
     return Number(isApplied) === 1 ? { applied: true, reply } : { applied: false }
   })

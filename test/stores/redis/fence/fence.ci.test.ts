@@ -222,6 +222,10 @@ describe('a script', () => {
     expect(await redis.command('GET', 'a')).toBe('half')
   })
 
+  test.each(['ERR Invalid argument', 'ERR unknown'])("that returns %j keeps its error, although it resembles a proxy's", async (text) => {
+    await expect(run(`return { err = '${text}' }`)).rejects.toMatchObject({ name: 'ClientError', code: 'REPLY', message: text })
+  })
+
   test('never runs twice, whatever its error message says', async () => {
     await run('return 1')
     const script = "redis.call('INCR', KEYS[1]) error('no EVALSHA')"
