@@ -91,7 +91,7 @@ export class ReplicaAckQueue<T extends QueuedOperation> {
     return replicaAck !== undefined || (this.size > 0 && (this.waiting.has(key) || hasKey(this.round, key)))
   }
 
-  /** @param canMixNames whether the operations of several locks may share a call */
+  /** @param canMixNames whether the operations of several locks may share a WAIT */
   add(operation: T, canMixNames: boolean): void {
     const fitsRound = canMixNames && this.waiting.size === 0 && this.round.length < this.batchLimit
     if (fitsRound) {
@@ -116,6 +116,12 @@ export class ReplicaAckQueue<T extends QueuedOperation> {
     const timeoutMs = Math.max(...operations.map(({ replicaAck }) => replicaAck?.timeoutMs ?? MIN_WAIT_MS))
     this.inFlight.push({ operations, timeoutMs })
     return { operations, replicaAck: { replicas, timeoutMs } }
+  }
+
+  /** Called if the operations of `takeBatch` are sent in several calls with one WAIT. Each call is in flight until its `completeBatch`. */
+  splitBatch(operations: readonly T[], calls: readonly (readonly T[])[], { timeoutMs }: ReplicaAck): void {
+    this.completeBatch(operations)
+    for (const call of calls) this.inFlight.push({ operations: call, timeoutMs: call === calls.at(-1) ? timeoutMs : 0 })
   }
 
   /**

@@ -46,11 +46,22 @@ export class ScriptCaller {
     this.isShared = client.hasDedicatedConnection !== true
   }
 
-  call(batch: ScriptBatch): void {
+  /** @param sharedWait the reply to a WAIT that is about to follow this call. Default: the batch gets its own, if it needs one */
+  call(batch: ScriptBatch, sharedWait?: Promise<number>): void {
     const args = buildScriptCommand(batch.operations, this.script, batch.quirks, batch.callId)
-    if (!this.shouldAvoidNoScript(batch)) return this.execute(batch, args)
+    if (!this.shouldAvoidNoScript(batch)) return this.execute(batch, args, batch.replicaAck, sharedWait)
     this.sourceBatch = batch
-    this.execute(batch, this.withSource(args))
+    this.execute(batch, this.withSource(args), batch.replicaAck, sharedWait)
+  }
+
+  /** Sends several calls and then one WAIT, which covers all earlier writes of its connection. A call that is repeated gets its own. */
+  callWithOneWait(batches: readonly ScriptBatch[], replicaAck: ReplicaAck): void {
+    let resolveWait: (acked: Promise<number>) => void = () => {}
+    const sharedWait = new Promise<number>((resolve) => {
+      resolveWait = resolve
+    })
+    for (const batch of batches) this.call(batch, sharedWait)
+    resolveWait(withNativeTimers(() => this.waitForReplicas(batches[0] as ScriptBatch, replicaAck)))
   }
 
   /** Called when a batch has been answered or has failed. */
@@ -76,7 +87,7 @@ export class ScriptCaller {
     return this.sourceBatch === undefined
   }
 
-  private execute(batch: ScriptBatch, args: readonly string[], replicaAck = batch.replicaAck): void {
+  private execute(batch: ScriptBatch, args: readonly string[], replicaAck = batch.replicaAck, sharedWait?: Promise<number>): void {
     this.callCount += 1
     batch.callNumber = this.callCount
     if (args[0] === 'EVAL') this.lastSourceCall = this.callCount
@@ -92,7 +103,7 @@ export class ScriptCaller {
       return
     }
 
-    const [called, acked] = withNativeTimers(() => [call(), this.waitForReplicas(batch, replicaAck)] as const)
+    const [called, acked] = withNativeTimers(() => [call(), sharedWait ?? this.waitForReplicas(batch, replicaAck)] as const)
     Promise.all([called, acked]).then(
       ([reply, ackedReplicas]) => this.onReply(batch, reply, ackedReplicas),
       (error) => {

@@ -154,11 +154,16 @@ export class ScriptPipeline {
     return !this.quirks.oneNamePerCall && (this.script.voterKey !== undefined || this.evidence.isConfirmed)
   }
 
+  /** Whether the operations of several locks may share a WAIT, if necessary in separate calls. Not if each would include the source. */
+  private get canShareWait(): boolean {
+    return this.canMixNames || !(this.quirks.oneNamePerCall || this.quirks.sendFullScript)
+  }
+
   /** Whether evidence of a single server would let the unsent operations share a call. */
   private get needsEvidence(): boolean {
     if (this.canMixNames || this.quirks.oneNamePerCall || this.batchLimit === 1) return false
-    // Calls with a WAIT run one after another, so the answer should be there before the first burst of those.
-    return hasSeveralNames(this.pending) || this.ackQueue.size > 0
+    // A burst of calls with the script's source has to wait for the answer, so that should be there before the first one.
+    return hasSeveralNames(this.pending) || this.ackQueue.size > 0 || this.quirks.sendFullScript
   }
 
   /**
@@ -186,7 +191,7 @@ export class ScriptPipeline {
         resolve,
         reject,
       }
-      if (this.ackQueue.accepts(operation)) this.ackQueue.add(operation, this.canMixNames)
+      if (this.ackQueue.accepts(operation)) this.ackQueue.add(operation, this.canShareWait)
       else this.pending.push(operation)
       this.loneCount = this.isFlushScheduled || this.inFlight.first !== undefined ? 0 : this.loneCount + 1
       if (this.isFlushScheduled) return
@@ -286,16 +291,31 @@ export class ScriptPipeline {
   /** @param nowMs restarts the timeout of the operations, because they had to wait for an earlier WAIT. Default: no restart */
   private dispatchAckQueue(nowMs?: number): void {
     while (this.client.isUp) {
-      const next = this.ackQueue.takeBatch(this.canMixNames)
+      const next = this.ackQueue.takeBatch(this.canShareWait)
       if (next === undefined) return
       if (nowMs !== undefined) for (const operation of next.operations) operation.startedAtMs = nowMs
       this.dispatchAll(this.backlog.takeBefore(next.operations))
-      this.dispatch(next.operations, next.replicaAck)
+      if (this.canMixNames || !hasSeveralNames(next.operations)) this.dispatch(next.operations, next.replicaAck)
+      else this.dispatchWithOneWait(next.operations, next.replicaAck)
     }
+  }
+
+  /** Sends one call for each lock. If the script may not be cached, only the first includes its source. */
+  private dispatchWithOneWait(operations: readonly ScriptOperation[], replicaAck: ReplicaAck): void {
+    const groups = [...groupByKey(operations)]
+    this.ackQueue.splitBatch(operations, groups, replicaAck)
+    const firstQuirks = this.ackQueue.getQuirksFor(operations, this.quirks)
+    const batches = groups.map((group, index) => this.startBatch(group, index === 0 ? firstQuirks : this.quirks, replicaAck))
+    this.caller.callWithOneWait(batches, replicaAck)
   }
 
   private dispatch(operations: readonly ScriptOperation[], replicaAck?: ReplicaAck): void {
     const quirks = replicaAck === undefined ? this.quirks : this.ackQueue.getQuirksFor(operations, this.quirks)
+    this.caller.call(this.startBatch(operations, quirks, replicaAck))
+  }
+
+  /** Returns a batch that counts as in flight. */
+  private startBatch(operations: readonly ScriptOperation[], quirks: ServerQuirks, replicaAck?: ReplicaAck): ScriptBatch {
     const sentAtMs = this.clock.now()
     const { connectionId } = this
     const callId = createCallId()
@@ -313,7 +333,7 @@ export class ScriptPipeline {
     }
     this.inFlight.add(batch)
     this.backlog.recordSent(operations.length)
-    this.caller.call(batch)
+    return batch
   }
 
   private onCommandError(batch: ScriptBatch, error: unknown): void {

@@ -281,3 +281,51 @@ describe('operations that require replica acknowledgment', () => {
     expect(client.pending).toEqual([])
   })
 })
+
+describe('without evidence of a single server', () => {
+  /** Sends a burst, and leaves the question for evidence unanswered. */
+  async function sendBurst() {
+    const fixture = createFixture()
+    const { client, send, call } = fixture
+    client.isSingleServer = false
+    const results = [send('a', 1), send('b', 2), send('c', 1)]
+    await flushPromises()
+    call()
+    expect(client.pending).toEqual(['EVAL', 'EVALSHA', 'EVALSHA', 'WAIT'])
+    return { ...fixture, results, calls: [call(), call(), call()] as const, wait: client.take('WAIT') }
+  }
+
+  test('each lock of a burst has its own call, and one WAIT follows them all', async () => {
+    const { client, send, keysIn, results, calls, wait } = await sendBurst()
+    expect([calls.map(({ args }) => keysIn(args)), wait.args]).toEqual([
+      [['a'], ['b'], ['c']],
+      ['WAIT', '2', '1000'],
+    ])
+
+    send('d', 1)
+    for (const call of calls) await call.reply(successReply(1))
+    expect([results, client.pending]).toEqual([[{}, {}, {}], []])
+    await wait.reply(2)
+    expect(results.map(({ reply }) => reply?.ackedReplicas)).toEqual([2, 2, 2])
+    expect(client.pending).toEqual(['EVALSHA', 'WAIT'])
+  })
+
+  test('a call that is repeated does not count the WAIT that came before it', async () => {
+    const { client, call, results, calls, wait } = await sendBurst()
+    await calls[0].reply(successReply(1))
+    await calls[1].fail(replyError('NOSCRIPT No matching script.'))
+    await calls[2].reply(successReply(1))
+    await wait.reply(2)
+
+    await call().reply(successReply(1))
+    await client.take('WAIT').reply(0)
+    expect(results.map(({ reply }) => reply?.ackedReplicas)).toEqual([2, 0, 2])
+  })
+
+  test('a refused WAIT fails all calls', async () => {
+    const { results, calls, wait } = await sendBurst()
+    for (const call of calls) await call.reply(successReply(1))
+    await wait.fail(replyError("ERR unknown command 'WAIT'"))
+    expect(results.map(({ error }) => error?.kind)).toEqual(['refused', 'refused', 'refused'])
+  })
+})

@@ -87,3 +87,16 @@ test('after NOSCRIPT, one call of a burst sends the source, and one that fails a
   await client.take('EVALSHA').fail(noScript)
   expect(client.pending).toEqual(['EVALSHA', 'EVAL'])
 })
+
+test('asks as soon as it finds that the server has no EVALSHA, so that a later burst need not wait for the answer', async () => {
+  send('a')
+  await flushPromises()
+  await client.take('EVALSHA').fail(replyError("ERR unknown command 'EVALSHA'"))
+  await flushPromises()
+  await runScript(client.take('EVAL'))
+  await client.take('EVAL').reply(['777000', '1'])
+
+  for (const name of ['a', 'b']) send(name)
+  await flushPromises()
+  expect(getBatchOperations(client.take('EVAL').args).map(([key]) => key)).toEqual(['a', 'b'])
+})
