@@ -5,13 +5,14 @@ import { useLocksmiths } from '../../../support/locksmiths.js'
 import { ACL_RULES, getDenials } from '../../../support/servers/acl-rules.js'
 import { startProxy } from '../../../support/servers/proxy.js'
 import { type TestRedis, useRedis } from '../../../support/servers/redis.js'
-import { eventually } from '../../../support/util/until.js'
+import { eventually, until } from '../../../support/util/until.js'
 import {
   acquireAtOnce,
   CI_CLIENTS,
   CI_LIBRARIES,
   createNames,
   findFreeNames,
+  getClientLibrary,
   type Handshake,
   URL_OPTION,
   useApplications,
@@ -125,6 +126,45 @@ test.each(CLIENTS.filter(({ id }) => id !== URL_OPTION))(
     expect((await locksmith.query()).held).toHaveLength(names.length)
   },
 )
+
+describe.each(['redis 0.7', 'haredis'])('%s, which cannot be duplicated, with no_ready_check', (id) => {
+  const evictingRedis = useRedis({ args: ['--maxmemory', '1gb', '--maxmemory-policy', 'allkeys-lru'] })
+
+  test('is batched, and warns about eviction', async ({ skip }) => {
+    const { skip: reason } = getClientLibrary(id, 'minimal')
+    skip(reason !== undefined, reason)
+    const relay = await startProxy(evictingRedis)
+    const { locksmith, warningCodes } = await connect(id, 'minimal', relay.port)
+    await waitUntilBatched(locksmith, relay)
+    await until(() => warningCodes.has('EVICTION'))
+  })
+})
+
+describe('node-redis with a minimal handshake', () => {
+  test('detects its database while it subscribes, and not after that', async () => {
+    const relay = await startProxy(redis)
+    const isTrialOrSubscription = ({ name, args }: { name: string; args: readonly string[] }) =>
+      name === 'SUBSCRIBE' || args[0] === 'return 1'
+    relay.onCommand(isTrialOrSubscription, () => new Promise<never>(() => {}))
+    const probe = relay.onCommand(({ name, args }) => name === 'EVAL' && args[0]?.includes('MOVE') === true, 'pass')
+    const { locksmith } = await connect('redis 6', 'minimal', relay.port)
+    locksmith.acquire('report').catch(() => {})
+    expect((await probe.hit()).args[2]).not.toContain('report')
+  })
+
+  test('locks for a user who may access only the keys of locks', async () => {
+    await createUser('~__halocksmith:{*', '~__halocksmith:report', '&*', '+@all')
+    const { locksmith } = await connect('redis 6', 'minimal', redis.port, LOGIN)
+    expect((await locksmith.acquire('report')).state).toBe('held')
+  })
+
+  test('needs no PING for a user who may select a database', async () => {
+    await createUser(...ACL_RULES, '+select')
+    const { locksmith } = await connect('redis 6', 'minimal', redis.port, LOGIN)
+    await locksmith.acquire('report')
+    expect(getDenials(await redis.command('ACL', 'LOG'), LOGIN.username)).not.toContain('ping')
+  })
+})
 
 describe("an application's own adapter", () => {
   /** Returns an adapter that has only the required members, and `extraMembers`. */

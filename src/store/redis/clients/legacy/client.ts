@@ -5,6 +5,7 @@
  * connection, but does not resubscribe after losing it.)
  */
 
+import { RespTransport } from '../builtin/transport.js'
 import { ClientError, type ClientWarning, type WakeKind } from '../client.js'
 import { isAtMostOnce, sendAtMostOnce } from '../shared/at-most-once.js'
 import { TCP_KEEP_ALIVE_MS } from '../shared/connection/response-watchdog.js'
@@ -19,6 +20,9 @@ type Callback = (error: unknown, reply?: unknown) => void
 export interface LegacyClient extends EventEmitterLike {
   readonly ready: boolean
   readonly closing?: boolean
+  /** The address in redis 0.7, where `port` may be the path of a Unix socket. */
+  readonly host?: string
+  readonly port?: number | string
   readonly options?: {
     readonly prefix?: string
     readonly no_ready_check?: boolean
@@ -96,7 +100,8 @@ export class LegacyAdapter extends ExternalServerClient {
   }
 
   protected get hasKeylessHandshake(): boolean {
-    return !this.client.options?.no_ready_check || this.selectedDatabase !== 0
+    // haredis sets `no_ready_check` in its own options, and sends INFO itself.
+    return 'haredis_version' in this.client || !this.client.options?.no_ready_check || this.selectedDatabase !== 0
   }
 
   protected get configuredDatabase(): number {
@@ -110,6 +115,14 @@ export class LegacyAdapter extends ExternalServerClient {
   protected createTransport(events: TransportEvents, connectTimeoutMs: number): Transport {
     // `subscribe` rejects earlier if the client has no duplicate().
     return new LegacyTransport(this.client as Required<LegacyClient>, events, connectTimeoutMs)
+  }
+
+  /** redis 0.7 has no duplicate(). The trial needs no credentials, because an error reply is an answer too. */
+  protected override createTrialTransport(events: TransportEvents, connectTimeoutMs: number): Transport | Promise<Transport> {
+    const { duplicate, host, port } = this.client
+    if (duplicate !== undefined || host === undefined || port === undefined) return super.createTrialTransport(events, connectTimeoutMs)
+    const socket = Number.isNaN(Number(port)) ? { path: String(port) } : { host, port: Number(port) }
+    return new RespTransport({ socket, disableClientInfo: true }, 2, events)
   }
 }
 

@@ -58,7 +58,7 @@ export class NodeRedisAdapter extends ExternalServerClient {
   protected get selectedDatabase(): number | undefined {
     const sendCommand: NodeRedisClient['sendCommand'] = (...command) => this.sender.sendCommand(...command)
     // The connection may lead to twemproxy, which answers PING, but closes the connection on a script without keys.
-    const harmlessCommand = this.hasKeylessHandshake ? undefined : ['PING']
+    const harmlessCommand = this.acceptsKeylessCommands ? undefined : ['PING']
     return getSelectedDatabase({ options: this.client.options, sendCommand }, harmlessCommand)
   }
 

@@ -24,7 +24,7 @@ if (not may or may('MOVE', absent, '0')) and redis.pcall('EXISTS', absent) == 0 
 end
 return { ARGV[1], redis.pcall('SELECT', '0').err and 'fixed' or result }`
 
-/** @param key the state key of a lock that is about to be used */
+/** @param key a key that the user may access, such as the state key of a lock that is about to be used */
 export async function probeDatabase(send: NodeCommand, key: string): Promise<ProbedDatabase> {
   const id = createCallId()
   const reply = await send(['EVAL', PROBE_SCRIPT, '1', key, id]).catch((error) => {

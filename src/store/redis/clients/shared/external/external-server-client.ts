@@ -15,6 +15,10 @@ import type { EventEmitterLike } from './shared-listeners.js'
 /** The timeout for opening an additional connection. On a slow network, a library needs several seconds. */
 const CONNECT_TIMEOUT_MS = 5_000
 
+function createConnection(label: string, createTransport: (events: TransportEvents) => Promise<Transport>): RedisConnection<Transport> {
+  return new RedisConnection({ label, connectTimeoutMs: CONNECT_TIMEOUT_MS, clock: systemClock, createTransport })
+}
+
 export abstract class ExternalServerClient extends ExternalClient {
   private readonly fallback: FallbackConnection
   private subscriber: RedisConnection<Transport> | undefined
@@ -31,7 +35,7 @@ export abstract class ExternalServerClient extends ExternalClient {
     const adapter = this
     this.keyless = new KeylessCommands({
       hasKeylessHandshake: () => this.hasKeylessHandshake,
-      createConnection: () => this.createConnection('trial connection'),
+      createConnection: () => createConnection('trial connection', async (events) => this.createTrialTransport(events, CONNECT_TIMEOUT_MS)),
       clock: systemClock,
     })
     this.database = new PinnedDatabase({
@@ -77,6 +81,11 @@ export abstract class ExternalServerClient extends ExternalClient {
 
   get followsPrimary(): boolean {
     return this.isDemoted
+  }
+
+  /** Whether a command without a key is known not to close the connection. */
+  protected get acceptsKeylessCommands(): boolean {
+    return this.keyless.knownOutcome === 'answered'
   }
 
   get isShardingProxy(): boolean {
@@ -132,8 +141,8 @@ export abstract class ExternalServerClient extends ExternalClient {
    */
   async subscribe(channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
     if (!this.isUp) throw this.downReason
-    // A claim will follow soon and should not have to wait for the detection.
-    if (this.isDatabasePinned) this.database.startDetection()
+    // A claim will follow soon and should not have to wait for the detection. A channel has the same prefix as the keys.
+    if (this.isDatabasePinned) this.database.startDetection(channel)
     const subscriber = (this.subscriber ??= this.createConnection('Pub/Sub connection'))
     try {
       const unsubscribe = await subscriber.subscribe(channel, listener)
@@ -153,6 +162,11 @@ export abstract class ExternalServerClient extends ExternalClient {
     this.fallback.close()
     this.subscriber?.close()
     await super.close()
+  }
+
+  /** Creates a transport to the address of the external connection, on which a command without a key is tried. */
+  protected createTrialTransport(events: TransportEvents, connectTimeoutMs: number): Transport | Promise<Transport> {
+    return this.createTransport(events, connectTimeoutMs)
   }
 
   /** Call when the external connection has opened or reopened. */
@@ -185,8 +199,7 @@ export abstract class ExternalServerClient extends ExternalClient {
   }
 
   private createConnection(label: string, decorate = (transport: Transport) => transport): RedisConnection<Transport> {
-    const createTransport = async (events: TransportEvents) => decorate(await this.createTransport(events, CONNECT_TIMEOUT_MS))
-    return new RedisConnection({ label, connectTimeoutMs: CONNECT_TIMEOUT_MS, clock: systemClock, createTransport })
+    return createConnection(label, async (events) => decorate(await this.createTransport(events, CONNECT_TIMEOUT_MS)))
   }
 
   /** Extends `connect()` of a fallback transport: it must be allowed to run scripts, and selects the external connection's database. */

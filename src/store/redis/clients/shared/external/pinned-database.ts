@@ -107,9 +107,14 @@ export class PinnedDatabase {
     )
   }
 
-  /** Starts detecting the database of the current connection, unless it is already known, or the detection needs the key of a command. */
-  startDetection(): void {
+  /**
+   * Starts detecting the database of the current connection, unless it is already known.
+   *
+   * @param substituteKey is used if the detection needs a key. Without it, or if it fails, the detection waits for the key of a command
+   */
+  startDetection(substituteKey?: string): void {
     if (!this.mayBeBehindProxy) this.detect(undefined)
+    else if (substituteKey !== undefined) this.detect(substituteKey, true)
   }
 
   send(args: readonly string[]): Promise<unknown> {
@@ -188,13 +193,13 @@ export class PinnedDatabase {
     return supportLevel === 0 ? send(args) : reply
   }
 
-  private detect(key: string | undefined): void {
+  private detect(key: string | undefined, isOptional = false): void {
     if (this.isDetected || this.detection !== undefined) return
     const detection = Symbol('detection')
     this.detection = detection
     this.trackQuery(this.detectDatabase(key)).then(
       (database) => detection === this.detection && this.onDetected(database),
-      (error) => detection === this.detection && this.abortDetection(error),
+      (error) => detection === this.detection && (isOptional ? this.onDetected('postponed') : this.abortDetection(error)),
     )
   }
 
