@@ -212,7 +212,8 @@ export class PinnedDatabase {
     if (this.database !== undefined && this.expectedScript !== undefined) this.rewriteScript(this.expectedScript)
     // Send all commands synchronously to preserve their order.
     for (const { args, resolve, reject } of this.waiting.splice(0)) {
-      const needsDetection = database === 'postponed' && !isKeyless(args)
+      // If a script waits for the next detection, so must the WAIT behind it, which would otherwise not cover its write.
+      const needsDetection = database === 'postponed' && (!isKeyless(args) || this.detection !== undefined)
       const reply = needsDetection ? this.send(args) : this.sendPinned(args)
       reply.then(resolve, reject)
     }

@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto'
 import { expect, test } from 'vitest'
 import { ClientError, type NodeCommand, replyError } from '../../../../../../../src/store/redis/clients/client.js'
 import { ForeignReplyError } from '../../../../../../../src/store/redis/clients/shared/call-id.js'
+import type { KeylessCommands } from '../../../../../../../src/store/redis/clients/shared/external/keyless-commands.js'
 import { PinnedDatabase } from '../../../../../../../src/store/redis/clients/shared/external/pinned-database.js'
 import { flushPromises } from '../../../../../../support/store/fake-store.js'
 
@@ -35,6 +36,21 @@ test('runs commands in order when they are sent before the database is known', a
   const replies = ['a', 'b'].map((script) => pinned.send(['EVAL', script, '0']))
   expect(await Promise.all([...replies, pinned.send(['WAIT', '1', '5'])])).toEqual(['done', 'done', 'done'])
   expect(server.sent).toEqual(['permission check', 'CLIENT INFO', `EVAL ${withSelect('a')} 0`, `EVAL ${withSelect('b')} 0`, 'WAIT 1 5'])
+})
+
+test('keeps a WAIT behind its script if the detection has to be repeated with the key of that script', async () => {
+  const server = createServer()
+  const send: NodeCommand = async (args) => {
+    if (!args[1]?.includes('MOVE')) return server.send(args)
+    if (args[3] === 'channel') throw replyError('NOPERM No permissions to access a key')
+    return [args[4], 5]
+  }
+  const keyless = { sendIfHarmless: (args, sendNow) => sendNow(args) } as KeylessCommands
+  const pinned = new PinnedDatabase({ ...server, send, keyless })
+
+  pinned.startDetection('channel')
+  await Promise.all([pinned.send(['EVAL', 'a', '1', 'key']), pinned.send(['WAIT', '1', '5'])])
+  expect(server.sent).toEqual([`EVAL ${withSelect('a')} 1 key`, 'WAIT 1 5'])
 })
 
 test('uses the hash of the rewritten script once the source is known, and forces NOSCRIPT until then', async () => {
