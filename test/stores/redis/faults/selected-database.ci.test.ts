@@ -1,6 +1,7 @@
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, type TestContext, test } from 'vitest'
 import { ONE_PER_ADAPTER } from '../../../support/clients/adapters.js'
-import type { RawClient } from '../../../support/clients/libraries.js'
+import { configureLibrary, type RawClient } from '../../../support/clients/libraries.js'
 import { getSelectMethods, type SelectDatabase } from '../../../support/clients/select-database.js'
 import { type DedicatedServerOptions, type FaultFixture, useFaultFixtures } from '../../../support/faults/fixture.js'
 import { until } from '../../../support/util/until.js'
@@ -105,6 +106,31 @@ test.concurrent.for(ONE_PER_ADAPTER)(
     await locksmith.close()
   },
 )
+
+test.concurrent.for([
+  { id: 'redis 4', method: 'its method', database: 0, waits: false },
+  { id: 'redis 4', method: 'its method', database: SELECTED_DATABASE, waits: true },
+  { id: 'redis 6', method: 'its method', database: SELECTED_DATABASE, waits: false },
+  { id: 'redis 6', method: 'a plain command', database: SELECTED_DATABASE, waits: true },
+  { id: 'ioredis 6', method: 'its method', database: SELECTED_DATABASE, waits: false },
+  { id: 'ioredis 6', method: 'a plain command', database: SELECTED_DATABASE, waits: true },
+])('$id, by $method: locks in database $database if blocked before it is identified', async ({ id, method, database, waits }, context) => {
+  const { fixture, raw } = await openWithExternalClient(context, configureLibrary(id, { disableClientInfo: true }).connect, {})
+  await (getSelectMethods(id)[method] as SelectDatabase)(raw, database)
+  blockOn(raw, 'jobs')
+  const listing = fixture.proxy.onCommand(/^CLIENT LIST/, 'pass')
+  const locksmith = await fixture.createLocksmith({ client: raw })
+  const acquiring = locksmith.acquire(fixture.name)
+
+  if (waits) {
+    // The fallback connection gets time to take over.
+    await Promise.race([acquiring, listing.hit().then(() => sleep(500))])
+    await fixture.redis.command('EVAL', "redis.call('SELECT', ARGV[1]) redis.call('RPUSH', 'jobs', 'job')", 0, database)
+  }
+  await acquiring
+  expect(await findDatabases(fixture)).toEqual([database])
+  await locksmith.close()
+})
 
 /** Blocks the connection, like a queue worker that waits for its next job. */
 function blockOn(raw: RawClient, list: string): void {

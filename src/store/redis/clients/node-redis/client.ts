@@ -3,6 +3,7 @@
 import { identifyTlsError } from '../../../tls-settings.js'
 import type { Transport, TransportEvents } from '../shared/connection/transport.js'
 import { ExternalServerClient } from '../shared/external/external-server-client.js'
+import type { SelectTracking } from '../shared/external/pinned-database.js'
 import { COMMAND_OPTIONS, createTransport, getEmitter, getSelectedDatabase, type NodeRedisClient } from './transport.js'
 
 /** A version 4 client with `legacyMode: true`. Its methods take callbacks, and the promise API is under `v4`. */
@@ -56,13 +57,22 @@ export class NodeRedisAdapter extends ExternalServerClient {
   }
 
   protected get selectedDatabase(): number | undefined {
-    const sendCommand: NodeRedisClient['sendCommand'] = (...command) => this.sender.sendCommand(...command)
-    // The connection may lead to twemproxy, which answers PING, but closes the connection on a script without keys.
-    const harmlessCommand = this.acceptsKeylessCommands ? undefined : ['PING']
-    return getSelectedDatabase({ options: this.client.options, sendCommand }, harmlessCommand)
+    return this.getReportedDatabase() ?? this.client.options?.database
+  }
+
+  protected override get selectTracking(): SelectTracking {
+    return this.getReportedDatabase() === undefined ? 'none' : 'method'
   }
 
   protected createTransport(events: TransportEvents, connectTimeoutMs: number): Transport {
     return createTransport(this.client, events, connectTimeoutMs, { legacyMode: false })
+  }
+
+  /** Returns undefined before version 5.12. */
+  private getReportedDatabase(): number | undefined {
+    const sendCommand: NodeRedisClient['sendCommand'] = (...command) => this.sender.sendCommand(...command)
+    // The connection may lead to twemproxy, which answers PING, but closes the connection on a script without keys.
+    const harmlessCommand = this.acceptsKeylessCommands ? undefined : ['PING']
+    return getSelectedDatabase({ sendCommand }, harmlessCommand)
   }
 }

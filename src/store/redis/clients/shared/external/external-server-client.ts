@@ -9,7 +9,7 @@ import { isAuthError, isLoginError, toClientError, toSubscriberLoginError } from
 import { ExternalClient } from './external-client.js'
 import { FallbackConnection } from './fallback-connection.js'
 import { KeylessCommands } from './keyless-commands.js'
-import { PinnedDatabase } from './pinned-database.js'
+import { PinnedDatabase, type SelectTracking } from './pinned-database.js'
 import type { EventEmitterLike } from './shared-listeners.js'
 
 /** The timeout for opening an additional connection. On a slow network, a library needs several seconds. */
@@ -43,6 +43,7 @@ export abstract class ExternalServerClient extends ExternalClient {
       send: (args) => this.fallback.send(args),
       sendExternal: (args) => this.send(args),
       getSelectedDatabase: () => this.selectedDatabase,
+      getSelectTracking: () => this.selectTracking,
     })
     this.fallback = new FallbackConnection({
       external: {
@@ -81,6 +82,10 @@ export abstract class ExternalServerClient extends ExternalClient {
 
   get followsPrimary(): boolean {
     return this.isDemoted
+  }
+
+  protected get selectTracking(): SelectTracking {
+    return 'method'
   }
 
   /** Whether a command without a key is known not to close the connection. */

@@ -5,12 +5,15 @@
  */
 
 import { hash } from 'node:crypto'
-import type { ClientError, NodeCommand } from '../../client.js'
+import { ClientError, type NodeCommand } from '../../client.js'
 import { isAtMostOnce, markAtMostOnce } from '../at-most-once.js'
 import { rethrowIfForeign, withOrderCheck } from '../call-id.js'
 import { isCommandDenied, isProxyOutage, toClientError } from '../library-errors.js'
 import { probeDatabase } from './database-probe.js'
 import { isKeyless, type KeylessCommands } from './keyless-commands.js'
+
+/** Which SELECT commands a library reports: only those of its `select()` method, or none. */
+export type SelectTracking = 'method' | 'none'
 
 /** The adapter whose commands are pinned. */
 export interface PinnedDatabaseHost {
@@ -20,6 +23,8 @@ export interface PinnedDatabaseHost {
   readonly sendExternal: NodeCommand
   /** The database of the external connection according to the library, if the library exposes it. */
   getSelectedDatabase(): number | undefined
+  /** If absent, the database that the library reports is used without a check. */
+  getSelectTracking?(): SelectTracking
   /** The detection needs commands without a key. Absent if the library cannot connect through a proxy that closes the connection on them. */
   readonly keyless?: KeylessCommands
 }
@@ -144,12 +149,21 @@ export class PinnedDatabase {
     if (this.isDetected) this.supportLevel = undefined
   }
 
-  /** Returns the database that a fallback connection should select, if known. @param send sends over the fallback connection */
+  /**
+   * Returns the database that a fallback connection should select, if known.
+   *
+   * @param send sends over the fallback connection
+   * @throws ClientError if the external connection may be blocked in another database
+   */
   async resolveDatabase(send: NodeCommand): Promise<number | undefined> {
     if (this.database !== undefined) return this.database
     const { externalInfo, host } = this
     const info = externalInfo === undefined ? undefined : await findConnection(externalInfo.id, send).catch(() => undefined)
-    return info?.database ?? host.getSelectedDatabase() ?? externalInfo?.database
+    const database = info?.database ?? host.getSelectedDatabase() ?? externalInfo?.database
+    if (externalInfo === undefined && !this.isDetected && (await this.mayBeBlockedOutside(database ?? 0, send))) {
+      throw new ClientError('CONNECTION', "the database of the client's connection is unknown")
+    }
+    return database
   }
 
   /** Rewrites a command so that it runs in the pinned database. */
@@ -166,6 +180,17 @@ export class PinnedDatabase {
     const source = COMMAND_SCRIPTS[name]
     if (source === undefined) return args
     return ['EVAL', this.rewriteScript(source), name === 'TYPE' ? '1' : '0', ...args.slice(1)]
+  }
+
+  /** An external connection that the application has blocked before it was identified could be any of the blocked ones. */
+  private async mayBeBlockedOutside(database: number, send: NodeCommand): Promise<boolean> {
+    const tracking = this.host.getSelectTracking?.()
+    if (tracking === undefined) return false
+
+    const list = String(await send(['CLIENT', 'LIST']).catch(() => ''))
+    const blockedDatabases = [...list.matchAll(/ flags=[a-zA-Z]*b.* db=(\d+)/g)].map((match) => Number(match[1]))
+    const isReportPlausible = tracking === 'method' && blockedDatabases.includes(database)
+    return !isReportPlausible && blockedDatabases.some((other) => other !== database)
   }
 
   private sendPinned(args: readonly string[]): Promise<unknown> {
