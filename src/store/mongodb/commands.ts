@@ -69,6 +69,23 @@ export class Commands {
     return this.run({ command: { hello: 1 }, isAnswer: (reply) => reply.maxWireVersion !== undefined })
   }
 
+  /**
+   * Reads the server's time with an ID, for a client whose reads cannot include it. `$collStats` returns a document even if the collection is
+   * empty. Resolves to undefined for other clients, and if the server does not run that stage.
+   */
+  async readTime(): Promise<number | undefined> {
+    if (!this.runner.hasAutoEncryption) return undefined
+
+    const callId = randomUUID()
+    const pipeline = [{ $collStats: {} }, { $project: { localTime: 1, callId: { $literal: callId } } }]
+    const reply = await this.receiveAnswer({ command: { aggregate: this.collection, pipeline, cursor: {} } }).catch(() => undefined)
+    if (reply === undefined || this.isEmpty(reply)) return undefined
+
+    const stats = reply.cursor?.firstBatch?.[0]
+    if (stats?.callId !== callId) throw this.reportForeignReply()
+    return Number(stats.localTime)
+  }
+
   /** Reads the documents that fit into one reply, and leaves no cursor open. */
   async find<Document>(query: Query): Promise<Found<Document>> {
     const { isShared, hasAutoEncryption } = this.runner
@@ -109,6 +126,10 @@ export class Commands {
     return `${this.runner.databaseName}.${this.collection}`
   }
 
+  private isEmpty({ cursor }: Reply): boolean {
+    return cursor?.ns === this.namespace && cursor.firstBatch?.length === 0
+  }
+
   /** For a client with automatic encryption, which rejects `$facet`. An empty result has no ID, and names only its collection. */
   private addCallIdToDocuments(command: { readonly projection?: object }): Call {
     const callId = randomUUID()
@@ -130,10 +151,9 @@ export class Commands {
       { $facet: { documents: [projection === undefined ? { $match: {} } : { $project: projection }] } },
       { $addFields: { callId, now: '$$NOW' } },
     ]
-    const isEmpty = ({ cursor }: Reply) => cursor?.ns === this.namespace && cursor.firstBatch?.length === 0
     const call: Call = {
       command: { aggregate: this.collection, pipeline, cursor: {}, ...options },
-      isAnswer: (reply) => reply.cursor?.firstBatch?.[0]?.callId === callId || isEmpty(reply),
+      isAnswer: (reply) => reply.cursor?.firstBatch?.[0]?.callId === callId || this.isEmpty(reply),
     }
 
     let reply: Reply

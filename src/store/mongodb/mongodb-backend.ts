@@ -110,13 +110,13 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     onProgress?: OnProgress,
   ): Promise<{ records: StoredRecord[]; nowMs: number | undefined }> {
     const finding = this.find({ _id: { $in: keys } }, keys.length, onProgress)
-    const [{ records, nowMs }, hello] = await Promise.all([finding, withTime && this.commands.hello()])
-    if (!hello) return { records, nowMs: undefined }
+    if (!withTime) return { records: (await finding).records, nowMs: undefined }
 
+    const [{ records, nowMs }, hello, separateNowMs] = await Promise.all([finding, this.commands.hello(), this.commands.readTime()])
     this.hasTransactions = supportsTransactions(hello)
     this.check.isSharded = hello.msg === 'isdbgrid'
-    // On the application's client, only the time that came with the records is known to be from this call.
-    return { records, nowMs: nowMs ?? Number(hello.localTime) }
+    // On the application's client, only a time that came with an ID is known to be from this call.
+    return { records, nowMs: nowMs ?? separateNowMs ?? Number(hello.localTime) }
   }
 
   async write(records: readonly RecordWrite[]): Promise<number> {

@@ -82,6 +82,26 @@ describe('a client with automatic encryption', () => {
     expect((await locksmith.query({ name: 'k' })).held).toEqual([])
     expect(getForeignWarnings()).toHaveLength(1)
   })
+
+  test.each(['halocksmith', 'missing'])(
+    'does not start a lease at the time of an earlier hello, in the collection %s',
+    async (collection) => {
+      const { proxy, client } = await startEncryptingApplication()
+      const hello = await getDirectClient().db().command({ hello: 1 })
+      const message = toMessage({ ...hello, localTime: new Date(hello.localTime.getTime() - 2 * LONG.ttlMs) })
+      proxy.onReply = (exchange) => exchange.send(exchange.command.hello ? message : exchange.reply)
+
+      await create({ client, mongodb: { collection } }).acquire('stale time', LONG)
+      expect(await create({ mongodb: { collection } }).tryAcquire('stale time')).toBeNull()
+    },
+  )
+
+  test('locks if the server does not allow $collStats', async () => {
+    const { proxy, locksmith } = await startEncryptingApplication()
+    const denial = toMessage({ ok: 0, code: 13, errmsg: 'not authorized' })
+    proxy.onReply = (exchange) => exchange.send(exchange.command.aggregate ? denial : exchange.reply)
+    expect(await locksmith.tryAcquire('no statistics')).not.toBeNull()
+  })
 })
 
 describe('one foreign reply', () => {
