@@ -48,7 +48,8 @@ export function createFailure(
   const reason = errorClass?.text === undefined ? message : `${errorClass.text} (${message})`
   // After a wrong separator, as in `/app;password=…`, a parameter of the URL is part of the database's name, which the server repeats.
   const text = redactParameters(`${label}: ${reason}${remedy ? `. ${remedy}` : ''}`)
-  redactCause(cause, message)
+  // An application's pool or hook can reject with any value.
+  redactCause(cause, String(message))
   return new StoreFailure(errorClass?.isPermanent ? 'refused' : 'unreachable', text, cause, replyCode)
 }
 
@@ -58,7 +59,7 @@ function redactCause(cause: unknown, message: string): void {
   if (redacted === message) return
 
   const error: Error = Object(cause)
-  Reflect.set(error, 'stack', error.stack?.split(message).join(redacted))
+  if (typeof error.stack === 'string') Reflect.set(error, 'stack', error.stack.split(message).join(redacted))
   Reflect.set(error, 'message', redacted)
 }
 

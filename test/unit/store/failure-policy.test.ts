@@ -20,3 +20,7 @@ test.each([
   expect(failure).toMatchObject({ kind: 'refused', message: expect.stringContaining('app;password=***') })
   expect(inspect(failure, { showHidden: true })).not.toContain('hunter2')
 })
+
+test.each([{ message: 42 }, { message: 'password=hunter2', stack: [] }])('%j, which is not an Error, is an outage', (value) => {
+  expect(translatePostgresError(value, 'db:5432', TABLE)).toMatchObject({ kind: 'unreachable', cause: value })
+})
