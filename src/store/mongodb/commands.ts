@@ -7,7 +7,7 @@
 import { randomUUID } from 'node:crypto'
 import { StoreFailure } from '../store.js'
 import type { CommandRunner, Reply, Request } from './client.js'
-import { DUPLICATE_KEY, PATH_NOT_VIABLE, RESULT_TOO_LARGE, translateMongodbError } from './failures.js'
+import { DUPLICATE_KEY, PATH_NOT_VIABLE, RESULT_TOO_LARGE, STAGE_NOT_SUPPORTED, translateMongodbError } from './failures.js'
 import type { PrimaryGate } from './primary-gate.js'
 
 const FOREIGN_REPLY_TEXT =
@@ -49,6 +49,7 @@ export interface Update {
 
 export class Commands {
   onForeignReply: ((message: string) => void) | undefined
+  private hasServerRejectedFacet = false
 
   constructor(
     private readonly runner: CommandRunner,
@@ -56,6 +57,11 @@ export class Commands {
     private readonly label: string,
     private readonly collection: string,
   ) {}
+
+  /** Automatic encryption rejects that stage, and so do some compatible servers. */
+  get lacksFacet(): boolean {
+    return this.runner.hasAutoEncryption === true || this.hasServerRejectedFacet
+  }
 
   /** @throws StoreFailure */
   async run(call: Call): Promise<Reply> {
@@ -74,7 +80,7 @@ export class Commands {
    * empty. Resolves to undefined for other clients, and if the server does not run that stage.
    */
   async readTime(): Promise<number | undefined> {
-    if (!this.runner.hasAutoEncryption) return undefined
+    if (!this.lacksFacet) return undefined
 
     const callId = randomUUID()
     const pipeline = [{ $collStats: {} }, { $project: { localTime: 1, callId: { $literal: callId } } }]
@@ -88,8 +94,8 @@ export class Commands {
 
   /** Reads the documents that fit into one reply, and leaves no cursor open. */
   async find<Document>(query: Query): Promise<Found<Document>> {
-    const { isShared, hasAutoEncryption } = this.runner
-    if (isShared && !hasAutoEncryption) return this.findWithCallId(query)
+    const { isShared } = this.runner
+    if (isShared && !this.lacksFacet) return this.findWithCallId(query)
 
     const { options, ...members } = query
     const command = { find: this.collection, ...members, batchSize: query.limit, singleBatch: true, ...options }
@@ -130,7 +136,7 @@ export class Commands {
     return cursor?.ns === this.namespace && cursor.firstBatch?.length === 0
   }
 
-  /** For a client with automatic encryption, which rejects `$facet`. An empty result has no ID, and names only its collection. */
+  /** For reads without `$facet`. An empty result has no ID, and names only its collection. */
   private addCallIdToDocuments(command: { readonly projection?: object }): Call {
     const callId = randomUUID()
     const projection = { ...(command.projection ?? RECORD_FIELDS), callId: { $literal: callId } }
@@ -163,7 +169,10 @@ export class Commands {
       const failure = error as StoreFailure
       const isTooLarge = RESULT_TOO_LARGE.includes(Number(failure.replyCode))
       if (isTooLarge && limit > 1) return this.findWithCallId({ ...query, limit: Math.ceil(limit / 2) })
-      return this.confirmRefusal(failure, call)
+      if (!STAGE_NOT_SUPPORTED.includes(Number(failure.replyCode))) return this.confirmRefusal(failure, call)
+
+      this.hasServerRejectedFacet = true
+      return this.find(query)
     }
 
     const [result] = reply.cursor.firstBatch

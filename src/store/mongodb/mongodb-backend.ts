@@ -112,7 +112,10 @@ export class MongodbBackend implements BuiltInBackend, GuardBackend {
     const finding = this.find({ _id: { $in: keys } }, keys.length, onProgress)
     if (!withTime) return { records: (await finding).records, nowMs: undefined }
 
-    const [{ records, nowMs }, hello, separateNowMs] = await Promise.all([finding, this.commands.hello(), this.commands.readTime()])
+    const readingTime = this.commands.lacksFacet ? this.commands.readTime() : undefined
+    const [{ records, nowMs }, hello] = await Promise.all([finding, this.commands.hello(), readingTime])
+    // This read may have been the one to show that the server lacks `$facet`.
+    const separateNowMs = await (readingTime ?? this.commands.readTime())
     this.hasTransactions = supportsTransactions(hello)
     this.check.isSharded = hello.msg === 'isdbgrid'
     // On the application's client, only a time that came with an ID is known to be from this call.

@@ -48,19 +48,23 @@ function unlessFailed<T>(operation: Promise<T>): Promise<T | undefined> {
   return operation.catch((error) => (isLockError(error) ? undefined : Promise.reject(error)))
 }
 
-describe('a client with automatic encryption', () => {
-  /** Real encryption needs a library of MongoDB Enterprise, so the proxy rejects `$facet` in its place. */
-  async function startEncryptingApplication() {
+// Real encryption needs a library of MongoDB Enterprise, and DocumentDB runs only at Amazon, so the proxy rejects `$facet` in their place.
+describe.each([
+  { title: 'a client with automatic encryption', options: { autoEncryption: {} }, code: 31_011 },
+  { title: 'a compatible server without $facet', options: {}, code: 304 },
+])('$title', ({ options, code }) => {
+  /** @param onOtherReply handles the commands without `$facet` */
+  async function startWithoutFacet(onOtherReply: (exchange: Exchange) => void = forward) {
     const application = await startApplication()
-    Object.assign(application.client.options, { autoEncryption: {} })
-    const rejection = toMessage({ ok: 0, code: 31_011, errmsg: 'this stage is not allowed or supported with automatic encryption' })
+    Object.assign(application.client.options, options)
+    const rejection = toMessage({ ok: 0, code, errmsg: 'this stage is not supported' })
     application.proxy.onReply = (exchange) =>
-      JSON.stringify(exchange.command).includes('$facet') ? exchange.send(rejection) : forward(exchange)
+      JSON.stringify(exchange.command).includes('$facet') ? exchange.send(rejection) : onOtherReply(exchange)
     return application
   }
 
   test('locks, lists and shares results', async () => {
-    const { locksmith, getForeignWarnings } = await startEncryptingApplication()
+    const { locksmith, getForeignWarnings } = await startWithoutFacet()
     await create().acquire('busy', LONG)
     await create().once('job', KEEP, () => 'first')
 
@@ -72,8 +76,10 @@ describe('a client with automatic encryption', () => {
   })
 
   test('does not accept the documents of an earlier read', async () => {
-    const { proxy, locksmith, getForeignWarnings } = await startEncryptingApplication()
+    const { proxy, locksmith, getForeignWarnings } = await startWithoutFacet()
     const lock = await create().acquire('k', LONG)
+    // The first read shows that the server lacks the stage.
+    await locksmith.query({ name: 'k' })
     const earlierReply = await proxy.record(isRead, () => locksmith.query({ name: 'k' }))
     await locksmith.acquire('other')
     await lock.release()
@@ -86,10 +92,9 @@ describe('a client with automatic encryption', () => {
   test.each(['halocksmith', 'missing'])(
     'does not start a lease at the time of an earlier hello, in the collection %s',
     async (collection) => {
-      const { proxy, client } = await startEncryptingApplication()
       const hello = await getDirectClient().db().command({ hello: 1 })
       const message = toMessage({ ...hello, localTime: new Date(hello.localTime.getTime() - 2 * LONG.ttlMs) })
-      proxy.onReply = (exchange) => exchange.send(exchange.command.hello ? message : exchange.reply)
+      const { client } = await startWithoutFacet((exchange) => exchange.send(exchange.command.hello ? message : exchange.reply))
 
       await create({ client, mongodb: { collection } }).acquire('stale time', LONG)
       expect(await create({ mongodb: { collection } }).tryAcquire('stale time')).toBeNull()
@@ -97,9 +102,8 @@ describe('a client with automatic encryption', () => {
   )
 
   test('locks if the server does not allow $collStats', async () => {
-    const { proxy, locksmith } = await startEncryptingApplication()
     const denial = toMessage({ ok: 0, code: 13, errmsg: 'not authorized' })
-    proxy.onReply = (exchange) => exchange.send(exchange.command.aggregate ? denial : exchange.reply)
+    const { locksmith } = await startWithoutFacet((exchange) => exchange.send(exchange.command.aggregate ? denial : exchange.reply))
     expect(await locksmith.tryAcquire('no statistics')).not.toBeNull()
   })
 })
