@@ -30,7 +30,8 @@ function createPair(sql: postgresJs.Sql, url = postgres.url) {
   const prefix = `pair${++prefixCount}:`
   const warnings: LockWarning[] = []
   const sharing = createLocksmith({ client: sql, prefix, onWarning: (warning) => void warnings.push(warning) })
-  onTestFinished(() => sql.end({ timeout: 0 }))
+  // If version 3.4.9 destroys a connection that it is still opening, its own query for array types is an unhandled rejection.
+  onTestFinished(() => sql.end({ timeout: 5 }))
   const getForeignReplyWarnings = () => warnings.filter(({ code }) => code === 'FOREIGN_REPLY')
   return { sharing, other: createLocksmith({ url, prefix }), prefix, warnings, getForeignReplyWarnings }
 }
