@@ -37,12 +37,13 @@ async function takeTurns(locksmiths: readonly Locksmith[], turnCount: number): P
   const held = new Set<string>()
   const run = async (locksmith: Locksmith, name: string) => {
     for (let turn = 0; turn < turnCount; turn++) {
-      await locksmith.using(name, async () => {
+      const running = locksmith.using(name, async () => {
         expect(held).not.toContain(name)
         held.add(name)
         await new Promise(setImmediate)
         held.delete(name)
       })
+      await settles(running)
     }
   }
   await Promise.all(locksmiths.flatMap((locksmith) => ['a', 'b', 'c'].map((name) => run(locksmith, name))))
@@ -53,7 +54,7 @@ async function expectSmoothTurns(getOptions: () => LocksmithOptions): Promise<vo
   const [prefix, onWarning] = [`${randomUUID()}:`, vi.fn()]
   const locksmiths = [0, 1, 2].map(() => createLocksmith({ ...getOptions(), prefix, onWarning }))
 
-  await settles(takeTurns(locksmiths, 40))
+  await takeTurns(locksmiths, 40)
   await Promise.all(locksmiths.map((locksmith) => locksmith.close()))
 
   await expectNoHang('postgres')
