@@ -32,6 +32,8 @@ export interface DocumentUpdate<Result> {
   readonly writeDeadlineMs: number
   /** When the first lease of the previous holders expires, whether or not the update depends on it. Absent: the write deadline. */
   readonly firstLeaseEndMs?: number | undefined
+  /** The deadline of a release. Only an update that has lost a round needs it. */
+  readonly getRemovedLeaseEndMs?: () => number
   /** The first token of the new holders if the lock has changed hands. Undefined if a previous holder remains or the lock is free. */
   readonly newToken: number | undefined
   /** The lock changes hands after `guard()` was called. It may be written only if no transaction locks the guard record. */
@@ -78,7 +80,7 @@ export interface OperationBatch {
   readonly size: number
   /** Renewals do not need the queue. If there is nothing else, a backend may omit it from the snapshot, and must then preserve it. */
   readonly renewalCount: number
-  /** The renewals and the releases of held locks. A lease depends on them, so they take precedence over those of other processes. */
+  /** The renewals and the releases of held locks. A lease depends on them, so they must not wait long for other processes. */
   readonly urgentCount: number
   /** Adds the operations that have been submitted since. Call it before a read: they must not get their results from an earlier one. */
   collect(): void

@@ -50,7 +50,7 @@ import {
   isClockCritical,
   mentionsSession,
 } from './state-codec.js'
-import { getWriteDeadlines } from './write-deadline.js'
+import { getRemovedLeaseEndMs, getWriteDeadlines } from './write-deadline.js'
 
 /** See `MemoryStoreOptions`, which has the same members. */
 export interface DocumentStoreTimings {
@@ -430,6 +430,7 @@ export class DocumentStore implements LockStore {
       expiresAtMs,
       writeDeadlineMs,
       firstLeaseEndMs,
+      getRemovedLeaseEndMs: () => getRemovedLeaseEndMs(running, state.holders),
       newToken,
       guardMark,
       document: isUnchanged ? undefined : encoded,

@@ -26,5 +26,12 @@ export function getWriteDeadlines(
   return { firstLeaseEndMs, writeDeadlineMs: Math.max(firstLeaseEndMs, deadlineMs) }
 }
 
+/** When the first of the leases that an update removes would have expired. Infinity if it removes none. */
+export function getRemovedLeaseEndMs(before: readonly HolderEntry[], after: readonly HolderEntry[]): number {
+  const remainingIds = new Set(after.map(({ claim }) => claim.id))
+  const removed = before.filter((holder) => isLease(holder) && !remainingIds.has(holder.claim.id))
+  return removed.reduce((firstMs, { expiresAtMs }) => Math.min(firstMs, expiresAtMs), Number.POSITIVE_INFINITY)
+}
+
 /** No process relies on a share of a pool as its lease. */
 const isLease = ({ shares }: HolderEntry): boolean => shares === undefined

@@ -48,9 +48,9 @@ export interface ReservationRequest {
 
 /**
  * `handoff` means that the store passes the lock to a waiter, not a local handoff. It is urgent, because the lock is idle until then. So is
- * the renewal or release of a `holder`, which loses its lock or its result if that is late.
+ * a renewal, without which a holder loses the lock.
  */
-export type UpdatePurpose = 'holder' | 'handoff' | 'other'
+export type UpdatePurpose = 'renewal' | 'handoff' | 'other'
 
 export function isReservationActive(untilMs: number, backendNowMs: number): boolean {
   return backendNowMs <= untilMs && untilMs <= backendNowMs + RESERVATION_HORIZON_MS
@@ -66,6 +66,8 @@ export class Contender {
   private isOvertaking = false
   private isUrgent = false
   private overdueAtMs = Number.POSITIVE_INFINITY
+  private hasRelease = false
+  private releaseOverdueAtMs = Number.POSITIVE_INFINITY
   private overtakeAtMs = Number.POSITIVE_INFINITY
 
   constructor(private readonly startedMs: number) {}
@@ -95,7 +97,17 @@ export class Contender {
   setPurpose(purpose: UpdatePurpose, nowMs: number, leaseLeftMs: number): void {
     this.isUrgent = purpose !== 'other'
     if (this.isUrgent) this.overdueAtMs = Math.min(this.overdueAtMs, this.startedMs + Math.min(OVERDUE_MS, leaseLeftMs / 4))
-    if (purpose === 'holder') this.overtakeAtMs = Math.min(this.overtakeAtMs, nowMs + leaseLeftMs / 2)
+    if (purpose === 'renewal') this.overtakeAtMs = Math.min(this.overtakeAtMs, nowMs + leaseLeftMs / 2)
+  }
+
+  /**
+   * A release retries as quickly as an urgent update, but has precedence only once it has used a quarter of the time until its own lease
+   * expires. The releases of a busy semaphore would otherwise keep displacing a slow process, which could then never accept its grant.
+   */
+  addRelease(nowMs: number, leaseLeftMs: number): void {
+    this.hasRelease = true
+    this.releaseOverdueAtMs = Math.min(this.releaseOverdueAtMs, nowMs + leaseLeftMs / 4)
+    this.overtakeAtMs = Math.min(this.overtakeAtMs, nowMs + leaseLeftMs / 2)
   }
 
   /** Another process wrote between a read and its write. Where failed writes are expensive, all losers should not try that again. */
@@ -124,10 +136,12 @@ export class Contender {
 
   /** The limit of the random delay before the next round. It grows, or hundreds of waiters would keep the backend busy with their attempts. */
   getMaxDelayMs(nowMs: number): number {
-    return this.isUrgent ? URGENT_DELAY_STEP_MS * this.losses : Math.min(nowMs - this.startedMs, MAX_RETRY_DELAY_MS)
+    if (this.isUrgent || this.hasRelease) return URGENT_DELAY_STEP_MS * this.losses
+    return Math.min(nowMs - this.startedMs, MAX_RETRY_DELAY_MS)
   }
 
   private getPrecedenceLevel(nowMs: number): number {
+    if (nowMs >= this.releaseOverdueAtMs) return OVERDUE_LEVEL
     if (this.isUrgent) return nowMs >= this.overdueAtMs ? OVERDUE_LEVEL : URGENT_LEVEL
     if (!this.hasReserved) return NORMAL_LEVEL
 

@@ -149,16 +149,18 @@ export class RowUpdater {
   private collect(entries: readonly BatchEntry[]): void {
     for (const entry of entries) {
       const { operations } = entry.job
-      const { size: previousSize, urgentCount: previousUrgentCount } = operations
+      const { size: previousSize, renewalCount: previousRenewalCount } = operations
       // New operations do not join an entry that has found a guarding transaction. It may have ended since, but would still block them.
       if (!entry.guard.isGuarded) operations.collect()
       if (operations.size === 0) resolveEntry(entry, undefined)
       entry.holdersOnly = this.storage.storesQueueSeparately === true && operations.renewalCount === operations.size
 
-      const hasHolderJoined = previousSize > 0 && operations.urgentCount > previousUrgentCount
-      if (hasHolderJoined) {
-        entry.contender.setPurpose('holder', systemClock.now(), entry.leaseEndMs - this.serverClock.now().latestMs)
+      const hasRenewalJoined = previousSize > 0 && operations.renewalCount > previousRenewalCount
+      if (hasRenewalJoined) {
+        entry.contender.setPurpose('renewal', systemClock.now(), entry.leaseEndMs - this.serverClock.now().latestMs)
       }
+      // The lease of a release is unknown until it has been applied to a row.
+      if (hasRelease(entry)) entry.contender.addRelease(systemClock.now(), Number.POSITIVE_INFINITY)
     }
   }
 
@@ -239,7 +241,13 @@ export class RowUpdater {
     const { entry, writeDeadlineMs, firstLeaseEndMs = writeDeadlineMs } = write
     // The first lease to expire counts even if this write does not depend on it, because its renewal may join the next round.
     entry.leaseEndMs = Math.min(firstLeaseEndMs, writeDeadlineMs)
-    entry.contender.setPurpose(getPurpose(write), systemClock.now(), entry.leaseEndMs - this.serverClock.now().latestMs)
+    const { localMs, latestMs } = this.serverClock.now()
+    entry.contender.setPurpose(getPurpose(write), localMs, entry.leaseEndMs - latestMs)
+    if (!hasRelease(entry)) return
+
+    // A release with a minimum hold changes its lease instead of removing it, which the write deadline covers.
+    const releaseDeadlineMs = Math.min(writeDeadlineMs, write.getRemovedLeaseEndMs?.() ?? writeDeadlineMs)
+    entry.contender.addRelease(localMs, releaseDeadlineMs - latestMs)
   }
 
   /**
@@ -528,8 +536,12 @@ function isUrgent({ job }: BatchEntry): boolean {
   return job.operations.urgentCount > 0
 }
 
+function hasRelease({ job }: BatchEntry): boolean {
+  return job.operations.urgentCount > job.operations.renewalCount
+}
+
 function getPurpose({ entry, newToken, messages }: PlannedWrite): UpdatePurpose {
-  if (isUrgent(entry)) return 'holder'
+  if (entry.job.operations.renewalCount > 0) return 'renewal'
   // A process that takes a free lock for itself notifies no waiter, and is not urgent. All processes may have planned the same, and they
   // see no newer state while their reservations are refused.
   const passesLockToWaiter = newToken !== undefined && messages.length > 0

@@ -32,3 +32,22 @@ test.each<[string, number, (store: DocumentStore) => Promise<unknown>]>([
   await operate(store)
   expect(remainingMs).toEqual([expectedMs, 1_000])
 })
+
+test('the deadline of a release is the end of its own lease', async () => {
+  let remainingMs: number | undefined
+  const { store } = openDocumentStore(
+    class extends MemoryBackend {
+      override update<Result>(name: string, apply: Apply<Result>): Promise<Result> {
+        return super.update(name, (snapshot) => {
+          const update = apply(snapshot)
+          remainingMs = Number(update.getRemovedLeaseEndMs?.()) - snapshot.nowMs
+          return update
+        })
+      }
+    },
+  )
+  for (const i of [1, 2, 3]) await store.acquire({ ...REQUEST, id: `a.${i}`, ttlMs: i * 1_000 })
+  expect(remainingMs).toBe(Number.POSITIVE_INFINITY)
+  await store.release('k', 'a.2')
+  expect(remainingMs).toBe(2_000)
+})

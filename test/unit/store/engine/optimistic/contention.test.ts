@@ -22,7 +22,7 @@ const displaces = (a: Contender, b: Contender) => request(a).rankMs < request(b)
 test('each update displaces exactly those of lower precedence', () => {
   const displaced = createLoser('other', 500)
   displaced.recordReservation()
-  const overdue = [createLoser('holder', 100, 400), createLoser('handoff', 1_000)]
+  const overdue = [createLoser('renewal', 100, 400), createLoser('handoff', 1_000)]
   const ascending = [createLoser('other', 0), createLoser('other', 60_000), createLoser('handoff', 0), displaced, ...overdue]
   for (const [i, a] of ascending.entries()) expect(ascending.map((b) => displaces(a, b))).toEqual(ascending.map((_, j) => i > j))
 })
@@ -33,6 +33,18 @@ test('an overdue handoff does not displace a slow update for a second time', () 
   expect(displaces(handoff, slow)).toBe(true)
   slow.recordReservation()
   expect(displaces(handoff, slow)).toBe(false)
+})
+
+test.each([
+  [2_499, false, false],
+  [2_500, true, false],
+  [5_000, true, true],
+])('a release after %i ms of a 10 s lease displaces an older update: %s, and ignores reservations: %s', (ageMs, isFirst, ignores) => {
+  const release = createLoser('other', ageMs)
+  release.addRelease(NOW_MS - ageMs, 10_000)
+  release.recordLoss(NOW_MS, 10, true)
+  expect([displaces(release, createLoser('other', 60_000)), release.ignoresReservations]).toEqual([isFirst, ignores])
+  expect(release.getMaxDelayMs(NOW_MS)).toBeLessThan(10)
 })
 
 test('a slightly older update does not displace another', () => {
@@ -49,8 +61,8 @@ test('a reservation lasts for three of the longest rounds, but ends within the h
 })
 
 test.each([
-  ['holder', 499, false],
-  ['holder', 500, true],
+  ['renewal', 499, false],
+  ['renewal', 500, true],
   ['handoff', 900, false],
 ] as const)('a %s that is refused after %i ms of a 1 s lease ignores reservations for one round: %s', (purpose, ageMs, ignores) => {
   const contender = createLoser(purpose, ageMs, 1_000)

@@ -35,13 +35,13 @@ function setUp({ isReserved = false, refusalCount = 0, failedWrites = [] as Writ
   }
   const updater = new RowUpdater(storage, serverClock)
   onTestFinished(() => updater.close())
-  const update = (renewalCount = 0, fields: Partial<DocumentUpdate<void>> = {}) => {
+  const update = (renewalCount = 0, fields: Partial<DocumentUpdate<void>> = {}, releaseCount = 0) => {
     const times = { expiresAtMs: Date.now() + HOUR_MS, writeDeadlineMs: Date.now() + HOUR_MS }
     const result = { result: undefined, document: { state: 'new' }, isInUse: true, mayBeGuarded: false, newToken: undefined, messages: [] }
     return updater.update('k', () => ({ ...result, ...times, ...fields }), {
       size: 1,
       renewalCount,
-      urgentCount: renewalCount,
+      urgentCount: renewalCount + releaseCount,
       collect: vi.fn(),
     })
   }
@@ -71,6 +71,17 @@ test.each([
   const { ranksMs, update } = setUp({ failedWrites: [LOST, LOST] })
   await update(renewalCount, fields)
   expect(ranksMs.map((rankMs) => rankMs < -HOUR_MS / 2)).toEqual([isUrgent])
+})
+
+test.each([
+  ['its own lease', { getRemovedLeaseEndMs: () => Date.now() - 1 }, true],
+  ['the lease that it keeps for a minimum hold', { writeDeadlineMs: 0 }, true],
+  // This may be the grant that a slow process has reserved the row to accept.
+  ['another lease', { firstLeaseEndMs: 0 }, false],
+])('the reservation of a release precedes older ones only if its lease ends: at the end of %s', async (_, fields, isFirst) => {
+  const { ranksMs, update } = setUp({ failedWrites: [LOST, LOST] })
+  await update(0, fields, 1)
+  expect(ranksMs.map((rankMs) => rankMs < -HOUR_MS / 2)).toEqual([isFirst])
 })
 
 test('a renewal at the end of its lease ignores the reservation of another process once its own is refused', async () => {
