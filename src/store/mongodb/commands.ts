@@ -147,7 +147,7 @@ export class Commands {
   }
 
   /** `$facet` returns one document even if nothing matches, so an empty result has the ID too. */
-  private async findWithCallId<Document>(query: Query): Promise<Found<Document>> {
+  private async findWithCallId<Document>(query: Query, wasRejected = false): Promise<Found<Document>> {
     const { filter, limit, sort, projection, options } = query
     const callId = randomUUID()
     const pipeline = [
@@ -171,6 +171,8 @@ export class Commands {
       if (isTooLarge && limit > 1) return this.findWithCallId({ ...query, limit: Math.ceil(limit / 2) })
       if (!STAGE_NOT_SUPPORTED.includes(Number(failure.replyCode))) return this.confirmRefusal(failure, call)
 
+      // The first rejection may be the reply to another command.
+      if (!wasRejected) return this.findWithCallId(query, true)
       this.hasServerRejectedFacet = true
       return this.find(query)
     }

@@ -109,6 +109,18 @@ describe.each([
 })
 
 describe('one foreign reply', () => {
+  test('that rejects a stage does not end the use of $facet', async () => {
+    const { proxy, locksmith } = await startApplication()
+    proxy.replaceNext(isRead, toMessage({ ok: 0, code: 304, errmsg: 'this stage is not supported' }))
+    await locksmith.query({ name: 'k' })
+
+    const reply = await proxy.record(
+      (command) => isRead(command) && 'pipeline' in command,
+      () => locksmith.query({ name: 'k' }),
+    )
+    expect(reply).toBeDefined()
+  })
+
   test('does not grant a busy lock, and causes one warning with the remedy', async () => {
     const { proxy, locksmith, getForeignWarnings } = await startApplication()
     const granted = await proxy.record(isWrite, () => locksmith.acquire('free'))
