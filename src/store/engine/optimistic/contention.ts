@@ -22,6 +22,8 @@ const MAX_RESERVATION_MS = RESERVATION_HORIZON_MS - 200
 const ROUNDS_PER_RESERVATION = 3
 /** An urgent update is overdue after this time, or after a quarter of the time until a lease expires. */
 const OVERDUE_MS = 1_000
+/** The same for a release, and its own lease. A slow process finishes its round sooner, and {@link MAX_LOSSES} quick retries take longer. */
+const RELEASE_OVERDUE_MS = 3_000
 /** Each level of precedence makes an update count as this much older. */
 const LEVEL_MS = 3_600_000
 const NORMAL_LEVEL = 0
@@ -67,6 +69,7 @@ export class Contender {
   private isUrgent = false
   private overdueAtMs = Number.POSITIVE_INFINITY
   private hasRelease = false
+  private lacksReleaseDeadline = false
   private releaseOverdueAtMs = Number.POSITIVE_INFINITY
   private overtakeAtMs = Number.POSITIVE_INFINITY
 
@@ -74,6 +77,8 @@ export class Contender {
 
   /** Whether the next round starts with a reservation instead of a read. */
   get shouldReserve(): boolean {
+    // A refused reservation returns no row, so a release would never learn its deadline.
+    if (this.lacksReleaseDeadline) return false
     return (this.hasLostRace || this.losses >= LOSSES_BEFORE_RESERVING) && !this.isOvertaking
   }
 
@@ -101,12 +106,18 @@ export class Contender {
   }
 
   /**
-   * A release retries as quickly as an urgent update, but has precedence only once it has used a quarter of the time until its own lease
-   * expires. The releases of a busy semaphore would otherwise keep displacing a slow process, which could then never accept its grant.
+   * A release retries as quickly as an urgent update, but has precedence only once it is overdue. The releases of a busy semaphore would
+   * otherwise keep displacing a slow process, which could then never accept its grant.
    */
-  addRelease(nowMs: number, leaseLeftMs: number): void {
+  addRelease(): void {
     this.hasRelease = true
-    this.releaseOverdueAtMs = Math.min(this.releaseOverdueAtMs, nowMs + leaseLeftMs / 4)
+    this.lacksReleaseDeadline = true
+  }
+
+  /** @param leaseLeftMs the time until the lease that is being released expires */
+  setReleaseDeadline(nowMs: number, leaseLeftMs: number): void {
+    this.lacksReleaseDeadline = false
+    this.releaseOverdueAtMs = Math.min(this.releaseOverdueAtMs, nowMs + Math.min(RELEASE_OVERDUE_MS, leaseLeftMs / 4))
     this.overtakeAtMs = Math.min(this.overtakeAtMs, nowMs + leaseLeftMs / 2)
   }
 

@@ -150,6 +150,7 @@ export class RowUpdater {
     for (const entry of entries) {
       const { operations } = entry.job
       const { size: previousSize, renewalCount: previousRenewalCount } = operations
+      const previousReleaseCount = countReleases(entry)
       // New operations do not join an entry that has found a guarding transaction. It may have ended since, but would still block them.
       if (!entry.guard.isGuarded) operations.collect()
       if (operations.size === 0) resolveEntry(entry, undefined)
@@ -159,8 +160,7 @@ export class RowUpdater {
       if (hasRenewalJoined) {
         entry.contender.setPurpose('renewal', systemClock.now(), entry.leaseEndMs - this.serverClock.now().latestMs)
       }
-      // The lease of a release is unknown until it has been applied to a row.
-      if (hasRelease(entry)) entry.contender.addRelease(systemClock.now(), Number.POSITIVE_INFINITY)
+      if (countReleases(entry) > previousReleaseCount) entry.contender.addRelease()
     }
   }
 
@@ -243,11 +243,11 @@ export class RowUpdater {
     entry.leaseEndMs = Math.min(firstLeaseEndMs, writeDeadlineMs)
     const { localMs, latestMs } = this.serverClock.now()
     entry.contender.setPurpose(getPurpose(write), localMs, entry.leaseEndMs - latestMs)
-    if (!hasRelease(entry)) return
+    if (countReleases(entry) === 0) return
 
     // A release with a minimum hold changes its lease instead of removing it, which the write deadline covers.
     const releaseDeadlineMs = Math.min(writeDeadlineMs, write.getRemovedLeaseEndMs?.() ?? writeDeadlineMs)
-    entry.contender.addRelease(localMs, releaseDeadlineMs - latestMs)
+    entry.contender.setReleaseDeadline(localMs, releaseDeadlineMs - latestMs)
   }
 
   /**
@@ -536,8 +536,8 @@ function isUrgent({ job }: BatchEntry): boolean {
   return job.operations.urgentCount > 0
 }
 
-function hasRelease({ job }: BatchEntry): boolean {
-  return job.operations.urgentCount > job.operations.renewalCount
+function countReleases({ job }: BatchEntry): number {
+  return job.operations.urgentCount - job.operations.renewalCount
 }
 
 function getPurpose({ entry, newToken, messages }: PlannedWrite): UpdatePurpose {

@@ -36,12 +36,15 @@ test('an overdue handoff does not displace a slow update for a second time', () 
 })
 
 test.each([
-  [2_499, false, false],
-  [2_500, true, false],
-  [5_000, true, true],
-])('a release after %i ms of a 10 s lease displaces an older update: %s, and ignores reservations: %s', (ageMs, isFirst, ignores) => {
+  [2_499, 10_000, false, false],
+  [2_500, 10_000, true, false],
+  [5_000, 10_000, true, true],
+  [2_999, 30_000, false, false],
+  [3_000, 30_000, true, false],
+])('a release after %i of %i ms displaces an older update: %s, and ignores reservations: %s', (ageMs, leaseMs, isFirst, ignores) => {
   const release = createLoser('other', ageMs)
-  release.addRelease(NOW_MS - ageMs, 10_000)
+  release.addRelease()
+  release.setReleaseDeadline(NOW_MS - ageMs, leaseMs)
   release.recordLoss(NOW_MS, 10, true)
   expect([displaces(release, createLoser('other', 60_000)), release.ignoresReservations]).toEqual([isFirst, ignores])
   expect(release.getMaxDelayMs(NOW_MS)).toBeLessThan(10)

@@ -35,17 +35,14 @@ function setUp({ isReserved = false, refusalCount = 0, failedWrites = [] as Writ
   }
   const updater = new RowUpdater(storage, serverClock)
   onTestFinished(() => updater.close())
+  const operations = { size: 1, renewalCount: 0, urgentCount: 0, collect: vi.fn() }
   const update = (renewalCount = 0, fields: Partial<DocumentUpdate<void>> = {}, releaseCount = 0) => {
     const times = { expiresAtMs: Date.now() + HOUR_MS, writeDeadlineMs: Date.now() + HOUR_MS }
     const result = { result: undefined, document: { state: 'new' }, isInUse: true, mayBeGuarded: false, newToken: undefined, messages: [] }
-    return updater.update('k', () => ({ ...result, ...times, ...fields }), {
-      size: 1,
-      renewalCount,
-      urgentCount: renewalCount + releaseCount,
-      collect: vi.fn(),
-    })
+    Object.assign(operations, { renewalCount, urgentCount: renewalCount + releaseCount })
+    return updater.update('k', () => ({ ...result, ...times, ...fields }), operations)
   }
-  return { steps, ranksMs, update }
+  return { steps, ranksMs, operations, update }
 }
 
 test('does not write a row that another process has reserved, until it has a reservation of its own', async () => {
@@ -82,6 +79,15 @@ test.each([
   const { ranksMs, update } = setUp({ failedWrites: [LOST, LOST] })
   await update(0, fields, 1)
   expect(ranksMs.map((rankMs) => rankMs < -HOUR_MS / 2)).toEqual([isFirst])
+})
+
+test('a release that joins a refused update learns its deadline, and then ignores the reservation', async () => {
+  const { steps, operations, update } = setUp({ isReserved: true, refusalCount: 2 })
+  operations.collect.mockImplementation(() => {
+    if (steps.includes('reserve')) operations.urgentCount = 1
+  })
+  await update(0, { getRemovedLeaseEndMs: () => 0 })
+  expect(steps).toEqual(['read', 'read', 'reserve', 'read', 'reserve', 'read', 'write'])
 })
 
 test('a renewal at the end of its lease ignores the reservation of another process once its own is refused', async () => {
