@@ -26,10 +26,10 @@ export function getWriteDeadlines(
   return { firstLeaseEndMs, writeDeadlineMs: Math.max(firstLeaseEndMs, deadlineMs) }
 }
 
-/** When the first of the leases that an update removes would have expired. Infinity if it removes none. */
+/** When the first of the leases that an update removes or replaces would have expired. Infinity if there is none. */
 export function getRemovedLeaseEndMs(before: readonly HolderEntry[], after: readonly HolderEntry[]): number {
-  const remainingIds = new Set(after.map(({ claim }) => claim.id))
-  const removed = before.filter((holder) => isLease(holder) && !remainingIds.has(holder.claim.id))
+  const remaining = new Set(after)
+  const removed = before.filter((holder) => isLease(holder) && !remaining.has(holder))
   return removed.reduce((firstMs, { expiresAtMs }) => Math.min(firstMs, expiresAtMs), Number.POSITIVE_INFINITY)
 }
 

@@ -245,8 +245,8 @@ export class RowUpdater {
     entry.contender.setPurpose(getPurpose(write), localMs, entry.leaseEndMs - latestMs)
     if (countReleases(entry) === 0) return
 
-    // A release with a minimum hold changes its lease instead of removing it, which the write deadline covers.
-    const releaseDeadlineMs = Math.min(writeDeadlineMs, write.getRemovedLeaseEndMs?.() ?? writeDeadlineMs)
+    // The write deadline may be that of a short grant to the next waiter, which is simply made again in the next round.
+    const releaseDeadlineMs = write.getRemovedLeaseEndMs?.() ?? writeDeadlineMs
     entry.contender.setReleaseDeadline(localMs, releaseDeadlineMs - latestMs)
   }
 

@@ -50,4 +50,6 @@ test('the deadline of a release is the end of its own lease', async () => {
   expect(remainingMs).toBe(Number.POSITIVE_INFINITY)
   await store.release('k', 'a.2')
   expect(remainingMs).toBe(2_000)
+  await store.release('k', 'a.3', { keepMs: 9_000 })
+  expect(remainingMs).toBe(3_000)
 })

@@ -72,7 +72,7 @@ test.each([
 
 test.each([
   ['its own lease', { getRemovedLeaseEndMs: () => Date.now() - 1 }, true],
-  ['the lease that it keeps for a minimum hold', { writeDeadlineMs: 0 }, true],
+  ['the lease that it grants', { writeDeadlineMs: 0, getRemovedLeaseEndMs: () => Date.now() + HOUR_MS }, false],
   // This may be the grant that a slow process has reserved the row to accept.
   ['another lease', { firstLeaseEndMs: 0 }, false],
 ])('the reservation of a release precedes older ones only if its lease ends: at the end of %s', async (_, fields, isFirst) => {
