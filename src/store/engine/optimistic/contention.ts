@@ -65,6 +65,7 @@ export class Contender {
   private reservationId: number | undefined
   private hasReserved = false
   private hasLostRace = false
+  private wasRefused = false
   private isOvertaking = false
   private isUrgent = false
   private overdueAtMs = Number.POSITIVE_INFINITY
@@ -78,7 +79,7 @@ export class Contender {
   /** Whether the next round starts with a reservation instead of a read. */
   get shouldReserve(): boolean {
     // A refused reservation returns no row, so a release would never learn its deadline.
-    if (this.lacksReleaseDeadline) return false
+    if (this.lacksReleaseDeadline && this.wasRefused) return false
     return (this.hasLostRace || this.losses >= LOSSES_BEFORE_RESERVING) && !this.isOvertaking
   }
 
@@ -134,6 +135,7 @@ export class Contender {
   recordLoss(nowMs: number, roundMs: number, wasRefused: boolean): void {
     this.losses += 1
     this.longestRoundMs = Math.max(this.longestRoundMs, roundMs)
+    this.wasRefused = wasRefused
     this.isOvertaking = wasRefused && nowMs >= this.overtakeAtMs
   }
 

@@ -90,6 +90,15 @@ test('a release that joins a refused update learns its deadline, and then ignore
   expect(steps).toEqual(['read', 'read', 'reserve', 'read', 'reserve', 'read', 'write'])
 })
 
+test('an update reserves the row after two lost writes, although a release joins each round', async () => {
+  const { steps, operations, update } = setUp({ failedWrites: [LOST, LOST] })
+  operations.collect.mockImplementation(() => {
+    operations.urgentCount += 1
+  })
+  await update()
+  expect(steps).toEqual(['read', 'write', 'read', 'write', 'reserve', 'write'])
+})
+
 test('a renewal at the end of its lease ignores the reservation of another process once its own is refused', async () => {
   const { steps, update } = setUp({ isReserved: true, refusalCount: 1 })
   await update(1, { writeDeadlineMs: Date.now() })
