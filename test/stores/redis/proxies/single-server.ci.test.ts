@@ -132,7 +132,7 @@ describe.each(['redis 0.7', 'haredis'])('%s, which cannot be duplicated, with no
 
   test('is batched, and warns about eviction', async ({ skip }) => {
     const { skip: reason } = getClientLibrary(id, 'minimal')
-    skip(reason !== undefined, reason)
+    skip(reason !== undefined, `not applicable: ${reason}`)
     const relay = await startProxy(evictingRedis)
     const { locksmith, warningCodes } = await connect(id, 'minimal', relay.port)
     await waitUntilBatched(locksmith, relay)
