@@ -89,7 +89,7 @@ export function recordRound(entry: BatchEntry, startedMs: number): void {
   // Losses lead to a reservation. That would save neither the round that samples the clock nor the two that detect a guarding transaction.
   const isLoss = obstacle !== 'clock' && obstacle !== 'guard'
   if (isLoss) contender.recordLoss(nowMs, nowMs - startedMs, obstacle === 'reservation refused')
-  const failure = entry.lostInsertCount < MAX_LOST_INSERTS ? contender.failure : createLostInsertFailure()
+  const failure = entry.lostInsertCount < MAX_LOST_INSERTS ? contender.getFailure(nowMs) : createLostInsertFailure()
   if (failure !== undefined) rejectEntry(entry, failure)
 }
 

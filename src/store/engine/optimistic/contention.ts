@@ -22,7 +22,7 @@ const MAX_RESERVATION_MS = RESERVATION_HORIZON_MS - 200
 const ROUNDS_PER_RESERVATION = 3
 /** An urgent update is overdue after this time, or after a quarter of the time until a lease expires. */
 const OVERDUE_MS = 1_000
-/** The same for a release, and its own lease. A slow process finishes its round sooner, and {@link MAX_LOSSES} quick retries take longer. */
+/** The same for a release, and its own lease. A slow process finishes its round sooner. */
 const RELEASE_OVERDUE_MS = 3_000
 /** Each level of precedence makes an update count as this much older. */
 const LEVEL_MS = 3_600_000
@@ -33,6 +33,11 @@ const OVERDUE_LEVEL = 2
 const MAX_RETRY_DELAY_MS = 750
 /** The delay of an urgent update grows by this much with each loss. */
 const URGENT_DELAY_STEP_MS = 2
+/**
+ * An update continues for this long after its first release, which then has outlasted a reservation and become overdue. Counting rounds
+ * does not ensure that: a release may join late, and each further one starts a round at once.
+ */
+const MIN_RELEASE_RETRY_MS = 5_000
 
 /**
  * In one atomic and durable step, and whatever the document's version, the backend stores the reservation, changes the version and returns
@@ -69,7 +74,7 @@ export class Contender {
   private isOvertaking = false
   private isUrgent = false
   private overdueAtMs = Number.POSITIVE_INFINITY
-  private hasRelease = false
+  private firstReleaseAtMs: number | undefined
   private lacksReleaseDeadline = false
   private releaseOverdueAtMs = Number.POSITIVE_INFINITY
   private overtakeAtMs = Number.POSITIVE_INFINITY
@@ -93,10 +98,11 @@ export class Contender {
     return this.losses > LOSSES_BEFORE_RESERVING && !this.isOvertaking
   }
 
-  /** Set once the update has to give up. */
-  get failure(): ContentionFailure | undefined {
+  /** Returns a failure once the update has to give up. */
+  getFailure(nowMs: number): ContentionFailure | undefined {
     if (this.losses < MAX_LOSSES) return undefined
-    return new ContentionFailure(`other processes updated the lock first ${MAX_LOSSES} times in a row. Retry later`)
+    if (this.firstReleaseAtMs !== undefined && nowMs < this.firstReleaseAtMs + MIN_RELEASE_RETRY_MS) return undefined
+    return new ContentionFailure(`other processes updated the lock first ${this.losses} times in a row. Retry later`)
   }
 
   /** @param leaseLeftMs the time until the first lease of the lock expires */
@@ -110,8 +116,8 @@ export class Contender {
    * A release retries as quickly as an urgent update, but has precedence only once it is overdue. The releases of a busy semaphore would
    * otherwise keep displacing a slow process, which could then never accept its grant.
    */
-  addRelease(): void {
-    this.hasRelease = true
+  addRelease(nowMs: number): void {
+    this.firstReleaseAtMs ??= nowMs
     this.lacksReleaseDeadline = true
   }
 
@@ -149,8 +155,8 @@ export class Contender {
 
   /** The limit of the random delay before the next round. It grows, or hundreds of waiters would keep the backend busy with their attempts. */
   getMaxDelayMs(nowMs: number): number {
-    if (this.isUrgent || this.hasRelease) return URGENT_DELAY_STEP_MS * this.losses
-    return Math.min(nowMs - this.startedMs, MAX_RETRY_DELAY_MS)
+    const retriesQuickly = this.isUrgent || this.firstReleaseAtMs !== undefined
+    return Math.min(retriesQuickly ? URGENT_DELAY_STEP_MS * this.losses : nowMs - this.startedMs, MAX_RETRY_DELAY_MS)
   }
 
   private getPrecedenceLevel(nowMs: number): number {

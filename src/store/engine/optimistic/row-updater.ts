@@ -160,7 +160,7 @@ export class RowUpdater {
       if (hasRenewalJoined) {
         entry.contender.setPurpose('renewal', systemClock.now(), entry.leaseEndMs - this.serverClock.now().latestMs)
       }
-      if (countReleases(entry) > previousReleaseCount) entry.contender.addRelease()
+      if (countReleases(entry) > previousReleaseCount) entry.contender.addRelease(systemClock.now())
     }
   }
 

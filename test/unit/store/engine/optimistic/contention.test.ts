@@ -43,7 +43,7 @@ test.each([
   [3_000, 30_000, true, false],
 ])('a release after %i of %i ms displaces an older update: %s, and ignores reservations: %s', (ageMs, leaseMs, isFirst, ignores) => {
   const release = createLoser('other', ageMs)
-  release.addRelease()
+  release.addRelease(NOW_MS - ageMs)
   release.setReleaseDeadline(NOW_MS - ageMs, leaseMs)
   release.recordLoss(NOW_MS, 10, true)
   expect([displaces(release, createLoser('other', 60_000)), release.ignoresReservations]).toEqual([isFirst, ignores])
@@ -78,11 +78,20 @@ test.each([
 test('an update retries at least once a second, and fails after 100 losses', () => {
   const contender = createLoser('other', 60_000)
   for (let losses = 2; losses < 100; losses++) {
-    expect(contender.failure).toBeUndefined()
+    expect(contender.getFailure(NOW_MS)).toBeUndefined()
     expect(contender.getMaxDelayMs(NOW_MS)).toBeLessThan(1_000)
     contender.recordLoss(NOW_MS, 10, true)
   }
-  expect(contender.failure).toBeInstanceOf(ContentionFailure)
+  expect(contender.getFailure(NOW_MS)).toBeInstanceOf(ContentionFailure)
+})
+
+test('an update with releases also retries at least once a second, and fails 5 s after the first one at the earliest', () => {
+  const contender = createLoser('other', 60_000)
+  for (const afterMs of [0, 4_000]) contender.addRelease(NOW_MS + afterMs)
+  for (let i = 0; i < 1_000; i++) contender.recordLoss(NOW_MS, 10, true)
+  expect(contender.getMaxDelayMs(NOW_MS)).toBeLessThan(1_000)
+  expect(contender.getFailure(NOW_MS + 4_999)).toBeUndefined()
+  expect(contender.getFailure(NOW_MS + 5_000)).toBeInstanceOf(ContentionFailure)
 })
 
 test('a reservation counts until its end, unless it was made before the clock was set back', () => {

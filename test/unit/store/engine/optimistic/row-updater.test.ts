@@ -1,10 +1,12 @@
-import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import fc from 'fast-check'
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { DocumentUpdate } from '../../../../../src/store/engine/documents/backend.js'
 import { FIRST_WRITE_LENGTH } from '../../../../../src/store/engine/optimistic/batch-sizes.js'
+import { RESERVATION_HORIZON_MS } from '../../../../../src/store/engine/optimistic/contention.js'
 import type { RowStorage, WriteOutcomes } from '../../../../../src/store/engine/optimistic/row-storage.js'
 import { RowUpdater } from '../../../../../src/store/engine/optimistic/row-updater.js'
 import { ServerClock } from '../../../../../src/store/engine/optimistic/server-clock.js'
-import { StoreFailure } from '../../../../../src/store/store.js'
+import { ContentionFailure, StoreFailure } from '../../../../../src/store/store.js'
 import { systemClock } from '../../../../../src/util/time/clock.js'
 
 /** The reads, reservations and writes of an update, and how it continues after a round that did not settle it. */
@@ -13,7 +15,7 @@ const HOUR_MS = 3_600_000
 const LOST: WriteOutcomes = { versions: new Map(), guarded: new Set() }
 const GUARDED: WriteOutcomes = { versions: new Map(), guarded: new Set(['k']) }
 
-function setUp({ isReserved = false, refusalCount = 0, failedWrites = [] as WriteOutcomes[] }) {
+function setUp({ isReserved = false, refusalCount = 0, refusesUntilMs = 0, failedWrites = [] as WriteOutcomes[] }) {
   const serverClock = new ServerClock(HOUR_MS)
   const steps: string[] = []
   const ranksMs: number[] = []
@@ -24,7 +26,7 @@ function setUp({ isReserved = false, refusalCount = 0, failedWrites = [] as Writ
       steps.push(request?.reservation ? 'reserve' : 'read')
       if (request?.reservation) ranksMs.push(request.reservation.rankMs - Date.now())
       serverClock.recordSample(Date.now(), systemClock.now())
-      if (request?.reservation && refusalCount-- > 0) return new Map()
+      if (request?.reservation && (refusalCount-- > 0 || Date.now() < refusesUntilMs)) return new Map()
       const document = request?.holdersOnly ? { state: 'old' } : { state: 'old', queue: null }
       return new Map([['k', { version: 1, document, isReserved }]])
     },
@@ -42,7 +44,7 @@ function setUp({ isReserved = false, refusalCount = 0, failedWrites = [] as Writ
     Object.assign(operations, { renewalCount, urgentCount: renewalCount + releaseCount })
     return updater.update('k', () => ({ ...result, ...times, ...fields }), operations)
   }
-  return { steps, ranksMs, operations, update }
+  return { steps, ranksMs, operations, update, updater }
 }
 
 test('does not write a row that another process has reserved, until it has a reservation of its own', async () => {
@@ -97,6 +99,66 @@ test('an update reserves the row after two lost writes, although a release joins
   })
   await update()
   expect(steps).toEqual(['read', 'write', 'read', 'write', 'reserve', 'write'])
+})
+
+describe('an update with releases, whenever they join it', () => {
+  const ROUND_MS = 1
+  type Arrivals = { firstAtMs: number; intervalMs: number; count: number }
+  const arrivals = fc.record<Arrivals>({
+    firstAtMs: fc.integer({ min: 0, max: 30_000 }),
+    intervalMs: fc.integer({ min: 1, max: 50 }),
+    count: fc.integer({ min: 1, max: 150 }),
+  })
+
+  /** Resolves to the update's error, or to 'written'. */
+  async function run(row: Parameters<typeof setUp>[0], { firstAtMs, intervalMs, count }: Arrivals): Promise<unknown> {
+    const { operations, update, updater } = setUp(row)
+    const outcome = update().then(
+      () => 'written',
+      (error) => error,
+    )
+    let releaseCount = 0
+    operations.collect.mockImplementation(() => {
+      operations.urgentCount = releaseCount
+    })
+    const release = () => {
+      releaseCount += 1
+      updater.expedite('k')
+    }
+    for (let i = 0; i < count; i++) setTimeout(release, firstAtMs + i * intervalMs)
+    await vi.runAllTimersAsync()
+    return outcome
+  }
+
+  beforeEach(() => {
+    vi.useFakeTimers()
+    // The system clock ignores fake timers.
+    vi.spyOn(systemClock, 'now').mockImplementation(() => Date.now())
+    vi.spyOn(systemClock, 'after').mockImplementation((delayMs, callback) => {
+      const timer = setTimeout(callback, ROUND_MS + delayMs)
+      return { cancel: () => clearTimeout(timer) }
+    })
+    vi.spyOn(Math, 'random').mockReturnValue(0.5)
+    return () => {
+      vi.restoreAllMocks()
+      vi.useRealTimers()
+    }
+  })
+
+  test('outlasts the longest reservation of another process', async () => {
+    const property = fc.asyncProperty(arrivals, async (releases) => {
+      const refusesUntilMs = Date.now() + releases.firstAtMs + RESERVATION_HORIZON_MS
+      expect(await run({ isReserved: true, refusesUntilMs }, releases)).toBe('written')
+    })
+    await fc.assert(property, { seed: 1, numRuns: 25 })
+  })
+
+  test('fails if it loses every round', async () => {
+    const property = fc.asyncProperty(arrivals, async (releases) => {
+      expect(await run({ failedWrites: Array(2_000).fill(LOST) }, releases)).toBeInstanceOf(ContentionFailure)
+    })
+    await fc.assert(property, { seed: 1, numRuns: 25 })
+  })
 })
 
 test('a renewal at the end of its lease ignores the reservation of another process once its own is refused', async () => {
