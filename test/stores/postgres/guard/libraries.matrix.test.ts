@@ -1,11 +1,13 @@
 // Repeats test/stores/postgres/guard/guard.ci.test.ts with the clients of ORMs, including Prisma.
 
-import { beforeAll, beforeEach, describe, expect, test } from 'vitest'
+import { createRequire } from 'node:module'
+import { beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { guard } from '../../../../src/fence/index.js'
 import { createLocksmith, type HeldLock } from '../../../../src/index.js'
 import { MemoryStore } from '../../../../src/memory.js'
 import { createAppRole, LIBRARIES, useLibrary } from '../../../support/databases/libraries.js'
-import { installPrisma, installPrisma8, openPrisma, openPrisma8 } from '../../../support/databases/prisma.js'
+import { createPrisma8, installPrisma, installPrisma8, openPrisma, openPrisma8 } from '../../../support/databases/prisma.js'
+import { getGuideSection } from '../../../support/guides.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
 
 /**
@@ -128,4 +130,22 @@ describe.each([...Object.entries(LIBRARIES), ...PRISMA_VERSIONS])('%s', (_, open
     await expect(failed).rejects.toThrow()
     expect(errors).toEqual([expect.any(Error), expect.objectContaining({ constructor: (errors[0] as object).constructor })])
   })
+})
+
+test("the manual's row for Prisma 8 guards the current holder, and rejects a stale one", { timeout: 300_000 }, async () => {
+  const [, options, line] = /^\| Prisma 8.* \| `(.*)` \| `(.*)` \|$/m.exec(getGuideSection('orms', 'Libraries'))!
+  await postgres.run('CREATE DATABASE prisma8')
+  const url = postgres.server.url({ database: 'prisma8' })
+  const db = createPrisma8(createRequire(await installPrisma8()), url)
+  onTestFinished(() => db.close())
+  const getOptions = () => new Function('process', `return ${options}`)({ env: { DATABASE_URL: url } })
+  const transact = (lock: HeldLock) => new Function('db', 'guard', 'lock', `return ${line}`)(db, guard, lock)
+  await using first = createLocksmith(getOptions())
+  await using second = createLocksmith(getOptions())
+
+  const stale = await first.acquire('stock:7')
+  await transact(stale)
+  await second.forceRelease('stock:7')
+  await second.using('stock:7', transact)
+  await expect(transact(stale)).rejects.toMatchObject({ code: 'LOCK_LOST' })
 })
