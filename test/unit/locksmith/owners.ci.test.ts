@@ -18,6 +18,13 @@ const OWNED = { owner: 'run-1', ttlMs: 60_000 }
 const STEP = { ...OWNED, idempotent: true }
 const CART = { name: 'cart', owner: OWNED.owner }
 
+// The victim of a deadlock is the newest request by the wall clock, so that clock has to advance with the FakeClock.
+const wall = vi.hoisted(() => ({ startMs: Date.now(), getElapsedMs: () => 0 }))
+vi.mock(import('../../../src/util/time/native-timers.js'), async (original) => ({
+  ...(await original()),
+  wallMs: () => wall.startMs + wall.getElapsedMs(),
+}))
+
 const openLocksmith = useLocksmiths()
 let clock: FakeClock
 let store: TestStore
@@ -25,6 +32,7 @@ let warnings: LockWarning[]
 
 beforeEach(() => {
   clock = new FakeClock(0)
+  wall.getElapsedMs = () => clock.now()
   ;[store, warnings] = [new TestStore({ clock }), []]
 })
 
