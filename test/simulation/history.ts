@@ -97,7 +97,13 @@ export interface Run {
   /** When a last step began in which `restore()` rejected with `LOCK_LOST` for every name. */
   foundEmptyAtMs?: number
   /** What the owner still held after that step had succeeded, and all attempts had ended. */
-  readonly remains: { readonly name: string; readonly atMs: number; readonly kind: 'nothing' | 'committed' | 'provisional' | 'unknown' }[]
+  readonly remains: {
+    readonly name: string
+    /** When the lookup began, and when it ended. */
+    readonly atMs: number
+    readonly untilMs: number
+    readonly kind: 'nothing' | 'committed' | 'provisional' | 'unknown'
+  }[]
 }
 
 export interface GuardedTransaction {

@@ -126,7 +126,8 @@ export function getLeftovers(history: History, fromMs: number, untilMs: number):
   return {
     ...getDisorder(history, sinceMs, untilMs),
     'killed process': participants.some(({ process }) => isRecent(process.killedAtMs)),
-    "change of a server's clock": clockChanges.some(({ atMs }) => isRecent(atMs)),
+    // A clock that is set back prolongs every permit by as much.
+    "change of a server's clock": clockChanges.some(({ atMs, byMs }) => atMs + Math.max(0, -byMs) > sinceMs && atMs < untilMs),
     'impaired quorum': minorityFaults.some((fault) => fault.untilMs > sinceMs && fault.fromMs < untilMs),
   }
 }

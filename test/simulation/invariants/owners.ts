@@ -184,7 +184,7 @@ export const OWNERS: Record<string, Invariant> = {
 
   *'no lock is left after the last step'(history, tally) {
     for (const run of history.runs) {
-      for (const { name, atMs, kind } of run.remains) {
+      for (const { name, atMs, untilMs, kind } of run.remains) {
         const attempts = run.requests.filter(({ options }) => options.idempotent)
         // A locksmith that is closing may not have left the queue yet.
         const isCutOff = ({ caller, error, settledAtMs }: LockRequest) =>
@@ -196,7 +196,7 @@ export const OWNERS: Record<string, Invariant> = {
           // A snapshot can bring a lock back, and so can a clock that is set back after the lease has expired.
           snapshot: history.partialLossesMs.some((lossMs) => lossMs > run.startMs),
           "change of a server's clock": history.clockChanges.some(
-            (change) => change.byMs < 0 && change.atMs > run.startMs && change.atMs < atMs,
+            (change) => change.byMs < 0 && change.atMs > run.startMs && change.atMs < untilMs,
           ),
           // A release does not wait for every server.
           'impaired quorum': run.releases.some((call) => isOnImpairedQuorum(history, call)),

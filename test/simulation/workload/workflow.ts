@@ -169,13 +169,13 @@ export class Workflow {
     for (const name of run.names) {
       const atMs = engine.process.nowMs
       const isListed = await isHeld(name)
-      if (isListed === false) run.remains.push({ name, atMs, kind: 'nothing' })
+      if (isListed === false) run.remains.push({ name, atMs, untilMs: engine.process.nowMs, kind: 'nothing' })
       if (!isListed) continue
       const holder = await this.restore(engine, name)
       holder?.finish()
       // A lock of either kind may have expired since the query.
       const kind = holder !== undefined ? 'committed' : (await isHeld(name)) ? 'provisional' : 'unknown'
-      run.remains.push({ name, atMs, kind })
+      run.remains.push({ name, atMs, untilMs: engine.process.nowMs, kind })
     }
   }
 
