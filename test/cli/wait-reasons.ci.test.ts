@@ -294,7 +294,8 @@ const ROWS: readonly Row[] = [
         section.catch(noop)
       }),
     timeout: /waits for itself: set reentrant: true/,
-    show: /holds +holder.*\nwaits 1 +holder/,
+    // The request that timed out shared this entry, which counts it until the next poll.
+    show: /holds +holder.*\nwaits 1 (\(2 requests\))? +holder/,
     dashboard: { held: [{ label: 'holder' }], ...hint(/waits for/) },
   },
   {
