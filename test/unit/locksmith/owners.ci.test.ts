@@ -32,7 +32,8 @@ let warnings: LockWarning[]
 
 beforeEach(() => {
   clock = new FakeClock(0)
-  wall.getElapsedMs = () => clock.now()
+  // Bound now, so that a spy does not count the samples that the system clock takes in real time.
+  wall.getElapsedMs = clock.now.bind(clock)
   ;[store, warnings] = [new TestStore({ clock }), []]
 })
 
