@@ -153,6 +153,52 @@ describe('a handle', () => {
     await store.reconnect()
   })
 
+  describe('whose hold another step releases after the lookup', () => {
+    /** Returns a locksmith whose first renewal is preceded by `interfere`. */
+    function openOvertaken(interfere: () => Promise<unknown>): Locksmith {
+      let interference: Promise<unknown> | undefined
+      return open(
+        withMethod('renew', async (...args) => {
+          await (interference ??= interfere())
+          return store.renew(...args)
+        }),
+      )
+    }
+
+    test('is lost if the owner has nothing else', async () => {
+      const lock = await open().acquire('cart', OWNED)
+      await expect(openOvertaken(() => lock.release()).restore(CART)).rejects.toMatchObject({ code: 'LOCK_LOST' })
+    })
+
+    test('is unavailable while an attempt of the owner still waits', async () => {
+      const lock = await open().acquire('cart', OWNED)
+      const blocking = open().acquire('cart')
+      let attempt: Promise<unknown> | undefined
+      const locksmith = openOvertaken(async () => {
+        await lock.release()
+        await blocking
+        attempt = open().acquire('cart', STEP)
+        await clock.advance(1)
+      })
+      await expect(locksmith.restore(CART)).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+      await (await blocking).release()
+      await attempt
+    })
+
+    test('is the next permit of the owner', async () => {
+      const semaphore = open().semaphore('cart', 2)
+      const [first, second] = [await semaphore.acquire(OWNED), await semaphore.acquire(OWNED)]
+      const restored = await openOvertaken(() => first.release()).restore(CART)
+      expect(restored.fencingToken).toBe(second.fencingToken)
+    })
+  })
+
+  test('is lost if the store lists its hold, but does not renew it', async () => {
+    await open().acquire('cart', OWNED)
+    const locksmith = open(withMethod('renew', async () => ({ status: 'lost' })))
+    await expect(locksmith.restore(CART)).rejects.toMatchObject({ code: 'LOCK_LOST' })
+  })
+
   test('that cannot start leaves the lock with its owner', async () => {
     await open().acquire('cart', { ...OWNED, ttlMs: 10_000 })
     const { renew } = store
