@@ -40,6 +40,15 @@ const FLEET = { workloads: ['fleet'] }
 const LONG_WINDOW = { workloads: ['longWindow'] }
 const TRANSACTIONS = { workloads: ['transactions'] }
 const WORKFLOWS = { workloads: ['workflows'] }
+/** An attempt often waits for a further name until the lease of its owner's other name would expire, and a rival wants that one. */
+const CONTENDED_WORKFLOWS: SeedFilter = {
+  ...WORKFLOWS,
+  stores: ['postgres', 'mysql', 'mongodb'],
+  accepts({ names, leasesMs, features, processCount, operations, messageFaults }) {
+    const isContended = names.length > 1 && processCount > 3 && operations.includes('mutex')
+    return isContended && leasesMs[0] === 3_000 && features.includes('longWork') && messageFaults.delay === 0
+  },
+}
 const ABANDONED = { workloads: ['abandonedRequests'] }
 const YEAR = { workloads: ['year'] }
 const MAINTENANCE = { workloads: ['maintenance'] }
@@ -177,7 +186,7 @@ export const FAULTS: Record<string, Fault> = {
   ],
   'restore() overlooks a waiting attempt': [WORKFLOWS, 'if (hold !== void 0) return hold;', 'return hold;'],
   'restore() finds a provisional lock': [WORKFLOWS, ' || ownership.isProvisional) continue', ') continue'],
-  "an attempt does not renew its owner's names": [WORKFLOWS, 'kept.map((lock) => lock.renewUntilStart())', '[]'],
+  "an attempt does not renew its owner's names": [CONTENDED_WORKFLOWS, 'kept.map((lock) => lock.renewUntilStart())', '[]'],
   'the first name is not renewed during the wait for the second': [WORKFLOWS, 'part?.renewUntilStart?.()', 'void 0'],
   "an owner's handle is not checked": [
     WORKFLOWS,

@@ -67,10 +67,12 @@ export class Workflow {
     // A canceled run goes on to its last step, without waiting for the current attempt.
     const acquire = (names: readonly string[]) =>
       this.retry((worker, signal) => this.acquire(worker, names, signal), dice.chance(0.25) ? 1 : MAX_ATTEMPTS)
-    let isHeld = await acquire(run.isIdempotent && dice.chance(0.3) ? [dice.pick(run.names)] : run.names)
+    const firstNames = run.isIdempotent && dice.chance(0.5) ? [dice.pick(run.names)] : run.names
+    const acquireChance = firstNames.length < run.names.length ? 0.9 : 0.4
+    let isHeld = await acquire(firstNames)
     for (let stepCount = dice.intInRange([0, 2]); isHeld && stepCount > 0; stepCount--) {
       await process.sleep(dice.logUniform(0.1, Math.min(1.2 * run.ttlMs, 3_000)))
-      if (dice.chance(0.4)) isHeld = await acquire(run.names)
+      if (dice.chance(acquireChance)) isHeld = await acquire(run.names)
       else await this.retry((worker) => this.resume(worker))
     }
     run.lastStepAtMs = process.nowMs
