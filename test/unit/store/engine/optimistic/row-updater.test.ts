@@ -101,7 +101,7 @@ test('an update reserves the row after two lost writes, although a release joins
   expect(steps).toEqual(['read', 'write', 'read', 'write', 'reserve', 'write'])
 })
 
-describe('an update with releases, whenever they join it', () => {
+describe('an update whose first release joins it at any time', () => {
   const ROUND_MS = 1
   type Arrivals = { firstAtMs: number; intervalMs: number; count: number }
   const arrivals = fc.record<Arrivals>({
