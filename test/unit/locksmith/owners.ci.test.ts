@@ -19,7 +19,7 @@ const STEP = { ...OWNED, idempotent: true }
 const CART = { name: 'cart', owner: OWNED.owner }
 
 // The victim of a deadlock is the newest request by the wall clock, so that clock has to advance with the FakeClock.
-const wall = vi.hoisted(() => ({ startMs: Date.now(), getElapsedMs: () => 0 }))
+const wall = vi.hoisted(() => ({ startMs: Date.now(), getElapsedMs: (): number => 0 }))
 vi.mock(import('../../../src/util/time/native-timers.js'), async (original) => ({
   ...(await original()),
   wallMs: () => wall.startMs + wall.getElapsedMs(),
