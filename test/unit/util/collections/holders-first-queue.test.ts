@@ -23,6 +23,13 @@ test('waiters get every fourth turn', () => {
   expect(drain(createQueue('A1 B1 C1 D1 E1 F1 G1 x1 y1'))).toBe('A1 B1 C1 x1 D1 E1 F1 y1 G1')
 })
 
+test('the turns that holders had before a waiter arrived do not count toward its turn', () => {
+  const queue = createQueue('A1 B1 C1 D1 E1 F1 G1')
+  queue.take(3)
+  queue.add('x', 'x1', false)
+  expect(drain(queue)).toBe('D1 E1 F1 x1 G1')
+})
+
 test('a key with many items does not delay another holder', () => {
   expect(drain(createQueue('a1 a2 a3 A4 B1'))).toBe('a1 B1 a2 a3 A4')
 })

@@ -223,6 +223,31 @@ describe('while a transaction guards the lock', () => {
   })
 })
 
+describe('a release on a server that may lag', () => {
+  beforeEach(async () => {
+    Object.assign(documents.backend, { mayLag: true })
+    await subscribe('a')
+    await documents.store.acquire(claim('a.1'))
+  })
+
+  test('is repeated if it has missed its holder in an outdated document', async () => {
+    const outdated = { document: undefined, nowMs: 0, isListening: () => true }
+    vi.spyOn(documents.backend, 'update').mockImplementationOnce(async (_name, apply) => apply(outdated).result)
+    expect(await documents.store.release('k', 'a.1')).toEqual({ status: 'released' })
+    expect((await documents.store.query({ name: 'k' })).held).toEqual([])
+  })
+
+  test.each([
+    ['finds its holder', 'a.1', {}, 'released', 0],
+    ['withdraws an unknown claim', 'a.2', { withdraw: true }, 'absent', 0],
+    ['finds no holder', 'a.2', {}, 'absent', 1],
+  ])('reads the latest document only after a miss: if it %s', async (_, id, options, status, readCount) => {
+    const list = vi.spyOn(documents.backend, 'list')
+    expect(await documents.store.release('k', id, options)).toEqual({ status })
+    expect(list).toHaveBeenCalledTimes(readCount)
+  })
+})
+
 test('the write deadline is the expiry of the current lease, and no longer applies once the lease has expired', async () => {
   const remainingMs: number[] = []
   documents = openDocumentStore(

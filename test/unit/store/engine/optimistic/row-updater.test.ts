@@ -178,6 +178,32 @@ test.each([
   expect(steps).toEqual(expectedSteps)
 })
 
+test.each([
+  ['holder', 'waiter'],
+  ['waiter', 'holder'],
+])('if a round can reserve only one row, it reserves that of the holder: in a batch of a %s and a %s', async (...keys) => {
+  const serverClock = new ServerClock(HOUR_MS)
+  const reservedKeys: string[] = []
+  const storage: RowStorage = {
+    checksGuard: true,
+    maxReservations: 1,
+    async read(reads) {
+      serverClock.recordSample(Date.now(), systemClock.now())
+      for (const { key, reservation } of reads) if (reservation) reservedKeys.push(key)
+      return new Map(reads.map(({ key }) => [key, { version: 1, document: { state: 'old' }, isReserved: true }]))
+    },
+    write: async (writes) => ({ versions: new Map(writes.map(({ key }) => [key, 2])), guarded: new Set() }),
+  }
+  const updater = new RowUpdater(storage, serverClock)
+  onTestFinished(() => updater.close())
+  const times = { expiresAtMs: Date.now() + HOUR_MS, writeDeadlineMs: Date.now() + HOUR_MS }
+  const fields = { result: undefined, document: { state: 'new' }, isInUse: true, mayBeGuarded: false, newToken: undefined, messages: [] }
+  const update = (key: string) =>
+    updater.update(key, () => ({ ...fields, ...times }), { size: 1, renewalCount: 0, urgentCount: key === 'holder' ? 1 : 0, collect() {} })
+  await Promise.all(keys.map(update))
+  expect(reservedKeys).toEqual(['holder', 'waiter'])
+})
+
 describe('a batch that needs several requests', () => {
   /** Updates a long row and then a short one in one batch. Resolves to the keys of each request, and the outcome of each update. */
   async function updateBoth(shortRowFailure?: StoreFailure) {

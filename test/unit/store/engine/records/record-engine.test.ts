@@ -6,6 +6,7 @@ import { FakeClock } from '../../../../../src/testing/fake-clock.js'
 import { systemClock } from '../../../../../src/util/time/clock.js'
 import { createRequest, expectGrant } from '../../../../support/store/claims.js'
 import { RecordTable } from '../../../../support/store/record-table.js'
+import { createSpyListener } from '../../../../support/store/session-listener.js'
 import { until } from '../../../../support/util/until.js'
 
 /** The guard records and the queries of MySQL and MongoDB, on a backend in memory. */
@@ -49,6 +50,29 @@ test('a marked lock changes hands only after its guard was revoked', async () =>
   expect(await store.acquire(createRequest('b.1', { queue: false }))).not.toMatchObject({ status: 'granted' })
   guard.tryRevoke.mockResolvedValue(true)
   await expectGrant(store, 'b.2')
+})
+
+test('a waiter gets the lock at the first check after the guarding transaction has ended', async () => {
+  const clock = new FakeClock()
+  using _now = vi.spyOn(systemClock, 'now').mockImplementation(() => clock.now())
+  using _after = vi.spyOn(systemClock, 'after').mockImplementation((delayMs, fire) => clock.after(delayMs, fire))
+  const records = new RecordTable()
+  const startMs = Date.now()
+  const read = async (keys: readonly string[]) => ({ records: records.find(keys), nowMs: startMs + clock.now() })
+  const { store, guard, record } = open({ read }, records)
+  const waiter = createSpyListener()
+  await store.listen('b', waiter)
+  await expectGrant(store, 'a.1')
+  await record?.mark('a.1')
+  await store.acquire(createRequest('b.1'))
+
+  guard.tryRevoke.mockResolvedValue(false)
+  await store.release('k', 'a.1')
+  await clock.advance(60)
+  expect(waiter.granted).not.toHaveBeenCalled()
+  guard.tryRevoke.mockResolvedValue(true)
+  await clock.advance(20)
+  expect(waiter.granted).toHaveBeenCalledOnce()
 })
 
 test('a guard is not revoked after a reader has joined the lock, whose snapshot would then look stale', async () => {
