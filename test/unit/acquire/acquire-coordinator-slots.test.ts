@@ -32,6 +32,15 @@ describe('a queue slot', () => {
     expect(store.take('acquire').args[0]).toMatchObject({ id: 'session.2', info: 'second', ticket: 5, queue: true })
   })
 
+  test('asks to be sent with the requests of holders if its caller holds another lock, but not when it polls', async () => {
+    startClaim({ isOfHolder: true })
+    const request = store.take('acquire')
+    expect(request.args[0].isOfHolder).toBe(true)
+    await request.reply(waitingReply())
+    await clock.advance(1_900)
+    expect(store.take('acquire').args[0].isOfHolder).toBeFalsy()
+  })
+
   test('delivers a grant notification to its current claim, not its original one', async () => {
     const controller = new AbortController()
     const [first, second] = [startClaim({ info: 'first' }, { ...WAIT_FOREVER, signal: controller.signal }), startClaim({ info: 'second' })]

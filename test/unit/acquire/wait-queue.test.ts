@@ -108,6 +108,18 @@ test('selects every claim when handoff is disabled', () => {
   expect(enqueueAll(CLAIM, CLAIM, PERMIT, READER)).toEqual(['enqueue', 'enqueue', 'enqueue', 'enqueue'])
 })
 
+test.each([
+  { place: 'at the place of its arrival', firstTicket: 1_000, ticket: 7_000 },
+  { place: 'behind a first claim that joined later', firstTicket: 9_000, ticket: 9_001 },
+])('the early slot of a reader joins the queue in the store $place', async ({ firstTicket, ticket }) => {
+  addSlot(enqueue(READER), firstTicket)
+  queue.ticketBaseline = { newTicket: 2_000, atMs: clock.now() }
+  await clock.advance(5)
+  const reader = enqueue(READER)
+  reader.reportWaiting()
+  expect(queue.estimateEarlyTicket(reader)).toBe(ticket)
+})
+
 describe('polling', () => {
   test('polls every claim that has a slot', async () => {
     const [first, , third] = [enqueue(CLAIM), enqueue(CLAIM), enqueue(CLAIM)]

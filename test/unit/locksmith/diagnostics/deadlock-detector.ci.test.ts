@@ -425,6 +425,33 @@ test('a nested claim that waits behind a local claim becomes visible to other pr
   await Promise.all([held.release(), done])
 })
 
+test('a claim that was in a cycle gives up its early queue slot at the next release once its enclosing callback has ended', async () => {
+  const { clock, store, locksmiths } = createFixture(1)
+  const [locksmith] = locksmiths
+  /** For each slot in the queue of `b`, whether it lists enclosing locks. */
+  const getNestedFlags = async () => toLockNode(await store.query({ name: 'b' })).waiters.map(({ wait }) => wait !== undefined)
+  const claims: Promise<unknown>[] = []
+  const outer = locksmith.using('a', async () => {
+    await sleep(clock)
+    claims.push(locksmith.using('b', { waitMs: 60_000 }, () => {}))
+    await sleep(clock, 4_000)
+  })
+  const holder = locksmith.using('b', async () => {
+    await locksmith.using('a', { waitMs: 60_000 }, () => {})
+    await sleep(clock, 3_000)
+  })
+  // The leases differ, so each of these releases the lock in the store, and only the first has a queue slot.
+  for (const ttlMs of [20_000, 21_000]) claims.push(locksmith.using('b', { ttlMs }, () => sleep(clock, 5_000)))
+  await clock.advance(0)
+  await clock.advance(4_000)
+  expect(await getNestedFlags()).toEqual([false, true])
+
+  await Promise.all([outer, holder, clock.advance(4_000)])
+  expect(await getNestedFlags()).toEqual([false])
+  await clock.advance(10_000)
+  await Promise.all(claims)
+})
+
 test('a writer does not defer to a newer claim of another reader, whose rejection would not end its deadlock', async () => {
   const { clock, store, locksmiths } = createFixture(3)
   const [writer, first, second] = locksmiths as unknown as [Locksmith, Locksmith, Locksmith]

@@ -30,6 +30,19 @@ test('falls back to the working directory', () => {
   expect(optionalRequire('application-driver')).toEqual({ loaded: { isFromWorkingDirectory: true } })
 })
 
+test.each(['EMFILE', 'ENFILE'])('returns the error, and does not load the package, while no file can be opened: %s', (code) => {
+  installInWorkingDirectory('application-driver')
+  const error = Object.assign(new Error('too many open files'), { code })
+  const open = vi.spyOn(process.getBuiltinModule('node:fs'), 'openSync').mockImplementation(() => {
+    throw error
+  })
+  const outcome = optionalRequire('application-driver')
+  open.mockRestore()
+
+  expect(outcome).toEqual({ error })
+  expect(optionalRequire('application-driver')).toEqual({ loaded: { isFromWorkingDirectory: true } })
+})
+
 test('opens no file on Deno, which would prompt for a permission', () => {
   const open = vi.spyOn(process.getBuiltinModule('node:fs'), 'openSync')
   vi.stubGlobal('Deno', {})
