@@ -19,6 +19,7 @@ const ID = 'AAAAAAAAAAAAAAAAAAAAAA.1'
 let clock: FakeClock
 let store: FakeStore
 let leaseManager: LeaseManager
+let resultThrottle: ResultThrottle
 let lease: Lease
 let handOff: LockServices['handOff']
 
@@ -26,6 +27,7 @@ beforeEach(() => {
   clock = new FakeClock()
   store = new FakeStore()
   leaseManager = new LeaseManager(createContext(store, clock))
+  resultThrottle = new ResultThrottle(clock, leaseManager)
   handOff = () => false
 })
 
@@ -38,7 +40,7 @@ function hold(terms: Partial<LeaseTerms> = {}, { inDoubt = false } = {}): Single
   return new SingleHeldLock(handle, {
     ...createContext(store, clock),
     leaseManager,
-    resultThrottle: new ResultThrottle(clock, leaseManager),
+    resultThrottle,
     handOff,
     prepareRelease() {},
   })
@@ -262,13 +264,27 @@ describe('release() with handoff', () => {
     expect(sharedGrant.handOff(clock.now() + 1, 0, Number.POSITIVE_INFINITY, { maxCount: 1, maxDurationMs: 1 })).toBeDefined()
     const handle = leaseManager.open(lease.terms, { sharedGrant, fencingToken: sharedGrant.lastToken })
     new SingleHeldLock(handle, {
-      resultThrottle: new ResultThrottle(clock, leaseManager),
+      resultThrottle,
       ...createContext(store, clock),
       leaseManager,
       handOff,
       prepareRelease() {},
     }).serialize()
     expect(sharedGrant.handOff(clock.now() + 2, 0, Number.POSITIVE_INFINITY, { maxCount: 1, maxDurationMs: 1 })).toBeUndefined()
+  })
+})
+
+describe('releaseWithResult()', () => {
+  test.each([
+    [undefined, []],
+    [false, []],
+    [true, ['release']],
+  ])('waits behind other large results unless the store is synchronous: %s', (isSynchronous, expectedRequests) => {
+    Object.assign(store, { isSynchronous })
+    const lock = hold({ autoExtend: true })
+    void resultThrottle.run({ isReleaseUnconfirmed: false }, 10_000_000, () => new Promise<never>(() => {}))
+    void lock.releaseWithResult({ text: 'x'.repeat(10_000), keepMs: 0 })
+    expect(store.pending).toEqual(expectedRequests)
   })
 })
 
