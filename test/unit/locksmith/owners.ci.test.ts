@@ -185,6 +185,12 @@ describe('a handle', () => {
       await attempt
     })
 
+    test('reports the failure if its renewal gets no reply', async () => {
+      const lock = await open().acquire('cart', OWNED)
+      const locksmith = openOvertaken(() => lock.release().then(() => Promise.reject(new StoreFailure('unreachable', 'no response'))))
+      await expect(locksmith.restore(CART)).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+    })
+
     test('is the next permit of the owner', async () => {
       const semaphore = open().semaphore('cart', 2)
       const [first, second] = [await semaphore.acquire(OWNED), await semaphore.acquire(OWNED)]
