@@ -156,7 +156,8 @@ export class Contender {
   /** The limit of the random delay before the next round. It grows, or hundreds of waiters would keep the backend busy with their attempts. */
   getMaxDelayMs(nowMs: number): number {
     const retriesQuickly = this.isUrgent || this.firstReleaseAtMs !== undefined
-    return Math.min(retriesQuickly ? URGENT_DELAY_STEP_MS * this.losses : nowMs - this.startedMs, MAX_RETRY_DELAY_MS)
+    const delayMs = retriesQuickly ? URGENT_DELAY_STEP_MS * this.losses : nowMs - this.startedMs
+    return Math.min(delayMs, MAX_RETRY_DELAY_MS)
   }
 
   private getPrecedenceLevel(nowMs: number): number {
