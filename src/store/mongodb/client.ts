@@ -13,6 +13,7 @@ const PING_TIMEOUT_MS = 5_000
 
 interface Session {
   startTransaction(options: object): void
+  inTransaction(): boolean
   endSession(): Promise<unknown>
 }
 
@@ -47,7 +48,10 @@ export type Reply = Record<string, any>
 
 export interface Request {
   readonly command: object
-  /** The options of a transaction for this command alone. It is never committed. */
+  /**
+   * The options of a transaction for this command alone. The command must fail, so that the server aborts the transaction. No
+   * `abortTransaction` follows: it takes no time limit, and would wait on the server for as long as a `fsyncLock()` is pending or held.
+   */
   readonly transaction?: object | undefined
 }
 
@@ -145,6 +149,8 @@ export class ClientRunner implements CommandRunner {
       session.startTransaction(transaction)
       return await db.command(command, { ...options, session })
     } finally {
+      // Otherwise, the driver would send `abortTransaction`.
+      session.inTransaction = () => false
       await session.endSession()
     }
   }

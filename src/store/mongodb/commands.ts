@@ -14,6 +14,9 @@ const FOREIGN_REPLY_TEXT =
   "the mongodb driver returned the reply to another command, so the application's own results may be wrong too. Create a new " +
   'MongoClient. Versions 6.11 to 6.21 and 7.0 to 7.7 do this after a timeout of timeoutMS: install mongodb 6.22, or 7.8 or later'
 
+/** A write that waits for a lock keeps its connection and thread on the server, even after the client has given up. */
+export const WRITE_TIMEOUT_MS = 4_000
+
 /** The fields that a query without a projection needs. */
 const RECORD_FIELDS = { version: 1, value: 1, reservedUntil: 1 }
 
@@ -120,7 +123,8 @@ export class Commands {
    */
   async updateAndAbort(updates: readonly Update[], transaction: object): Promise<Reply> {
     const { statement, isAnswer } = createEcho(updates)
-    const reply = await this.run({ command: { update: this.collection, updates: [...updates, statement] }, transaction, isAnswer })
+    const command = { update: this.collection, updates: [...updates, statement], maxTimeMS: WRITE_TIMEOUT_MS }
+    const reply = await this.run({ command, transaction, isAnswer })
 
     // The server stops at the first error. After an earlier one, some statements have not run.
     const [error] = reply.writeErrors

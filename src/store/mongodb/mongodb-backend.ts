@@ -14,7 +14,7 @@ import { openRecordStore } from '../engine/records/record-engine.js'
 import { type LockStore, StoreFailure } from '../store.js'
 import type { CommandRunner, Reply } from './client.js'
 import { CollectionCheck } from './collection-check.js'
-import { Commands, type Update } from './commands.js'
+import { Commands, type Update, WRITE_TIMEOUT_MS } from './commands.js'
 import { BAD_VALUE } from './failures.js'
 import { GuardProbes } from './guard-probes.js'
 import type { MongodbSettings } from './options.js'
@@ -23,8 +23,6 @@ import { OLDEST_SERVER } from './versions.js'
 
 /** The timeout is shorter than the store's, so that its error has the cause. */
 const WRITE_CONCERN = { w: 'majority', j: true, wtimeout: 3_000 }
-/** A write that waits for a lock keeps its connection and thread on the server, even after the client has given up. */
-const WRITE_TIMEOUT_MS = 4_000
 const EXPIRY_INDEX = { key: { expiresAt: 1 }, name: 'expiry' }
 /** Building an index waits for guarded transactions, and blocks the collection meanwhile. */
 const INDEX_TIMEOUT_MS = 1_000

@@ -57,12 +57,13 @@ async function run(link, { command, transaction }) {
     if (timeoutCount > countBefore) throw new Error('the connection did not respond')
   }
   if (transaction === undefined) return send(link, command)
-  // The driver hides the errors of the abort, so the timeoutMS of the URL must not cause one.
-  const session = link.client.startSession({ defaultTimeoutMS: 0 })
+  const session = link.client.startSession()
   try {
     session.startTransaction(transaction)
     return await send(link, command, session)
   } finally {
+    // Otherwise, the driver would send abortTransaction.
+    session.inTransaction = () => false
     await session.endSession()
   }
 }
