@@ -9,6 +9,11 @@ import { OLDEST_DRIVER } from './versions.js'
 
 export const COMMAND_OPTIONS = { readPreference: 'primary', promoteValues: true, promoteLongs: true, useBigInt64: false, raw: false }
 export const PING: Request = { command: { ping: 1 } }
+/**
+ * Replaces the driver's abort, which has no time limit, and waits on the server behind a `fsyncLock()`. A router needs it: after a timeout
+ * on one shard, it leaves the transaction open on the others.
+ */
+export const ABORT_COMMAND = { abortTransaction: 1, maxTimeMS: 500, writeConcern: { w: 1 } }
 const PING_TIMEOUT_MS = 5_000
 
 interface Session {
@@ -32,6 +37,7 @@ interface Client {
   }
   readonly options?: { readonly tls?: boolean; readonly autoEncryption?: object }
   connect(): Promise<unknown>
+  db(name: string): Db
   startSession(): Session
 }
 
@@ -48,10 +54,7 @@ export type Reply = Record<string, any>
 
 export interface Request {
   readonly command: object
-  /**
-   * The options of a transaction for this command alone. The command must fail, so that the server aborts the transaction. No
-   * `abortTransaction` follows: it takes no time limit, and would wait on the server for as long as a `fsyncLock()` is pending or held.
-   */
+  /** The options of a transaction for this command alone. It is never committed. */
   readonly transaction?: object | undefined
 }
 
@@ -145,11 +148,17 @@ export class ClientRunner implements CommandRunner {
     if (client === undefined)
       throw new StoreFailure('refused', `a lock that is used with guard() requires mongodb ${OLDEST_DRIVER} or later`)
     const session = client.startSession()
+    let isAnswered = true
     try {
       session.startTransaction(transaction)
       return await db.command(command, { ...options, session })
+    } catch (error) {
+      isAnswered = (error as Error).name === 'MongoServerError'
+      throw error
     } finally {
-      // Otherwise, the driver would send `abortTransaction`.
+      const admin = client.db('admin')
+      if (isAnswered) await admin.command(ABORT_COMMAND, { ...options, session }).catch(() => {})
+      // Otherwise, the driver would send its own abort.
       session.inTransaction = () => false
       await session.endSession()
     }

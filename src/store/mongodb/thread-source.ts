@@ -1,5 +1,7 @@
 /** The program of the driver's thread. It is text instead of a file, which bundlers would leave behind. */
 
+import { ABORT_COMMAND } from './client.js'
+
 /** The id of the message that says that the driver is loaded. */
 export const LOADED = 0
 /** An unused client is closed after this time, which ends the driver's monitoring of the servers. */
@@ -56,20 +58,25 @@ async function run(link, { command, transaction }) {
     await link.connected
     if (timeoutCount > countBefore) throw new Error('the connection did not respond')
   }
-  if (transaction === undefined) return send(link, command)
+  if (transaction === undefined) return send(link, link.db, command)
   const session = link.client.startSession()
+  let isAnswered = true
   try {
     session.startTransaction(transaction)
-    return await send(link, command, session)
+    return await send(link, link.db, command, session)
+  } catch (error) {
+    isAnswered = error instanceof MongoServerError
+    throw error
   } finally {
-    // Otherwise, the driver would send abortTransaction.
+    if (isAnswered) await send(link, link.client.db('admin'), ${JSON.stringify(ABORT_COMMAND)}, session).catch(() => {})
+    // Otherwise, the driver would send its own abort.
     session.inTransaction = () => false
     await session.endSession()
   }
 }
 
-async function send(link, command, session) {
-  const { reply, error } = await link.db.command(command, { ...options, session }).then((reply) => ({ reply }), (error) => ({ error }))
+async function send(link, db, command, session) {
+  const { reply, error } = await db.command(command, { ...options, session }).then((reply) => ({ reply }), (error) => ({ error }))
   const isFromServer = error === undefined || error instanceof MongoServerError
   if (isFromServer && link.mayHaveUnreadReply) throw new Error('the connection was discarded after the failure of another command')
 

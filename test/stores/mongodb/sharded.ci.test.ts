@@ -1,8 +1,12 @@
 import { MongoClient } from 'mongodb'
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { waitForPrimary } from '../../../scripts/servers/mongodb-server.mjs'
 import { guard } from '../../../src/fence/index.js'
 import { createLocksmith } from '../../../src/index.js'
+import { ClientRunner } from '../../../src/store/mongodb/client.js'
+import { Commands } from '../../../src/store/mongodb/commands.js'
+import { GuardProbes } from '../../../src/store/mongodb/guard-probes.js'
+import type { PrimaryGate } from '../../../src/store/mongodb/primary-gate.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
 import { expectPermanentError } from '../../support/servers/postgres-locks.js'
@@ -71,8 +75,7 @@ describe('a lock collection on two shards', () => {
     await client.db('admin').command({ addShard: `second/127.0.0.1:${shard.port}` })
   }, SETUP_TIMEOUT_MS)
 
-  async function shardBy(field: string) {
-    const collection = `by_${field}`
+  async function shardBy(field: string, collection = `by_${field}`) {
     await client.db('admin').command({ shardCollection: `app.${collection}`, key: { [field]: 'hashed' } })
     return { mongodb: { collection } }
   }
@@ -81,6 +84,32 @@ describe('a lock collection on two shards', () => {
     const options = await shardBy('_id')
     await expectExclusion(create(options), create(options))
     await expectExclusion(create({ ...options, client }), create({ ...options, client }), 'on the client')
+  })
+
+  test('a probe that times out on one shard leaves no transaction open on the other', async () => {
+    await shardBy('_id', 'probed')
+    await client
+      .db()
+      .collection<{ _id: string }>('probed')
+      .insertMany(Array.from({ length: 32 }, (_, i) => ({ _id: `guard ${i}` })))
+    const [healthy, slow] = [servers[0], servers.at(-1)] as [MongodbServer, MongodbServer]
+    const findKey = async (shard: MongodbServer) => (await shard.command({ distinct: 'probed', key: '_id' }, 'app')).values[0] as string
+    const keys = [await findKey(healthy), await findKey(slow)]
+    const countTransactions = async () => (await healthy.command({ serverStatus: 1 })).transactions.currentOpen
+    const setFailPoint = (mode: string, data = {}) => slow.command({ configureFailPoint: 'failCommand', mode, data })
+    // The fail point would also block the writes that precede the probe in a request.
+    const probes = new GuardProbes(new Commands(new ClientRunner(() => client.db()), { isOpen: true } as PrimaryGate, 'MongoDB', 'probed'))
+
+    await setFailPoint('alwaysOn', { failCommands: ['update'], failInternalCommands: true, blockConnection: true, blockTimeMS: 6_000 })
+    onTestFinished(async () => void (await setFailPoint('off')))
+    await Promise.all([
+      expect(Promise.all(keys.map((key) => probes.tryRevoke({ key, mark: 1, expiresAtMs: 1 })))).rejects.toMatchObject({
+        kind: 'unreachable',
+      }),
+      expect.poll(countTransactions, { timeout: 20_000 }).toBe(1),
+    ])
+    // The server would abort an abandoned transaction only after a minute.
+    await expect.poll(countTransactions, { timeout: 15_000 }).toBe(0)
   })
 
   test('is rejected for its default collation, not for its shard key', async () => {

@@ -21,14 +21,16 @@ function openClient(): MongoClient {
   return client
 }
 
-/** Resolves to a function that lets the backup run, and ends it. */
-async function startWaitingBackup(): Promise<() => Promise<void>> {
+/** Lets the backup run afterward, and ends it. */
+async function whileBackupWaits(run: () => Promise<void>): Promise<void> {
   const session = getClient().startSession()
   session.startTransaction()
   await getClient().db().collection('orders').insertOne({}, { session })
   const locked = getClient().db('admin').command({ fsync: 1, lock: true })
-  await until(async () => (await findOperations({ desc: 'fsyncLockWorker', waitingForLock: true })).length > 0)
-  return async () => {
+  try {
+    await until(async () => (await findOperations({ desc: 'fsyncLockWorker', waitingForLock: true })).length > 0)
+    await run()
+  } finally {
     await session.endSession()
     await locked
     await mongodb.server.command({ fsyncUnlock: 1 })
@@ -45,17 +47,15 @@ describe.each([
     // Only the first transaction of a server session waits for long, so this locksmith must not have run one.
     const locksmith = create(getOptions())
     await locksmith.using('unguarded', () => {})
-    const endBackup = await startWaitingBackup()
 
-    try {
-      const rejected = expect(locksmith.tryAcquire(name)).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-      await until(async () => (await findProbes()).length > 0)
-      await rejected
+    await whileBackupWaits(async () => {
+      await Promise.all([
+        expect(locksmith.tryAcquire(name)).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' }),
+        until(async () => (await findProbes()).length > 0),
+      ])
       await locksmith.close()
       await expect.poll(findProbes, { timeout: 20_000 }).toEqual([])
-    } finally {
-      await endBackup()
-    }
+    })
     expect(await create().using(name, () => 'granted')).toBe('granted')
   })
 })
