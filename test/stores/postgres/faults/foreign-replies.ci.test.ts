@@ -40,6 +40,12 @@ test('postgres.js 3.4.9 grants no busy lock after a queued query with an undefin
   const sql = SHARED_POSTGRES_JS['postgres.js 3.4.9'](postgres.url, { max: 1 })
   const { sharing, other, getForeignReplyWarnings } = createPair(sql)
   await other.acquire('payout', LONG_LEASE)
+  // A slow call would subscribe in the background, with a statement that the faulty driver never answers. A waiter subscribes first.
+  const blocker = await other.acquire('subscribe')
+  const waiter = sharing.using('subscribe', ignore)
+  await waitForWaiters(other, 'subscribe')
+  await Promise.all([blocker.release(), waiter])
+
   const countOrders = () => sql`SELECT 42 AS orders`.catch(ignore)
   // The driver pipelines only the statements that it has prepared.
   for (const name of ['first', 'second', 'third']) await Promise.all([countOrders(), sharing.using(name, ignore)])
