@@ -1,10 +1,10 @@
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { assert, expect, onTestFinished, test, vi } from 'vitest'
 import { decodeState } from '../../../src/store/engine/documents/state-codec.js'
 import { ServerClock } from '../../../src/store/engine/optimistic/server-clock.js'
 import { CLOCK_LAG_TOLERANCE_MS } from '../../../src/store/engine/rules/lock-state-machine.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { TcpProxy } from '../../support/servers/tcp-proxy.js'
-import { expectGrant, openPostgres, TTL_MS } from '../../support/store/claims.js'
+import { createRequest, expectGrant, openPostgres, TTL_MS } from '../../support/store/claims.js'
 
 /** The time in a reply that is processed late is outdated. The server runs on this machine, so `Date.now()` is its actual time. */
 
@@ -55,4 +55,15 @@ test.each([0, 1])('the token of a name without rows does not lag after a stall t
   await expectGrant(store, 'a.2', { name: 'late' })
   const requestedMs = Date.now()
   expect((await expectGrant(store, 'a.3')).fencingToken / 1_000).toBeGreaterThan(requestedMs - CLOCK_LAG_TOLERANCE_MS)
+})
+
+test('a reader that arrives after a request is not given an earlier ticket because of a stall', async () => {
+  const store = openPostgres((await postgres.createDatabase()).url())
+  observeReplies(DELAY_MS)
+  await expectGrant(store, 'a.1')
+  // The store has cached the row, so it decides at once, with the time from the late reply.
+  const requestedMs = Date.now()
+  const reply = await store.acquire(createRequest('a.2'))
+  assert(reply.status === 'waiting')
+  expect(reply.newTicket).toBeGreaterThanOrEqual(requestedMs * 1_000)
 })
