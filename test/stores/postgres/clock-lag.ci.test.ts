@@ -57,13 +57,21 @@ test.each([0, 1])('the token of a name without rows does not lag after a stall t
   expect((await expectGrant(store, 'a.3')).fencingToken / 1_000).toBeGreaterThan(requestedMs - CLOCK_LAG_TOLERANCE_MS)
 })
 
-test('a reader that arrives after a request is not given an earlier ticket because of a stall', async () => {
-  const store = openPostgres((await postgres.createDatabase()).url())
-  observeReplies(DELAY_MS)
-  await expectGrant(store, 'a.1')
-  // The store has cached the row, so it decides at once, with the time from the late reply.
+test.each([
+  ['before', 'the same store'],
+  ['during', 'another store'],
+])('a stall %s a request does not move the ticket that it reports for later readers', async (_, holder) => {
+  const stallMs = 1_000
+  const url = (await postgres.createDatabase()).url()
+  const store = openPostgres(url)
+  await expectGrant(store, 'a.1', { name: 'timely' })
+  observeReplies(stallMs)
+  // A store decides at once if it has cached the row. Otherwise, it waits for a read.
+  await expectGrant(holder === 'the same store' ? store : openPostgres(url), 'b.1')
+
   const requestedMs = Date.now()
   const reply = await store.acquire(createRequest('a.2'))
   assert(reply.status === 'waiting')
   expect(reply.newTicket).toBeGreaterThanOrEqual(requestedMs * 1_000)
+  expect(reply.newTicket).toBeLessThan((requestedMs + stallMs) * 1_000)
 })

@@ -38,6 +38,7 @@ import { getBlockerNotifications, getHolderSessions, getPredecessorSessions } fr
 import { GuardPoller } from './guard-poller.js'
 import { getLeaseEndNotification } from './lease-end.js'
 import { LocalTimes } from './local-times.js'
+import { dateNewTicket } from './new-ticket.js'
 import { decodeNotification, encodeNotification, type SessionNotification } from './notification-codec.js'
 import { OperationBatcher, type OperationKind } from './operation-batcher.js'
 import {
@@ -161,13 +162,14 @@ export class DocumentStore implements LockStore {
   async acquire(request: ClaimRequest): Promise<ClaimReply> {
     rejectMinReplicas(request.minReplicas)
     const { name, id } = request
+    const calledAtMs = this.clock.now()
     let holders: readonly string[] = []
     const acquire: Operation<ClaimReply> = (lock, nowMs, state, { isListening, interval, isContended }) => {
       // If this request has lost a write, other processes want the lock. The session learns that now, or a local holder would hand the
       // lock off without a limit for as long as the request competes for a place in the queue.
       if (isContended && request.queue) this.listeners.get(getSessionId(id))?.othersWait(id)
       this.localTimes.addWaiter(id, request.queue ? interval : undefined)
-      if (!this.detectsProcessExit) return lock.acquire(request, nowMs)
+      if (!this.detectsProcessExit) return dateNewTicket(lock.acquire(request, nowMs), interval, calledAtMs)
 
       // An exited waiter cannot be monitored. It is still queued if the process that detected its exit has not removed it yet.
       const exited = getPredecessorSessions(state, id).filter((session) => !isListening(session))

@@ -145,8 +145,7 @@ export class LockStateMachine {
 
     if (request.queue) {
       const { queue } = this.state
-      // The tickets of later readers are derived from this one. If it were early, they could overtake a writer.
-      const newTicket = this.context.toEpochUs(nowMs + (this.context.clockLagMs ?? 0))
+      const newTicket = this.context.toEpochUs(nowMs)
       // Waiters far back poll less often: each request reads the whole queue, and they are notified when they are granted.
       const pollMultiplier = Math.min(queue.indexOf(waiter) + 1, this.context.maxPollMultiplier ?? 1)
       return {

@@ -4,12 +4,17 @@ import { LockStateMachine } from '../../../../../src/store/engine/rules/lock-sta
 import { VERIFY_TTL_MS } from '../../../../../src/store/store.js'
 import { createRequest } from '../../../../support/store/claims.js'
 
-/** Leases and tickets in a store whose time may lag behind that of its server. */
+/** Leases in a store whose time may lag behind that of its server. */
 
 const NOW_MS = 1_000_000
 
-function createMachine(clockLagMs: number): LockStateMachine {
-  return new LockStateMachine('k', createSharedState(), {
+test.each([
+  ['adds a long lag to the lease', 10_000, 100, 10_100],
+  ['adds a lag of a tenth of the lease', 500, 50, 550],
+  ['ignores a negligible lag', 10_000, 99, 10_000],
+  ['ignores the lag if it only verifies the lock', VERIFY_TTL_MS, 100, VERIFY_TTL_MS],
+])('a renewal %s', (_, ttlMs, clockLagMs, leaseMs) => {
+  const machine = new LockStateMachine('k', createSharedState(), {
     claimWindowMs: 100,
     waiterTtlMs: 200,
     toEpochUs: (nowMs) => nowMs * 1_000,
@@ -20,21 +25,6 @@ function createMachine(clockLagMs: number): LockStateMachine {
     notifyOthersWait: vi.fn(),
     clockLagMs,
   })
-}
-
-test.each([
-  ['adds a long lag to the lease', 10_000, 100, 10_100],
-  ['adds a lag of a tenth of the lease', 500, 50, 550],
-  ['ignores a negligible lag', 10_000, 99, 10_000],
-  ['ignores the lag if it only verifies the lock', VERIFY_TTL_MS, 100, VERIFY_TTL_MS],
-])('a renewal %s', (_, ttlMs, clockLagMs, leaseMs) => {
-  const machine = createMachine(clockLagMs)
   machine.acquire(createRequest('a.1', { ttlMs: 1 }), NOW_MS)
   expect(machine.renew('a.1', ttlMs, NOW_MS)).toEqual({ status: 'held', validUntilMs: NOW_MS + leaseMs })
-})
-
-test('a waiter learns the latest ticket that a new request can get', () => {
-  const machine = createMachine(30)
-  machine.acquire(createRequest('a.1'), NOW_MS)
-  expect(machine.acquire(createRequest('a.2'), NOW_MS)).toMatchObject({ status: 'waiting', newTicket: (NOW_MS + 30) * 1_000 })
 })
