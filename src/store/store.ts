@@ -101,8 +101,8 @@ export type ClaimDecision =
   | ({ readonly status: 'granted' } & Grant)
   /**
    * The request is queued. `nextEndMs` is when the first lease of the current holders expires: poll again then. `waiters` is the length of
-   * the queue, including this request. `newTicket` is the ticket that a new request would have got when this one was made, or a slightly
-   * later one, but never an earlier one. Both are undefined if unknown.
+   * the queue, including this request. `newTicket` is the store's time when this request was made, as a ticket. If that time is uncertain,
+   * it errs on the late side. `waiters` and `newTicket` are undefined if unknown.
    */
   | {
       readonly status: 'waiting'

@@ -50,6 +50,8 @@ export interface DocumentUpdate<Result> {
 export interface TimeInterval {
   readonly earliestMs: number
   readonly latestMs: number
+  /** How much of each bound is a margin for the drift of the clocks since the last sample. Absent: 0. */
+  readonly driftMs?: number
   /** That moment on this process's clock. */
   readonly localMs: number
 }

@@ -11,6 +11,8 @@ import type { TimeInterval } from './backend.js'
 export function dateNewTicket(reply: ClaimReply, interval: TimeInterval | undefined, requestedAtMs: number): ClaimReply {
   if (reply.status !== 'waiting' || interval === undefined) return reply
 
-  const elapsedMs = interval.localMs - requestedAtMs
-  return { ...reply, newTicket: toTokenTimeUs(interval.latestMs - elapsedMs) }
+  // The margin for drift protects leases, and is far above the actual drift. After an idle period, it too would put tickets in the future.
+  const { latestMs, driftMs = 0, localMs } = interval
+  const elapsedMs = localMs - requestedAtMs
+  return { ...reply, newTicket: toTokenTimeUs(latestMs - driftMs - elapsedMs) }
 }

@@ -67,7 +67,7 @@ export class ServerClock {
   now(): TimeInterval {
     const localMs = systemClock.now()
     const driftMs = DRIFT * (localMs - this.sampledAtMs)
-    return { localMs, earliestMs: localMs + this.minOffsetMs - driftMs, latestMs: localMs + this.maxOffsetMs + driftMs }
+    return { localMs, earliestMs: localMs + this.minOffsetMs - driftMs, latestMs: localMs + this.maxOffsetMs + driftMs, driftMs }
   }
 
   /** For tokens and reservations. It lags less than the earliest time, but may be ahead of the server, so it never ends a lease. */
