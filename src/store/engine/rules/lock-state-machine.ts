@@ -180,7 +180,8 @@ export class LockStateMachine {
     if (binding !== undefined) holder = this.rebind(holder, binding, this.getLeaseEndMs(nowMs, ttlMs))
 
     const leaseMs = getLeaseDurationMs({ ttlMs, keepForMs: holder.claim.keepForMs }, holder.session)
-    return { status: 'held', validUntilMs: this.extendLease(holder, this.getLeaseEndMs(nowMs, leaseMs)) }
+    const validUntilMs = this.extendLease(holder, this.getLeaseEndMs(nowMs, leaseMs))
+    return ttlMs > VERIFY_TTL_MS ? { status: 'held', validUntilMs } : { status: 'held', validUntilMs, storedToken: holder.fencingToken }
   }
 
   /** Binds the grant to another session. Without a session whose exit the store detects, only the lease applies from now on. */

@@ -26,5 +26,5 @@ test.each([
     clockLagMs,
   })
   machine.acquire(createRequest('a.1', { ttlMs: 1 }), NOW_MS)
-  expect(machine.renew('a.1', ttlMs, NOW_MS)).toEqual({ status: 'held', validUntilMs: NOW_MS + leaseMs })
+  expect(machine.renew('a.1', ttlMs, NOW_MS)).toMatchObject({ status: 'held', validUntilMs: NOW_MS + leaseMs })
 })

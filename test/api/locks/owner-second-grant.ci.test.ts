@@ -1,0 +1,43 @@
+/** A waiter that has not learned of its grant repeats its request, and can so obtain a second grant with the same ID. */
+
+import { expect, onTestFinished, test, vi } from 'vitest'
+import type { LockStore } from '../../../src/index.js'
+import { DocumentStore } from '../../../src/store/engine/documents/document-store.js'
+import { RedisStore } from '../../../src/store/redis/redis-store.js'
+import type { ClaimRequest } from '../../../src/store/store.js'
+import { TestStore } from '../../../src/testing/index.js'
+import { describeEachStore } from '../../support/stores.js'
+
+const CART = { name: 'cart', owner: 'run-1' }
+
+/** Before the first renewal on any store, calls `interfere` with that store and the first lock request. */
+function beforeFirstRenewal(interfere: (store: LockStore, request: ClaimRequest) => Promise<void>): void {
+  let interference: Promise<void> | undefined
+  onTestFinished(() => void vi.restoreAllMocks())
+  for (const prototype of [DocumentStore.prototype, RedisStore.prototype, TestStore.prototype] as LockStore[]) {
+    const acquire = vi.spyOn(prototype, 'acquire')
+    const { renew } = prototype
+    vi.spyOn(prototype, 'renew').mockImplementation(async function (this: LockStore, ...args) {
+      await (interference ??= interfere(this, acquire.mock.calls[0]?.[0] as ClaimRequest))
+      return renew.apply(this, args)
+    })
+  }
+}
+
+describeEachStore((store) => {
+  test('restore() has the token of the second grant if that replaces the first after the lookup', async () => {
+    const [first, other] = [store.create(), store.create()]
+    let tokenInBetween = Number.POSITIVE_INFINITY
+    beforeFirstRenewal(async (lockStore, request) => {
+      await lockStore.release(request.name, request.id)
+      tokenInBetween = await other.using('cart', (lock) => lock.fencingToken)
+      await lockStore.acquire(request)
+    })
+    await first.acquire('cart', { owner: CART.owner, ttlMs: 600_000 })
+    await first.close()
+
+    const { fencingToken } = await store.create().restore(CART)
+    expect(fencingToken).toBeGreaterThan(tokenInBetween)
+    expect((await other.query({ name: 'cart' })).held).toMatchObject([{ fencingToken, owner: CART.owner }])
+  })
+})
