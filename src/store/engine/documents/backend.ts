@@ -50,8 +50,8 @@ export interface DocumentUpdate<Result> {
 export interface TimeInterval {
   readonly earliestMs: number
   readonly latestMs: number
-  /** How much of each bound is a margin for the drift of the clocks since the last sample. Absent: 0. */
-  readonly driftMs?: number
+  /** The latest time if the clocks do not drift. It orders waiters, and never decides about a lease. Absent: `latestMs`. */
+  readonly driftFreeLatestMs?: number
   /** That moment on this process's clock. */
   readonly localMs: number
 }

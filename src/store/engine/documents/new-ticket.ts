@@ -5,14 +5,14 @@ import { toTokenTimeUs } from '../../token-time.js'
 import type { TimeInterval } from './backend.js'
 
 /**
- * Sets `newTicket` to the latest time that the server can have had when the request was made. With an earlier time, a reader would overtake
- * a waiting writer. With the time of the decision, which may follow a late reply, its ticket and all new ones would be in the future.
+ * Sets `newTicket` to the server's time when the request was made. If it were early, a reader would overtake a waiting writer. If it were
+ * far in the future, it would raise the tickets of all new waiters, and the readers of other processes would overtake those. It is therefore
+ * the closest upper bound, which includes neither the wait for the decision nor the margin that protects leases from drift.
  */
 export function dateNewTicket(reply: ClaimReply, interval: TimeInterval | undefined, requestedAtMs: number): ClaimReply {
   if (reply.status !== 'waiting' || interval === undefined) return reply
 
-  // The margin for drift protects leases, and is far above the actual drift. After an idle period, it too would put tickets in the future.
-  const { latestMs, driftMs = 0, localMs } = interval
+  const { latestMs, driftFreeLatestMs = latestMs, localMs } = interval
   const elapsedMs = localMs - requestedAtMs
-  return { ...reply, newTicket: toTokenTimeUs(latestMs - driftMs - elapsedMs) }
+  return { ...reply, newTicket: toTokenTimeUs(driftFreeLatestMs - elapsedMs) }
 }

@@ -20,6 +20,8 @@ export class ServerClock {
   private maxOffsetMs = 0
   /** The lower bound if the clock has not been set back. */
   private likelyOffsetMs = 0
+  /** The upper bound without any margin for drift. An actual drift moves it when a sample contradicts it. */
+  private driftFreeMaxOffsetMs = 0
   private isValid = false
 
   /** @param maxSampleAgeMs how long a sample remains usable */
@@ -49,7 +51,8 @@ export class ServerClock {
     const nowMs = systemClock.now()
     const driftMs = DRIFT * (nowMs - this.sampledAtMs)
     const minMs = timeMs - nowMs
-    const maxMs = timeMs + resolutionMs - sentMs + DRIFT * (nowMs - sentMs)
+    const driftFreeMaxMs = timeMs + resolutionMs - sentMs
+    const maxMs = driftFreeMaxMs + DRIFT * (nowMs - sentMs)
 
     // The previous bounds, widened by the drift since, narrow those of this sample. If the two do not overlap, the clock has been set.
     const narrowMinMs = Math.max(minMs, this.likelyOffsetMs - driftMs)
@@ -59,6 +62,7 @@ export class ServerClock {
     this.minOffsetMs = minMs
     this.likelyOffsetMs = isConsistent ? narrowMinMs : minMs
     this.maxOffsetMs = isConsistent ? narrowMaxMs : maxMs
+    this.driftFreeMaxOffsetMs = isConsistent ? Math.max(minMs, Math.min(driftFreeMaxMs, this.driftFreeMaxOffsetMs)) : driftFreeMaxMs
     this.requestedAtMs = sentMs
     this.sampledAtMs = nowMs
     this.isValid = true
@@ -67,7 +71,12 @@ export class ServerClock {
   now(): TimeInterval {
     const localMs = systemClock.now()
     const driftMs = DRIFT * (localMs - this.sampledAtMs)
-    return { localMs, earliestMs: localMs + this.minOffsetMs - driftMs, latestMs: localMs + this.maxOffsetMs + driftMs, driftMs }
+    return {
+      localMs,
+      earliestMs: localMs + this.minOffsetMs - driftMs,
+      latestMs: localMs + this.maxOffsetMs + driftMs,
+      driftFreeLatestMs: localMs + this.driftFreeMaxOffsetMs,
+    }
   }
 
   /** For tokens and reservations. It lags less than the earliest time, but may be ahead of the server, so it never ends a lease. */
