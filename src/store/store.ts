@@ -137,7 +137,7 @@ export type RenewReply =
       /** The largest token that the store has for this grant. Needed only if a late request can obtain a second grant for the same id. */
       readonly fencingToken?: number
       /**
-       * The grant's token, after a verification. Unlike `fencingToken`, only `restore()` compares it, so a larger one ends no lease.
+       * The grant's token, after a verification. Unlike `fencingToken`, only `restore({ name, owner })` compares it, so it ends no lease.
        *
        * @internal
        */

@@ -10,9 +10,9 @@ import { describeEachStore } from '../../support/stores.js'
 
 const CART = { name: 'cart', owner: 'run-1' }
 
-/** Before the first renewal on any store, calls `interfere` with that store and the first lock request. */
-function beforeFirstRenewal(interfere: (store: LockStore, request: ClaimRequest) => Promise<void>): void {
-  let interference: Promise<void> | undefined
+/** Returns a function after whose call `interfere` precedes the next renewal on any store. It gets that store and the first lock request. */
+function prepareInterference(interfere: (store: LockStore, request: ClaimRequest) => Promise<void>): () => void {
+  let interference: Promise<void> | undefined = Promise.resolve()
   onTestFinished(() => void vi.restoreAllMocks())
   for (const prototype of [DocumentStore.prototype, RedisStore.prototype, TestStore.prototype] as LockStore[]) {
     const acquire = vi.spyOn(prototype, 'acquire')
@@ -22,13 +22,16 @@ function beforeFirstRenewal(interfere: (store: LockStore, request: ClaimRequest)
       return renew.apply(this, args)
     })
   }
+  return () => {
+    interference = undefined
+  }
 }
 
 describeEachStore((store) => {
   test('restore() has the token of the second grant if that replaces the first after the lookup', async () => {
     const [first, other] = [store.create(), store.create()]
     let tokenInBetween = Number.POSITIVE_INFINITY
-    beforeFirstRenewal(async (lockStore, request) => {
+    const interfereWithNextRenewal = prepareInterference(async (lockStore, request) => {
       await lockStore.release(request.name, request.id)
       tokenInBetween = await other.using('cart', (lock) => lock.fencingToken)
       await lockStore.acquire(request)
@@ -36,6 +39,7 @@ describeEachStore((store) => {
     await first.acquire('cart', { owner: CART.owner, ttlMs: 600_000 })
     await first.close()
 
+    interfereWithNextRenewal()
     const { fencingToken } = await store.create().restore(CART)
     expect(fencingToken).toBeGreaterThan(tokenInBetween)
     expect((await other.query({ name: 'cart' })).held).toMatchObject([{ fencingToken, owner: CART.owner }])
