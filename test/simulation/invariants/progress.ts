@@ -67,6 +67,7 @@ export const PROGRESS: Record<string, Invariant> = {
       const endMs = Math.min(lostAtMs, releasedAtMs, caller.process.killedAtMs)
       const unhealthy = {
         'lease too short for the network': !suitsNetwork(getDecisiveLeaseMs(history, hold, endMs), [caller]),
+        'lease too short for several locks': isTooShortForSeveralLocks(history, hold, endMs),
         'recent fault': !isUndisturbed(history, [caller], startMs, endMs),
         ...getRevocations(history, hold, endMs),
       }
@@ -135,6 +136,19 @@ function getDecisiveLeaseMs({ scenario, holds }: History, { request }: Hold, atM
     .map((other) => other.request)
     .filter((other) => other.caller !== request.caller && other.options.autoExtend !== false && sharesName(other, request))
   return Math.min(ttlMs, ...renewing.map(({ options }) => options.ttlMs))
+}
+
+/** On a database, the updates of a process's locks take turns, so the manual asks for twice the lease if it uses several at once. */
+function isTooShortForSeveralLocks(history: History, hold: Hold, atMs: number): boolean {
+  const { scenario, requests } = history
+  const { caller, options } = hold.request
+  if (scenario.store === 'redis' || scenario.store === 'quorum') return false
+  if (suitsNetwork(getDecisiveLeaseMs(history, hold, atMs) / 2, [caller])) return false
+
+  const isInUse = ({ calledAtMs, settledAtMs, holds }: LockRequest) =>
+    calledAtMs < atMs && Math.max(settledAtMs, ...holds.map(({ releasedAtMs }) => releasedAtMs)) > atMs - options.ttlMs
+  const ownRequests = requests.filter((request) => request.caller === caller && isInUse(request))
+  return new Set(ownRequests.flatMap(({ names }) => names)).size > 1
 }
 
 /** Whether an idempotent attempt may have had a provisional lock during a call. One that was killed, or has failed to commit, leaves it. */
