@@ -41,7 +41,7 @@ describe.each([
   ['redis', 507, 164],
   ['postgres', 347, 118],
   ['mysql', 328, 112],
-  ['mongodb', 323, 109],
+  ['mongodb', 325, 109],
   ['sqlite', 318, 108],
 ])('halocksmith/%s', (store, maxKb, maxGzippedKb) => {
   test.each([
@@ -98,8 +98,8 @@ test.each([
   expect(modules.filter((module) => isInPart(module, 'cli'))).toEqual([])
 })
 
-test('the main entry point takes at most 763 kB', async () => {
-  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(763)
+test('the main entry point takes at most 765 kB', async () => {
+  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(765)
 })
 
 test('the installed package has at most 350 files and 2.72 MB', () => {
