@@ -2,6 +2,7 @@
 
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { createBuiltinClient } from '../../../src/store/redis/clients/builtin/client.js'
+import { voterKey } from '../../../src/store/redis/protocol/keys.js'
 import { QuorumStore } from '../../../src/store/redis/quorum/quorum-store.js'
 import { RedisStore } from '../../../src/store/redis/redis-store.js'
 import { SetnxStore } from '../../../src/store/redis/setnx-store.js'
@@ -32,10 +33,12 @@ interface Setup {
 
 const connect = ({ host, port }: RedisProxy) => createBuiltinClient({ options: { socket: { host, port } }, label: `${host}:${port}` })
 
-function recordOperations(proxy: RedisProxy): string[] {
+function recordOperations(proxy: RedisProxy, prefix: string): string[] {
   const received: string[] = []
   proxy.onCommand(/^EVAL/, ({ args }) => {
     const [, keyCount, ...rest] = args
+    // A quorum grants a lock before it has admitted its slowest node, so calls for the voter record can follow the setup.
+    if (rest[0] === voterKey(prefix)) return 'pass'
     // On a quorum, a timestamp precedes the opcode.
     const opcodes = rest.slice(Number(keyCount), -1).map((text) => /[A-Z]/.exec(text)?.[0])
     for (const [index, opcode] of opcodes.entries()) received.push(`${/\{(.*)\}/.exec(rest[index] as string)?.[1]} ${opcode}`)
@@ -46,14 +49,15 @@ function recordOperations(proxy: RedisProxy): string[] {
 
 /** Opens a store that holds the lock `mine`. */
 async function setUp(proxies: RedisProxy[], open: (prefix: string) => LockStore, minReplicas?: number): Promise<Setup> {
-  const store = open(`p${++prefixCount}:`)
+  const prefix = `p${++prefixCount}:`
+  const store = open(prefix)
   onTestFinished(() => store.close())
   const defaults = { mode: 'exclusive', permits: 1, limit: 0, ttlMs: TTL_MS, priority: 0, ticket: 0, queue: false, info: '' } as const
   const claim: Setup['claim'] = (name, overrides) => store.acquire({ ...defaults, name, id: `s.${name}`, minReplicas, ...overrides })
   // Several names at once make the store find out that they can share a call.
   await Promise.all([claim('first'), claim('second')])
   expect(await claim('mine')).toMatchObject({ status: 'granted' })
-  return { store, claim, received: proxies.map(recordOperations) }
+  return { store, claim, received: proxies.map((proxy) => recordOperations(proxy, prefix)) }
 }
 
 async function setUpSingle(Store: typeof RedisStore | typeof SetnxStore = RedisStore): Promise<Setup> {
