@@ -102,7 +102,7 @@ export type ClaimDecision =
   /**
    * The request is queued. `nextEndMs` is when the first lease of the current holders expires: poll again then. `waiters` is the length of
    * the queue, including this request. `newTicket` is the store's time when this request was made, as a ticket. If that time is uncertain,
-   * it errs on the late side. `waiters` and `newTicket` are undefined if unknown.
+   * it is an estimate of the latest. `waiters` and `newTicket` are undefined if unknown.
    */
   | {
       readonly status: 'waiting'

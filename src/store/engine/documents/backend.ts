@@ -50,10 +50,20 @@ export interface DocumentUpdate<Result> {
 export interface TimeInterval {
   readonly earliestMs: number
   readonly latestMs: number
-  /** The latest time if the clocks do not drift. It orders waiters, and never decides about a lease. Absent: `latestMs`. */
-  readonly driftFreeLatestMs?: number
   /** That moment on this process's clock. */
   readonly localMs: number
+  /** Absent if `latestMs` has no margin for drift. */
+  readonly driftFreeOffsets?: DriftFreeOffsets | undefined
+}
+
+/** Upper bounds of the server's time minus the local time, without a margin for drift. They order waiters, and never decide about a lease. */
+export interface DriftFreeOffsets {
+  /** When the request for the last sample was sent. */
+  readonly sentAtMs: number
+  /** From that sample alone. It is too large by the delay of its request. */
+  readonly lastMs: number
+  /** Narrowed by the earlier samples. If the server's clock has gained since, it is too small by up to the delay of the last reply. */
+  readonly narrowedMs: number
 }
 
 /** The input of an update function: the stored document and the backend's time. */

@@ -7,7 +7,7 @@
 
 import { systemClock } from '../../../util/time/clock.js'
 import { DRIFT } from '../../../util/time/lease-timing.js'
-import type { TimeInterval } from '../documents/backend.js'
+import type { DriftFreeOffsets, TimeInterval } from '../documents/backend.js'
 import { CLOCK_LAG_TOLERANCE_MS } from '../rules/lock-state-machine.js'
 
 export class ServerClock {
@@ -20,8 +20,7 @@ export class ServerClock {
   private maxOffsetMs = 0
   /** The lower bound if the clock has not been set back. */
   private likelyOffsetMs = 0
-  /** The upper bound without any margin for drift. An actual drift moves it when a sample contradicts it. */
-  private driftFreeMaxOffsetMs = 0
+  private driftFreeOffsets: DriftFreeOffsets | undefined
   private isValid = false
 
   /** @param maxSampleAgeMs how long a sample remains usable */
@@ -58,11 +57,12 @@ export class ServerClock {
     const narrowMinMs = Math.max(minMs, this.likelyOffsetMs - driftMs)
     const narrowMaxMs = Math.min(maxMs, this.maxOffsetMs + driftMs)
     const isConsistent = this.isValid && !this.hasGap && narrowMinMs <= narrowMaxMs
+    const narrowDriftFreeMs = Math.max(minMs, Math.min(driftFreeMaxMs, this.driftFreeOffsets?.narrowedMs ?? driftFreeMaxMs))
 
     this.minOffsetMs = minMs
     this.likelyOffsetMs = isConsistent ? narrowMinMs : minMs
     this.maxOffsetMs = isConsistent ? narrowMaxMs : maxMs
-    this.driftFreeMaxOffsetMs = isConsistent ? Math.max(minMs, Math.min(driftFreeMaxMs, this.driftFreeMaxOffsetMs)) : driftFreeMaxMs
+    this.driftFreeOffsets = { sentAtMs: sentMs, lastMs: driftFreeMaxMs, narrowedMs: isConsistent ? narrowDriftFreeMs : driftFreeMaxMs }
     this.requestedAtMs = sentMs
     this.sampledAtMs = nowMs
     this.isValid = true
@@ -75,7 +75,7 @@ export class ServerClock {
       localMs,
       earliestMs: localMs + this.minOffsetMs - driftMs,
       latestMs: localMs + this.maxOffsetMs + driftMs,
-      driftFreeLatestMs: localMs + this.driftFreeMaxOffsetMs,
+      driftFreeOffsets: this.driftFreeOffsets,
     }
   }
 
