@@ -10,12 +10,21 @@ import type { SessionContext } from './session-context.js'
 /** How often an unchanged store in memory is still polled, because a test may mock its replies. Fake timers allow 1,000 runs or more. */
 const MAX_IDLE_POLLS = 100
 
+/**
+ * If more verifications are still unanswered when the next poll is due, its interval starts only once the store has caught up. They go
+ * before the requests of waiters, which would otherwise get almost no turn. A few slow locks do not delay the polls of the others.
+ */
+const MAX_UNANSWERED = 128
+
 export class LeasePoller {
   private readonly leases = new Set<Lease>()
   private timer: Timer | undefined
   /** While a store in memory stays unchanged, the polls end. A test that runs all timers would otherwise run every poll. */
   private watchers: Set<() => void> | undefined
   private idlePollCount = 0
+  private readonly unanswered = new Set<Promise<void>>()
+  /** A poll was due while too many verifications were unanswered. */
+  private isPostponed = false
 
   constructor(
     private readonly context: Pick<SessionContext, 'store' | 'clock'>,
@@ -35,6 +44,7 @@ export class LeasePoller {
     this.watchers?.delete(this.restart)
     this.timer?.cancel()
     this.timer = undefined
+    this.isPostponed = false
   }
 
   private readonly restart = (): void => {
@@ -43,18 +53,33 @@ export class LeasePoller {
   }
 
   private schedule(): void {
+    if (this.isPostponed) return
     const { store, clock } = this.context
     this.timer ??= clock.after(store.verifyEveryMs ?? store.checkEveryMs, () => this.poll())
   }
 
   private poll(): void {
     this.timer = undefined
+    this.isPostponed = this.unanswered.size > MAX_UNANSWERED
+    if (this.isPostponed) return
+
     this.watchers?.delete(this.restart)
     this.watchers = this.context.store.leaseWatchers?.add(this.restart)
     if (this.watchers === undefined || ++this.idlePollCount < MAX_IDLE_POLLS) this.schedule()
     for (const lease of [...this.leases]) {
       lease.registerFinalizer()
       this.verify(lease.id)
+      if (lease.pendingRenewal !== undefined) void this.awaitAnswer(lease.pendingRenewal)
     }
+  }
+
+  private async awaitAnswer(verification: Promise<void>): Promise<void> {
+    this.unanswered.add(verification)
+    await verification
+    this.unanswered.delete(verification)
+    if (!this.isPostponed || this.unanswered.size > MAX_UNANSWERED) return
+
+    this.isPostponed = false
+    this.schedule()
   }
 }

@@ -102,6 +102,17 @@ for (const [title, call] of Object.entries(BURSTS)) {
   })
 }
 
+for (const lockCount of [500, 5_000]) {
+  testInVirtualTime(`the checks of ${lockCount} locks with an owner leave turns for new requests`, async (database) => {
+    const { locksmith } = openProcess(database)
+    const startedAtMs = Date.now()
+    await Promise.all(times(lockCount, (name) => locksmith.acquire(name, { owner: 'import', ttlMs: 3_600_000 })))
+    // A request alone takes about 3 ms of the connection's time.
+    expect((Date.now() - startedAtMs) / lockCount).toBeLessThan(10)
+    await locksmith.close()
+  })
+}
+
 testInVirtualTime('finished jobs keep their locks while their results take two leases to store', async (database) => {
   const process = openProcess(database)
   const unrelated = await process.locksmith.acquire('unrelated', { ttlMs: 10_000 })
