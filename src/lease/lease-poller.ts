@@ -11,8 +11,8 @@ import type { SessionContext } from './session-context.js'
 const MAX_IDLE_POLLS = 100
 
 /**
- * If more verifications are still unanswered when the next poll is due, its interval starts only once the store has caught up. They go
- * before the requests of waiters, which would otherwise get almost no turn. A few slow locks do not delay the polls of the others.
+ * If more verifications are unanswered when the next poll is due, and waiters are held back behind them, the interval starts only once the
+ * store has caught up. Those waiters would otherwise get almost no turn. Without them, slow locks do not delay the polls of the others.
  */
 const MAX_UNANSWERED = 128
 
@@ -22,8 +22,8 @@ export class LeasePoller {
   /** While a store in memory stays unchanged, the polls end. A test that runs all timers would otherwise run every poll. */
   private watchers: Set<() => void> | undefined
   private idlePollCount = 0
-  private readonly unanswered = new Set<Promise<void>>()
-  /** A poll was due while too many verifications were unanswered. */
+  private readonly unanswered = new Set<Lease>()
+  /** See {@link MAX_UNANSWERED}. */
   private isPostponed = false
 
   constructor(
@@ -60,7 +60,7 @@ export class LeasePoller {
 
   private poll(): void {
     this.timer = undefined
-    this.isPostponed = this.unanswered.size > MAX_UNANSWERED
+    this.isPostponed = this.unanswered.size > MAX_UNANSWERED && this.context.store.isHoldingBackWaiters === true
     if (this.isPostponed) return
 
     this.watchers?.delete(this.restart)
@@ -69,14 +69,15 @@ export class LeasePoller {
     for (const lease of [...this.leases]) {
       lease.registerFinalizer()
       this.verify(lease.id)
-      if (lease.pendingRenewal !== undefined) void this.awaitAnswer(lease.pendingRenewal)
+      if (!this.unanswered.has(lease)) void this.awaitAnswer(lease)
     }
   }
 
-  private async awaitAnswer(verification: Promise<void>): Promise<void> {
-    this.unanswered.add(verification)
-    await verification
-    this.unanswered.delete(verification)
+  private async awaitAnswer(lease: Lease): Promise<void> {
+    this.unanswered.add(lease)
+    // If a request for the lease was already in flight, the verification follows it.
+    while (lease.pendingRenewal !== undefined) await lease.pendingRenewal
+    this.unanswered.delete(lease)
     if (!this.isPostponed || this.unanswered.size > MAX_UNANSWERED) return
 
     this.isPostponed = false

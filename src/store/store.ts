@@ -388,6 +388,8 @@ export interface LockStore {
   readonly isQuorum?: boolean | undefined
   /** The store calls these whenever a verification may get another reply, other than by expiry. Undefined if it cannot tell. @internal */
   readonly leaseWatchers?: Set<() => void> | undefined
+  /** Whether requests of waiters are held back until there are fewer of holders, which include verifications. @internal */
+  readonly isHoldingBackWaiters?: boolean | undefined
   /** A single attempt has had no response for half of its time limit. The store may repeat its requests on a new connection. */
   reconnectIfSilent?(): void
   /** Loads the code needed to connect, and never rejects. Wait timeouts start afterwards. Returns undefined if nothing is left to load. */

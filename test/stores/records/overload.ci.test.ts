@@ -105,10 +105,17 @@ for (const [title, call] of Object.entries(BURSTS)) {
 for (const lockCount of [500, 5_000]) {
   testInVirtualTime(`the checks of ${lockCount} locks with an owner leave turns for new requests`, async (database) => {
     const { locksmith } = openProcess(database)
-    const startedAtMs = Date.now()
-    await Promise.all(times(lockCount, (name) => locksmith.acquire(name, { owner: 'import', ttlMs: 3_600_000 })))
+    const measureMsPerLock = async (owner: string) => {
+      const startedAtMs = Date.now()
+      await Promise.all(times(lockCount, (name) => locksmith.acquire(`${owner} ${name}`, { owner, ttlMs: 3_600_000 })))
+      return (Date.now() - startedAtMs) / lockCount
+    }
+
     // A request alone takes about 3 ms of the connection's time.
-    expect((Date.now() - startedAtMs) / lockCount).toBeLessThan(10)
+    expect(await measureMsPerLock('first')).toBeLessThan(10)
+    // Without waiters, the checks follow each other with no pause.
+    await sleep(20_000)
+    expect(await measureMsPerLock('second')).toBeLessThan(10)
     await locksmith.close()
   })
 }

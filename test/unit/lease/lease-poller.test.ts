@@ -8,11 +8,11 @@ const INTERVAL_MS = 2_000
 const MAX_UNANSWERED = 128
 
 /** Polls that many leases. As in `LeaseManager`, each has at most one verification in flight. */
-function startPolling(leaseCount: number) {
+function startPolling(leaseCount: number, isHoldingBackWaiters = true) {
   const clock = new FakeClock()
   const leases = Array.from({ length: leaseCount }, (_, index) => ({ id: String(index), registerFinalizer: () => {} }) as Lease)
   const answers: (() => void)[] = []
-  const poller = new LeasePoller({ clock, store: new FakeStore() }, (id) => {
+  const poller = new LeasePoller({ clock, store: Object.assign(new FakeStore(), { isHoldingBackWaiters }) }, (id) => {
     const lease = leases[Number(id)] as Lease
     lease.pendingRenewal ??= new Promise<void>((resolve) => answers.push(resolve)).finally(() => (lease.pendingRenewal = undefined))
   })
@@ -26,12 +26,15 @@ function startPolling(leaseCount: number) {
   return { clock, poller, leases, answer, countUnanswered: () => answers.length }
 }
 
-test('verifies all leases at once in every interval, although a few verifications hang', async () => {
-  const { clock, answer, countUnanswered } = startPolling(1_000)
+test.each([
+  { hangingCount: MAX_UNANSWERED, isHoldingBackWaiters: true },
+  { hangingCount: 900, isHoldingBackWaiters: false },
+])('verifies the other leases in every interval with %o', async ({ hangingCount, isHoldingBackWaiters }) => {
+  const { clock, answer, countUnanswered } = startPolling(1_000, isHoldingBackWaiters)
   for (let poll = 0; poll < 5; poll += 1) {
     await clock.advance(INTERVAL_MS)
     expect(countUnanswered()).toBe(1_000)
-    await answer(1_000 - MAX_UNANSWERED)
+    await answer(1_000 - hangingCount)
   }
 })
 

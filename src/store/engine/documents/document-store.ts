@@ -123,6 +123,10 @@ export class DocumentStore implements LockStore {
     return this.backend.deliversMessages ? undefined : this.timings.checkEveryMs
   }
 
+  get isHoldingBackWaiters(): boolean {
+    return this.batcher.isHoldingBackWaiters
+  }
+
   get lastReplyAtMs(): number | undefined {
     return this.backend.lastReplyAtMs
   }

@@ -45,6 +45,10 @@ export class OperationBatcher<Operation> {
     private readonly apply: ApplyOperations<Operation>,
   ) {}
 
+  get isHoldingBackWaiters(): boolean {
+    return this.scheduler.hasPostponed
+  }
+
   submit(name: string, operation: Operation, kind: OperationKind): Promise<unknown> {
     const queue = this.queues.get(name)
     const result = new Promise((resolve, reject) => {

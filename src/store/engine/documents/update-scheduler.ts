@@ -23,6 +23,10 @@ export class UpdateScheduler {
   private holderCount = 0
   private waiterCount = 0
 
+  get hasPostponed(): boolean {
+    return this.postponed.first !== undefined
+  }
+
   add(update: ScheduledUpdate, isOfHolder: boolean): void {
     if (isOfHolder) {
       this.holderCount += 1
@@ -42,7 +46,7 @@ export class UpdateScheduler {
 
   /** Resolves when the updates that are postponed now have started. Undefined if there are none. */
   whenStarted(): Promise<void> | undefined {
-    if (this.postponed.first === undefined) return undefined
+    if (!this.hasPostponed) return undefined
     return new Promise((resolve) => this.postponed.add({ run: async () => resolve(), prev: undefined, next: undefined }))
   }
 
