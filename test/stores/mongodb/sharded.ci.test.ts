@@ -5,6 +5,7 @@ import { guard } from '../../../src/fence/index.js'
 import { createLocksmith } from '../../../src/index.js'
 import { ClientRunner } from '../../../src/store/mongodb/client.js'
 import { Commands } from '../../../src/store/mongodb/commands.js'
+import { TIME_LIMIT_EXCEEDED } from '../../../src/store/mongodb/failures.js'
 import { GuardProbes } from '../../../src/store/mongodb/guard-probes.js'
 import type { PrimaryGate } from '../../../src/store/mongodb/primary-gate.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
@@ -92,6 +93,8 @@ describe('a lock collection on two shards', () => {
       .db()
       .collection<{ _id: string }>('probed')
       .insertMany(Array.from({ length: 32 }, (_, i) => ({ _id: `guard ${i}` })))
+    // A router that has not used the collection yet can date a transaction before its creation, which the shard rejects.
+    for (const router of servers.filter((server) => server instanceof Router)) await router.command({ count: 'probed' }, 'app')
     const [healthy, slow] = [servers[0], servers.at(-1)] as [MongodbServer, MongodbServer]
     const findKey = async (shard: MongodbServer) => (await shard.command({ distinct: 'probed', key: '_id' }, 'app')).values[0] as string
     const keys = [await findKey(healthy), await findKey(slow)]
@@ -105,6 +108,7 @@ describe('a lock collection on two shards', () => {
     await Promise.all([
       expect(Promise.all(keys.map((key) => probes.tryRevoke({ key, mark: 1, expiresAtMs: 1 })))).rejects.toMatchObject({
         kind: 'unreachable',
+        replyCode: `${TIME_LIMIT_EXCEEDED}`,
       }),
       expect.poll(countTransactions, { timeout: 20_000 }).toBe(1),
     ])
