@@ -3,7 +3,7 @@
  * arrive after its lease has expired, so holders go first.
  *
  * - The items of one key keep their order. A holder's item therefore takes the earlier items of its key along.
- * - Keys take turns, so that a key with many items does not delay the others.
+ * - Keys take turns, so that a key with many items delays the others only by a few of them.
  * - Waiters keep a share of the turns, so that many holders do not starve them.
  */
 
@@ -12,6 +12,11 @@ import { LinkedList, type ListNode } from './linked-list.js'
 
 /** Each grant causes at least one operation of a holder, so holders need more turns than waiters to keep up. */
 const HOLDER_TURNS_PER_WAITER_TURN = 3
+/**
+ * How many items a key can send before it goes to the end of the holders. With only one, a renewal would wait for all other holders again
+ * after each earlier item. This many cover a poll for each place that a session can have in the queue of a lock.
+ */
+const MAX_STREAK_LENGTH = 64
 
 interface Entry<Item> {
   readonly item: Item
@@ -25,6 +30,8 @@ interface Group<Item> extends ListNode<Group<Item>> {
   last: Entry<Item>
   /** The key takes its turns among the holders until this entry has been removed. */
   lastUrgent: Entry<Item> | undefined
+  /** How many items have been shifted since the key last went to the end of a list. */
+  streakLength: number
 }
 
 export class HoldersFirstQueue<Item> {
@@ -48,7 +55,7 @@ export class HoldersFirstQueue<Item> {
     const entry = { item, next: undefined }
     const group = this.groups.get(key)
     if (group === undefined) {
-      const created = { key, first: entry, last: entry, lastUrgent: undefined, prev: undefined, next: undefined }
+      const created = { key, first: entry, last: entry, lastUrgent: undefined, streakLength: 0, prev: undefined, next: undefined }
       this.groups.set(key, created)
       this.waiters.add(created)
     } else {
@@ -82,7 +89,8 @@ export class HoldersFirstQueue<Item> {
     if (group === undefined) return undefined
 
     this.countTurn(group)
-    return this.removeFirst(group)
+    group.streakLength += 1
+    return this.removeFirst(group, group.streakLength < MAX_STREAK_LENGTH)
   }
 
   /** Removes and returns the next items, at most `maxCount`. */
@@ -132,10 +140,7 @@ export class HoldersFirstQueue<Item> {
         continue
       }
       group.first = entry
-      if (list !== this.getList(group)) {
-        list.remove(group)
-        this.waiters.add(group)
-      }
+      if (list !== this.getList(group)) this.moveToEnd(group, list)
     }
     this.itemCount -= removed.length
     return removed
@@ -153,19 +158,26 @@ export class HoldersFirstQueue<Item> {
     this.holderTurnCount = passesWaiter ? this.holderTurnCount + 1 : 0
   }
 
-  /** If the key has further items, it goes to the end of its list. */
-  private removeFirst(group: Group<Item>): Item {
+  /** If the key has further items, it goes to the end of its list, unless it is still among the holders and `mayKeepPlace`. */
+  private removeFirst(group: Group<Item>, mayKeepPlace = false): Item {
     const entry = group.first
-    this.getList(group).remove(group)
+    const list = this.getList(group)
     this.itemCount -= 1
     if (entry === group.lastUrgent) group.lastUrgent = undefined
     if (entry.next === undefined) {
+      list.remove(group)
       this.groups.delete(group.key)
     } else {
       group.first = entry.next
-      this.getList(group).add(group)
+      if (!mayKeepPlace || group.lastUrgent === undefined) this.moveToEnd(group, list)
     }
     return entry.item
+  }
+
+  private moveToEnd(group: Group<Item>, previousList: LinkedList<Group<Item>>): void {
+    previousList.remove(group)
+    group.streakLength = 0
+    this.getList(group).add(group)
   }
 
   private getNextList(): LinkedList<Group<Item>> {

@@ -120,6 +120,17 @@ describe.each([
     expect(await countBefore(setup, 'mine L')).toBeLessThanOrEqual(inFlightCount + 1)
   })
 
+  test('a renewal behind earlier requests for its lock goes before the renewals that follow it', async ({ skip }) => {
+    const setup = await open(skip)
+    const renew = (name: string) => setup.store.renew(name, `s.${name}`, TTL_MS, undefined, minReplicas)
+    await startBurst(BURST_SIZE, setup.claim)
+    const earlier = ['s.other', 's.another'].map((id) => setup.claim('mine', { id }))
+    const renewal = renew('mine')
+    await startBurst(BURST_SIZE, (name) => renew(`later ${name}`))
+    expect(await Promise.all([...earlier, renewal])).toMatchObject([{ status: 'busy' }, { status: 'busy' }, { status: 'held' }])
+    expect(await countBefore(setup, 'mine R')).toBeLessThanOrEqual(inFlightCount + 2)
+  })
+
   test('waiters keep a share of the turns behind many renewals', async ({ skip }) => {
     const setup = await open(skip)
     await startBurst(BURST_SIZE, (name) => setup.store.renew(name, `s.${name}`, TTL_MS, undefined, minReplicas))

@@ -30,8 +30,23 @@ test('the turns that holders had before a waiter arrived do not count toward its
   expect(drain(queue)).toBe('D1 E1 F1 x1 G1')
 })
 
-test('a key with many items does not delay another holder', () => {
-  expect(drain(createQueue('a1 a2 a3 A4 B1'))).toBe('a1 B1 a2 a3 A4')
+test("a holder's item does not wait for the other holders again after each earlier item of its key", () => {
+  expect(drain(createQueue('a1 a2 A3 a4 B1 C1 x1'))).toBe('a1 a2 A3 x1 B1 C1 a4')
+})
+
+test("a waiter's turn does not cost a key its place among the holders", () => {
+  expect(drain(createQueue('a1 a2 a3 A4 B1 x1'))).toBe('a1 a2 a3 x1 A4 B1')
+})
+
+test.each([200, 2_000])('a key with %i items delays another holder by at most 64 of them, each time', (count) => {
+  const queue = createQueue(`${'a1 '.repeat(count)}A2 B1`)
+  expect(queue.take(65).indexOf('B1')).toBe(64)
+  queue.add('c', 'C1', true)
+  expect(queue.take(65).indexOf('C1')).toBe(64)
+})
+
+test('the keys of waiters take turns item by item', () => {
+  expect(drain(createQueue('a1 a2 a3 b1 b2'))).toBe('a1 b1 a2 b2 a3')
 })
 
 test('a request for one key takes its items as one turn, and skips the keys that are not ready', () => {
