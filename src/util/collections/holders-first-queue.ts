@@ -3,7 +3,7 @@
  * arrive after its lease has expired, so holders go first.
  *
  * - The items of one key keep their order. A holder's item therefore takes the earlier items of its key along.
- * - Keys take turns, so that a key with many items delays the others only by a few of them.
+ * - Keys take turns, so that a key with many items delays another holder by at most `MAX_STREAK_LENGTH` of them.
  * - Waiters keep a share of the turns, so that many holders do not starve them.
  */
 
@@ -14,9 +14,9 @@ import { LinkedList, type ListNode } from './linked-list.js'
 const HOLDER_TURNS_PER_WAITER_TURN = 3
 /**
  * How many items a key can send before it goes to the end of the holders. With only one, a renewal would wait for all other holders again
- * after each earlier item. This many cover a poll for each place that a session can have in the queue of a lock.
+ * after each earlier item, such as a local waiter's poll and status lookup. With many, busy read locks would delay all other renewals.
  */
-const MAX_STREAK_LENGTH = 64
+const MAX_STREAK_LENGTH = 4
 
 interface Entry<Item> {
   readonly item: Item

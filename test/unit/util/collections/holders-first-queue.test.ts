@@ -38,11 +38,12 @@ test("a waiter's turn does not cost a key its place among the holders", () => {
   expect(drain(createQueue('a1 a2 a3 A4 B1 x1'))).toBe('a1 a2 a3 x1 A4 B1')
 })
 
-test.each([200, 2_000])('a key with %i items delays another holder by at most 64 of them, each time', (count) => {
-  const queue = createQueue(`${'a1 '.repeat(count)}A2 B1`)
-  expect(queue.take(65).indexOf('B1')).toBe(64)
-  queue.add('c', 'C1', true)
-  expect(queue.take(65).indexOf('C1')).toBe(64)
+test.each([50, 500])('each key with %i items delays another holder by four of them, each time', (count) => {
+  const busyItems = ['a', 'b', 'c'].map((key) => `${key} `.repeat(count) + key.toUpperCase())
+  const queue = createQueue(`${busyItems.join(' ')} X`)
+  expect(queue.take(13).join('')).toBe('aaaabbbbccccX')
+  queue.add('y', 'Y', true)
+  expect(queue.take(13).join('')).toBe('aaaabbbbccccY')
 })
 
 test('the keys of waiters take turns item by item', () => {
