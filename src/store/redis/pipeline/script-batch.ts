@@ -123,19 +123,28 @@ function declareKeys(args: string[], operations: readonly ScriptOperation[], scr
   args.splice(3 + operations.length, 0, ...derivedKeys)
 }
 
-/** Assumes every server quirk, because the process can no longer react to an error reply. */
-const ALL_QUIRKS = { oneNamePerCall: true, declareAllKeys: true, sendFullScript: true }
-
 /**
  * At process exit, sends the releases and cancellations among `operations`, even those already sent, so that their locks are free before
  * the leases expire. Other operations are dropped: a lock granted now would have no holder.
+ *
+ * The process can no longer react to an error reply, so each call suits any server, and is repeated with the source in case the script is
+ * not cached. The short calls go first: the first reply to the closed socket resets the connection, which discards what is still unsent.
  */
-export function flushReleasesOnExit(client: RedisClient, script: LuaScript, operations: readonly ScriptOperation[]): void {
+export function flushReleasesOnExit(
+  client: RedisClient,
+  script: LuaScript,
+  operations: readonly ScriptOperation[],
+  knownQuirks: ServerQuirks,
+): void {
   const releases = operations.filter(({ kind }) => kind === 'release' || kind === 'releaseWithResult')
-  for (const group of groupByKey(releases)) {
-    const args = buildScriptCommand(group, script, ALL_QUIRKS, createCallId())
-    const key = group[0]?.key
-    if (client.sendOnExit === undefined) client.command(args, key).catch(() => {})
-    else client.sendOnExit(args, key)
+  const groups = [...groupByKey(releases)]
+  for (const sendFullScript of knownQuirks.sendFullScript ? [true] : [false, true]) {
+    const quirks = { oneNamePerCall: true, declareAllKeys: true, sendFullScript }
+    for (const group of groups) sendOnExit(client, buildScriptCommand(group, script, quirks, createCallId()), group[0]?.key)
   }
+}
+
+function sendOnExit(client: RedisClient, args: readonly string[], key: string | undefined): void {
+  if (client.sendOnExit === undefined) client.command(args, key).catch(() => {})
+  else client.sendOnExit(args, key)
 }

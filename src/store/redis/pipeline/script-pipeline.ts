@@ -100,7 +100,7 @@ export class ScriptPipeline {
   private readonly unwatch: () => void
   private readonly onExit = (): void => {
     const sent = [...this.inFlight].flatMap(({ operations }) => operations)
-    flushReleasesOnExit(this.client, this.script, [...sent, ...this.backlog, ...this.pending])
+    flushReleasesOnExit(this.client, this.script, [...sent, ...this.backlog, ...this.pending], this.quirks)
   }
 
   constructor(

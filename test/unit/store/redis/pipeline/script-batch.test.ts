@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { buildScriptCommand, flushReleasesOnExit, type ScriptOperation } from '../../../../../src/store/redis/pipeline/script-batch.js'
 import * as operations from '../../../../../src/store/redis/protocol/operations.js'
 import { getDefaultQuirks } from '../../../../../src/store/redis/protocol/server-quirks.js'
@@ -46,10 +46,22 @@ test('declares the result key only for operations that access it', () => {
   expect(resultKeys).toEqual(['tryOnce:outcome', 'releaseWithResult:outcome', 'forget:outcome'])
 })
 
-test('sends pending releases at process exit, one call per name', () => {
-  const client = new FakeClient()
-  flushReleasesOnExit(client, SCRIPT, OPERATIONS)
-  const sent = client.pending.map(() => client.take('EVAL').args)
-  const releases = ['L s.2 0 0 7', 'D 0 9 s.4 0 0 0r1', 'L s.5 0 1 0']
-  expect(sent.map((args) => [args[1], args.at(-2)])).toEqual(releases.map((text) => [SCRIPT.source, text]))
+describe('at process exit', () => {
+  const RELEASES = ['L s.2 0 0 7', 'D 0 9 s.4 0 0 0r1', 'L s.5 0 1 0']
+  const CALLS_BY_HASH = RELEASES.map((text) => ['EVALSHA', SCRIPT.sha1, text])
+  const CALLS_WITH_SOURCE = RELEASES.map((text) => ['EVAL', SCRIPT.source, text])
+
+  function getSentCalls(sendFullScript: boolean): unknown[] {
+    const client = new FakeClient()
+    flushReleasesOnExit(client, SCRIPT, OPERATIONS, { ...getDefaultQuirks(false), sendFullScript })
+    return client.pending.map((name) => client.take(name).args).map((args) => [args[0], args[1], args.at(-2)])
+  }
+
+  test('sends pending releases in one call per name, all by hash before any with the source', () => {
+    expect(getSentCalls(false)).toEqual([...CALLS_BY_HASH, ...CALLS_WITH_SOURCE])
+  })
+
+  test('sends no EVALSHA to a server that lacks it', () => {
+    expect(getSentCalls(true)).toEqual(CALLS_WITH_SOURCE)
+  })
 })
