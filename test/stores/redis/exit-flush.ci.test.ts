@@ -42,9 +42,13 @@ describe.each(CI_CLIENTS)('with %s', (id) => {
     return eventually(async () => expect(await findFreeNames(locksmith, names)).toEqual(names))
   }
 
-  test('many locks are free if the server reads nothing until the process has exited', async () => {
+  // node-redis writes on the Pub/Sub connection, where the calls by hash go first.
+  const cacheStates = id.startsWith('redis') ? ['cached'] : ['cached', 'flushed']
+
+  test.each(cacheStates)('many locks are free if the server reads nothing until the exit, and the script is %s', async (cacheState) => {
     const names = createNames('order')
     const exit = await startHolder(names, redis.port)
+    if (cacheState === 'flushed') await redis.command('SCRIPT', 'FLUSH')
     await redis.server.pause()
     await exit().finally(() => redis.server.resume())
     await expectAllFree(names)
@@ -54,7 +58,7 @@ describe.each(CI_CLIENTS)('with %s', (id) => {
     const relay = await startProxy(redis)
     const exit = await startHolder(['order'], relay.port)
     await redis.command('SCRIPT', 'FLUSH')
-    // The error reply would reset the connection of a process that has exited, possibly before the source has been read.
+    // With node-redis, an earlier reply could reset the connection before the source has been read.
     relay.holdReplies()
     await exit()
     await expectAllFree(['order'])

@@ -51,17 +51,21 @@ describe('at process exit', () => {
   const CALLS_BY_HASH = RELEASES.map((text) => ['EVALSHA', SCRIPT.sha1, text])
   const CALLS_WITH_SOURCE = RELEASES.map((text) => ['EVAL', SCRIPT.source, text])
 
-  function getSentCalls(sendFullScript: boolean): unknown[] {
-    const client = new FakeClient()
+  function getSentCalls({ sendFullScript = false, exitUsesSubscriber = false }): unknown[] {
+    const client = Object.assign(new FakeClient(), { exitUsesSubscriber })
     flushReleasesOnExit(client, SCRIPT, OPERATIONS, { ...getDefaultQuirks(false), sendFullScript })
     return client.pending.map((name) => client.take(name).args).map((args) => [args[0], args[1], args.at(-2)])
   }
 
-  test('sends pending releases in one call per name, all by hash before any with the source', () => {
-    expect(getSentCalls(false)).toEqual([...CALLS_BY_HASH, ...CALLS_WITH_SOURCE])
+  test('sends pending releases in one call per name: the first with the source, the others by hash and then with the source', () => {
+    expect(getSentCalls({})).toEqual([CALLS_WITH_SOURCE[0], ...CALLS_BY_HASH.slice(1), ...CALLS_WITH_SOURCE.slice(1)])
+  })
+
+  test('sends all calls by hash first on the Pub/Sub connection', () => {
+    expect(getSentCalls({ exitUsesSubscriber: true })).toEqual([...CALLS_BY_HASH, ...CALLS_WITH_SOURCE])
   })
 
   test('sends no EVALSHA to a server that lacks it', () => {
-    expect(getSentCalls(true)).toEqual(CALLS_WITH_SOURCE)
+    expect(getSentCalls({ sendFullScript: true })).toEqual(CALLS_WITH_SOURCE)
   })
 })
