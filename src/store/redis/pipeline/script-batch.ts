@@ -127,9 +127,9 @@ function declareKeys(args: string[], operations: readonly ScriptOperation[], scr
  * At process exit, sends the releases and cancellations among `operations`, even those already sent, so that their locks are free before
  * the leases expire. Other operations are dropped: a lock granted now would have no holder.
  *
- * The process can no longer react to an error reply, so each call suits any server. And the first reply to the closed socket resets the
- * connection, which discards what is still unsent. So one call loads the script, and the others follow it by hash, which is short. They are
- * then repeated with the source, for another server that lacks the script.
+ * The process can no longer react to an error reply, so each call has one name and declares all its keys. The first reply to the closed
+ * socket resets the connection, which discards what is still unsent. So one call loads the script, and the others follow it by hash, which
+ * is short. They are then repeated with the source, for another server that lacks the script.
  */
 export function flushReleasesOnExit(
   client: RedisClient,
@@ -144,7 +144,8 @@ export function flushReleasesOnExit(
   const releases = operations.filter(({ kind }) => kind === 'release' || kind === 'releaseWithResult')
   const groups = [...groupByKey(releases)]
   // The Pub/Sub connection first gets a reply to UNSUBSCRIBE, so the source may not arrive before the reset.
-  if (client.exitUsesSubscriber !== true) send(groups.splice(0, 1), true)
+  const usesSubscriber = client.exitUsesSubscriber === true && client.isShardingProxy !== true
+  if (!usesSubscriber) send(groups.splice(0, 1), true)
   if (!knownQuirks.sendFullScript) send(groups, false)
   send(groups, true)
 }

@@ -51,8 +51,8 @@ describe('at process exit', () => {
   const CALLS_BY_HASH = RELEASES.map((text) => ['EVALSHA', SCRIPT.sha1, text])
   const CALLS_WITH_SOURCE = RELEASES.map((text) => ['EVAL', SCRIPT.source, text])
 
-  function getSentCalls({ sendFullScript = false, exitUsesSubscriber = false }): unknown[] {
-    const client = Object.assign(new FakeClient(), { exitUsesSubscriber })
+  function getSentCalls({ sendFullScript = false, ...clientFields }: Record<string, boolean>): unknown[] {
+    const client = Object.assign(new FakeClient(), clientFields)
     flushReleasesOnExit(client, SCRIPT, OPERATIONS, { ...getDefaultQuirks(false), sendFullScript })
     return client.pending.map((name) => client.take(name).args).map((args) => [args[0], args[1], args.at(-2)])
   }
@@ -63,6 +63,10 @@ describe('at process exit', () => {
 
   test('sends all calls by hash first on the Pub/Sub connection', () => {
     expect(getSentCalls({ exitUsesSubscriber: true })).toEqual([...CALLS_BY_HASH, ...CALLS_WITH_SOURCE])
+  })
+
+  test('sends the source first behind a sharding proxy, which has no Pub/Sub connection', () => {
+    expect(getSentCalls({ exitUsesSubscriber: true, isShardingProxy: true })[0]).toEqual(CALLS_WITH_SOURCE[0])
   })
 
   test('sends no EVALSHA to a server that lacks it', () => {
