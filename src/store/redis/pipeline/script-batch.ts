@@ -66,7 +66,7 @@ export function findBatchEnd(operations: readonly ScriptOperation[], from: numbe
 export function buildScriptCommand(
   operations: readonly ScriptOperation[],
   script: LuaScript,
-  { declareAllKeys, sendFullScript }: ServerQuirks,
+  { declareAllKeys, sendFullScript }: Omit<ServerQuirks, 'oneNamePerCall'>,
   callId: string,
 ): string[] {
   const count = operations.length
@@ -138,19 +138,16 @@ export function flushReleasesOnExit(
   knownQuirks: ServerQuirks,
 ): void {
   const send = (groups: readonly ScriptOperation[][], sendFullScript: boolean): void => {
-    const quirks = { oneNamePerCall: true, declareAllKeys: true, sendFullScript }
-    for (const group of groups) sendOnExit(client, buildScriptCommand(group, script, quirks, createCallId()), group[0]?.key)
+    for (const group of groups) {
+      const args = buildScriptCommand(group, script, { declareAllKeys: true, sendFullScript }, createCallId())
+      const key = group[0]?.key
+      if (client.sendOnExit) client.sendOnExit(args, key)
+      else client.command(args, key).catch(() => {})
+    }
   }
-  const releases = operations.filter(({ kind }) => kind === 'release' || kind === 'releaseWithResult')
-  const groups = [...groupByKey(releases)]
-  // The Pub/Sub connection first gets a reply to UNSUBSCRIBE, so the source may not arrive before the reset.
-  const usesSubscriber = client.exitUsesSubscriber === true && client.isShardingProxy !== true
-  if (!usesSubscriber) send(groups.splice(0, 1), true)
+  const groups = [...groupByKey(operations.filter(({ kind }) => kind.startsWith('release')))]
+  // The Pub/Sub connection first gets a reply to UNSUBSCRIBE, so the source may not arrive before the reset. A sharding proxy has none.
+  if (!client.exitUsesSubscriber || client.isShardingProxy) send(groups.splice(0, 1), true)
   if (!knownQuirks.sendFullScript) send(groups, false)
   send(groups, true)
-}
-
-function sendOnExit(client: RedisClient, args: readonly string[], key: string | undefined): void {
-  if (client.sendOnExit === undefined) client.command(args, key).catch(() => {})
-  else client.sendOnExit(args, key)
 }
