@@ -42,6 +42,8 @@ const V3_5_0 = load('2b22b0f')
 const V3_5_1 = load('544b9f6')
 /** Added no format. */
 const V3_5_2 = load('e212d09')
+/** The last release. Added no format. */
+export const V3_5_3 = load('e9e779b')
 
 /** The versions whose processes may share locks with the current version. */
 export const RELEASES: readonly ReleasedVersion[] = [
@@ -56,6 +58,7 @@ export const RELEASES: readonly ReleasedVersion[] = [
   V3_5_0,
   V3_5_1,
   V3_5_2,
+  V3_5_3,
 ]
 
 const since = (first: ReleasedVersion): ReleasedVersion[] => RELEASES.slice(RELEASES.indexOf(first))
@@ -76,7 +79,7 @@ export const SINCE_3_4 = since(V3_4_0)
 export const SINCE_3_5 = since(V3_5_0)
 /** The versions that exchange a document with their backend as a state and a queue, as the current one does. */
 export const WITH_SPLIT_DOCUMENTS = since(V3_2_0)
-/** The versions that store and send exactly what their predecessor does. */
+/** The versions that store and send exactly what their predecessor does, except the last release: that is what users upgrade from. */
 const WITHOUT_NEW_FORMAT: readonly ReleasedVersion[] = [V3_5_1, V3_5_2]
 
 /**
