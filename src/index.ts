@@ -20,11 +20,11 @@ const v2 = lazy((): typeof import('./v2/lock-function.js') => require('./v2/lock
 preloadInJest()
 
 /**
- * Creates a {@link Locksmith}, which acquires distributed locks in SQLite, PostgreSQL, MySQL, MongoDB or Redis. It connects on first use,
- * by default to Redis on `127.0.0.1:6379`. Create one and share it within the process; in Cloudflare Workers, create one for each request
- * or Durable Object. A pending lock request keeps the process alive; a held lock does not.
+ * Creates a {@link Locksmith}, which acquires distributed locks in SQLite, PostgreSQL, MySQL, MongoDB or Redis. It connects on first use.
+ * Create one and share it within the process; in Cloudflare Workers, create one for each request or Durable Object. A pending lock request
+ * keeps the process alive; a held lock does not.
  *
- * @throws LockOptionError if an option is invalid, unknown, or conflicts with another option
+ * @throws LockOptionError if no option selects a store, or if an option is invalid, unknown, or conflicts with another
  * @example
  * const locksmith = createLocksmith({ url: 'redis://localhost:6379' }) // or 'postgres://…', 'mysql://…', 'mongodb://…', 'file:.locks'
  * await locksmith.using('invoice:42', async () => sendInvoice(42))

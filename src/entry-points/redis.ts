@@ -12,9 +12,9 @@ const STORES = createSingleStoreSet(redisProvider, 'halocksmith/redis')
 preloadInJest()
 
 /**
- * Creates a locksmith on Redis. It connects on first use, by default to `127.0.0.1:6379`.
+ * Creates a locksmith on Redis. It connects on first use.
  *
- * @throws LockOptionError if an option is invalid, or selects another store
+ * @throws LockOptionError if an option is invalid, or if the options select no Redis server
  * @example
  * const locksmith = createLocksmith({ url: 'redis://localhost:6379' })
  */

@@ -12,7 +12,7 @@ import { DURATION_REPLACEMENTS } from './call-styles.js'
 import { type RenewalWorkerSettings, resolveRenewInThread } from './renew-in-thread.js'
 import { warnIfShortWait } from './unit-warning.js'
 
-/** Options of `createLocksmith()`. Select the store with at most one of `url`, `nodes`, `sentinels`, `client` and `store`. */
+/** Options of `createLocksmith()`. Select the store with one of `url`, `nodes`, `sentinels`, `client` and `store`. */
 export interface LocksmithOptions extends StoreOptions {
   /** The default lease duration in milliseconds: how long a lock stays held once its holder stops renewing it. @default 30_000 */
   ttlMs?: number | undefined

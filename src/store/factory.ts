@@ -1,11 +1,11 @@
 /** Selects the store that a locksmith's options specify, among those of its entry point. */
 
-import { checkObject, checkWellFormed, readOption } from '../checks.js'
+import { checkBoolean, checkObject, checkWellFormed, readOption } from '../checks.js'
 import { LockOptionError, REDACTED } from '../errors.js'
 import type { Warnings } from '../warnings.js'
 import { adaptStore } from './deprecated-names.js'
 import { findMissingStoreMethod } from './misplaced-options.js'
-import { warnAboutNamespace } from './namespace-warning.js'
+import { checkNamespace } from './namespace-check.js'
 import type { StoreProvider, WorkerStart } from './provider.js'
 import type { LockStore } from './store.js'
 import type { StoreOptions } from './store-options.js'
@@ -45,12 +45,14 @@ export function resolveStoreOptions(stores: StoreSet, options: StoreOptions, war
   }
 
   const checkedPrefix = checkPrefix(prefix ?? DEFAULT_PREFIX)
-  warnAboutNamespace('prefix', checkedPrefix, warnings)
+  checkBoolean('allowUnusualNames', options.allowUnusualNames ?? false)
+  checkNamespace('prefix', checkedPrefix, options)
   return { provider, settings: provider.resolve(options, checkedPrefix, warnings, stores), ownsStore: true }
 }
 
 export function openWorkerStore(stores: StoreSet, config: WorkerStoreConfig, warnings: Warnings): LockStore {
-  const { settings } = 'options' in config ? resolveStoreOptions(stores, config.options, warnings) : config
+  // The main thread has already accepted the names.
+  const { settings } = 'options' in config ? resolveStoreOptions(stores, { ...config.options, allowUnusualNames: true }, warnings) : config
   return (stores.providers.find(({ name }) => name === config.name) as StoreProvider).open(settings)
 }
 

@@ -1,6 +1,6 @@
 /**
  * Detects clients and stores that were passed in the wrong place: instead of the options, as other lock libraries expect, or as another
- * option. Read as options they would set nothing, and the locksmith would silently use the default server.
+ * option. Read as options they would set nothing, and the v2 API would silently use its default server.
  */
 
 import { LockOptionError, REDACTED } from '../errors.js'
@@ -70,19 +70,38 @@ export function relocateMisplacedOptions(options: Options, names: OptionNames, d
       throw new LockOptionError(option, value, `is a ${kind} and cannot be combined with ${conflicting}: use only one of them`)
     }
 
+    rejectAmbiguousGetters(options, ['prefix', 'postgres', 'mysql', 'mongodb'])
     return { ...copyInheritedOptions(options, names.known), [option]: undefined, [correctOption]: isList ? value[0] : value }
   }
   return options
 }
 
-/**
- * Copies options that are inherited getters. Spread syntax skips them, so the default server would silently be used. Options that specify a
- * server in an own property are returned unchanged, because 3.0.0 ignored the getters.
- */
+/** Copies the options that are inherited, such as the getters of a class, because spread syntax skips them. */
 export function copyInheritedOptions(options: Options, names: Iterable<string>): Options {
-  if (SERVER_OPTIONS.some((name) => Object.hasOwn(options, name) && options[name] !== undefined)) return options
-  const inherited = [...names].filter((name) => name in options && !Object.hasOwn(options, name))
+  const inherited = findInherited(options, names)
   return inherited.length === 0 ? options : { ...options, ...Object.fromEntries(inherited.map((name) => [name, options[name]])) }
+}
+
+/**
+ * Beside an own property that specifies the server, version 3 ignores inherited options. If one of them selects the locks, following it would
+ * split a fleet, and ignoring it would lock in another place than the program says.
+ *
+ * @param names the options that select the locks
+ * @throws {LockOptionError} if one of them is inherited, and the server is specified elsewhere
+ */
+export function rejectAmbiguousGetters(options: Options, names: readonly string[], isServerNamed = false): void {
+  const hasOwnServer = SERVER_OPTIONS.some((name) => Object.hasOwn(options, name) && options[name] !== undefined)
+  if (!isServerNamed && !hasOwnServer) return
+
+  const ignored = findInherited(options, names).find((name) => options[name] !== undefined)
+  if (ignored === undefined) return
+
+  const remedy = 'To keep your locks, remove it. To use it, first stop all processes, and then pass a plain object'
+  throw new LockOptionError(ignored, REDACTED, `is inherited, which version 3 ignores beside an address. ${remedy}`)
+}
+
+function findInherited(options: Options, names: Iterable<string>): string[] {
+  return [...names].filter((name) => name in options && !Object.hasOwn(options, name))
 }
 
 /** Returns the first required store method that the object lacks, or undefined if it is a store. */

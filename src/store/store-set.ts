@@ -23,7 +23,7 @@ export function createStoreSet(providers: readonly StoreProvider[], explainClien
   }
   return {
     providers,
-    options: ['url', 'client', 'prefix', 'store', ...providers.flatMap(({ options }) => options)],
+    options: ['url', 'client', 'prefix', 'allowUnusualNames', 'store', ...providers.flatMap(({ options }) => options)],
     factoryName: 'createLocksmith()',
     schemes: providers
       .flatMap(({ schemes }) => schemes)

@@ -6,7 +6,13 @@ import { createLocksmithWithPolicies, type Locksmith } from '../locksmith/locksm
 import { checkTtlMs } from '../options/acquire.js'
 import { warnIfLongLease, warnIfShortWait } from '../options/unit-warning.js'
 import { ALL_STORES } from '../store/all-stores.js'
-import { copyInheritedOptions, isUrl, relocateMisplacedOptions, toOptionsObject } from '../store/misplaced-options.js'
+import {
+  copyInheritedOptions,
+  isUrl,
+  rejectAmbiguousGetters,
+  relocateMisplacedOptions,
+  toOptionsObject,
+} from '../store/misplaced-options.js'
 import type { NodeAddress } from '../store/redis/options/targets.js'
 import type { LockStore } from '../store/store.js'
 import { findUrlProvider } from '../store/store-set.js'
@@ -26,6 +32,8 @@ export interface HalocksmithOptions {
   failoverAfterMs?: number | undefined
   /** The prefix of every key. @default '__halocksmith:' */
   prefix?: string | undefined
+  /** Accepts a prefix that looks damaged, such as `undefined:`. @default false */
+  allowUnusualNames?: boolean | undefined
   /** The lease duration in **seconds**, which may be fractional. The lease is not renewed. @default 120 */
   timeout?: number | undefined
   /** A lock request waits up to `retries × retryTimeout` milliseconds. `0` makes a single attempt. @default 100 */
@@ -83,8 +91,11 @@ const NAMES = {
   known: new Set([
     ...['nodes', 'sentinels', 'sentinelName', 'failover', 'failoverAfterMs', 'prefix', 'timeout', 'retries', 'retryTimeout', 'protocol'],
     ...['redisClient', 'store', 'url', 'host', 'port', 'path', 'socket', 'tls', 'username', 'password', 'auth_pass', 'database', 'db'],
+    'allowUnusualNames',
   ]),
 } as const
+/** The options that select the locks. `nodes`, `host` and `port` are always read. */
+const LOCATION_OPTIONS = ['url', 'path', 'socket', 'sentinels', 'sentinelName', 'redisClient', 'store', 'database', 'db', 'prefix']
 
 /** @throws LockOptionError if an option is invalid or belongs to `createLocksmith()` */
 export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings {
@@ -95,7 +106,7 @@ export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings 
   }
   const options: HalocksmithOptions = relocateMisplacedOptions(normalized, NAMES, ALL_STORES.detectClient)
   const { timeout = 120, retries = 100, retryTimeout = 1000, redisClient, ...rest } = options
-  const { nodes, sentinels, sentinelName, failover, failoverAfterMs, protocol, prefix, store, ...redis } = rest
+  const { nodes, sentinels, sentinelName, failover, failoverAfterMs, protocol, prefix, allowUnusualNames, store, ...redis } = rest
   const ttlMs = toTtlMs(coerceNumber(timeout))
   const attempts = retries === Number.POSITIVE_INFINITY ? retries : checkInteger('retries', coerceNumber(retries), 0, MAX_DURATION_MS)
   const retryMs = checkDuration('retryTimeout', coerceNumber(retryTimeout), 0, Math.ceil)
@@ -103,15 +114,20 @@ export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings 
   // Infinity × 0 would be NaN.
   const waitMs = retryMs === 0 ? 0 : attempts * retryMs
   const nonRedisUrl = [redis.url, ...Object.values(nodes ?? [])].find((url) => findUrlProvider(ALL_STORES, url)) as string | undefined
-  // An address option that is present but undefined would cause a warning.
-  const addresses = { ...(nodes !== undefined && { nodes }), ...(sentinels !== undefined && { sentinels }) }
-  const serverOptions = nonRedisUrl === undefined ? { ...addresses, sentinelName, failover, failoverAfterMs, redis } : { url: nonRedisUrl }
+  const addresses = { nodes, sentinels, redis: (nodes ?? sentinels) === undefined ? withDefaultHost(redis) : redis }
+  const serverOptions = nonRedisUrl === undefined ? { ...addresses, sentinelName, failover, failoverAfterMs } : { url: nonRedisUrl }
   const connection = redisClient === undefined ? serverOptions : { client: redisClient }
   const polling = protocol === 'setnx' && { pollMs: Math.max(MIN_POLL_MS, retryMs) }
-  const storeOptions = { ...connection, ...(prefix !== undefined && { prefix }), protocol, ...polling }
+  const storeOptions = { ...connection, ...(prefix !== undefined && { prefix }), allowUnusualNames, protocol, ...polling }
   const locksmith = createLocksmithWithPolicies(ALL_STORES, store === undefined ? storeOptions : { store }, V2_DEFAULTS)
   const usesSetnxProtocol = store === undefined && protocol === 'setnx'
   return { locksmith, ttlMs, waitMs: waitMs > MAX_DURATION_MS ? Number.POSITIVE_INFINITY : waitMs, usesSetnxProtocol }
+}
+
+/** halocksmith 2 defaults to the local server. It has no `url`, `path` or `socket`, so an unset variable in those is still an error. */
+function withDefaultHost(redis: Record<string, unknown>): Record<string, unknown> {
+  const hasAddress = 'url' in redis || 'path' in redis || 'host' in Object(redis.socket)
+  return hasAddress ? redis : { ...redis, host: '127.0.0.1' }
 }
 
 /** Validates a lease duration in seconds and returns it in milliseconds. */
@@ -134,7 +150,9 @@ function normalize(input: V2OptionsInput | undefined): HalocksmithOptions {
   if (isUrl(input)) return { nodes: [input.href] }
   if (Array.isArray(input)) return { nodes: input }
   if (typeof input !== 'object') throw new LockOptionError('options', input, "must be an object, 'host:port', a port or an array of nodes")
-  const flattened = copyInheritedOptions(toOptionsObject(input, NAMES, ALL_STORES.detectClient), NAMES.known)
+  const given = toOptionsObject(input, NAMES, ALL_STORES.detectClient)
+  rejectAmbiguousGetters(given, LOCATION_OPTIONS)
+  const flattened = copyInheritedOptions(given, NAMES.known)
   const { nodes, host, port, ...rest } = flattened as HalocksmithOptions & { host?: string; port?: number }
   const indexKeys = Object.keys(rest).filter((key) => /^\d+$/.test(key))
   const options: HalocksmithOptions = Object.fromEntries(Object.entries(rest).filter(([key]) => !/^\d+$/.test(key)))

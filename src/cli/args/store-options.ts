@@ -7,7 +7,6 @@ import { DEFAULT_PREFIX } from '../../store/factory.js'
 import { parseFileUrl } from '../../store/sqlite/url.js'
 import { findUrlProvider } from '../../store/store-set.js'
 import { monotonicMs } from '../../util/time/native-timers.js'
-import { processWarnings } from '../../warnings.js'
 import { sleepSync } from '../output/terminal.js'
 import type { ParsedArgs } from './options.js'
 import { UsageError } from './usage.js'
@@ -59,7 +58,7 @@ export function toStoreFlags(options: LocksmithOptions): ParsedArgs['values'] {
   const url = (nodes ?? sentinels) ? undefined : String(options.url ?? DEFAULT_URL)
   const { name, tableOption: path } = findUrlProvider(ALL_STORES, url) ?? {}
   return {
-    url: name === 'SQLite' ? `file:${parseFileUrl(url, processWarnings)}` : url,
+    url: name === 'SQLite' ? `file:${parseFileUrl(url, true)}` : url,
     nodes: nodes?.join(),
     sentinels: sentinels?.join(),
     'sentinel-name': sentinelName,

@@ -6,6 +6,7 @@ import { optionalRequire } from '../../util/process/optional-require.js'
 import type { Warnings } from '../../warnings.js'
 import { createLoadFailure } from '../failure-policy.js'
 import { toUrlText } from '../misplaced-options.js'
+import { checkNamespace } from '../namespace-check.js'
 import type { CommonStoreOptions } from '../provider.js'
 import { StoreFailure } from '../store.js'
 import { type ConnectionConfig, getCorePool, type Pool } from './pool.js'
@@ -32,7 +33,7 @@ const MISSING_DRIVER =
 
 /** @throws LockOptionError if an option is unknown or invalid */
 export function resolveMysqlOptions(
-  { url, client }: CommonStoreOptions,
+  source: CommonStoreOptions,
   options: MysqlOptions = {},
   prefix: string,
   warnings: Warnings,
@@ -43,6 +44,9 @@ export function resolveMysqlOptions(
   if (typeof table !== 'string' || !/^([\p{L}\d_-]{1,64}\.)?[\p{L}\d_-]{1,64}$/u.test(table)) {
     throw new LockOptionError('mysql.table', table, 'must be table or database.table, each with at most 64 letters, digits, _ or -')
   }
+  checkNamespace('mysql.table', table, source)
+
+  const { url, client } = source
   const pool = url === undefined ? getCorePool(client) : undefined
   const config = pool?.config.connectionConfig ?? parseMysqlUrl(toUrlText(url) as string, warnings)
   const [name = '', database = config.database] = table.split('.').reverse()

@@ -25,9 +25,9 @@ export const sqliteProvider: StoreProvider<
   replacements: { dir: USE_URL, directory: USE_URL },
   schemes: ['file:'],
   urlPattern: /^file:/i,
-  resolve({ url }, prefix, warnings) {
+  resolve({ url, allowUnusualNames }, prefix, warnings) {
     if (IS_WORKERD) throw new LockOptionError('url', url, NO_FILE_SYSTEM)
-    return { dir: parseFileUrl(url, warnings), prefix, warnings }
+    return { dir: parseFileUrl(url, allowUnusualNames), prefix, warnings }
   },
   open: ({ dir, prefix, warnings }) => store().openSqliteStore(dir, prefix, warnings),
   describe: ({ dir, prefix }) => ({ directory: dir, prefix }),

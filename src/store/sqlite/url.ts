@@ -4,13 +4,13 @@ import { homedir } from 'node:os'
 import { isAbsolute, join } from 'node:path'
 import { LockOptionError } from '../../errors.js'
 import { type Platform, resolvePath, startsWithDrive } from '../../util/platform.js'
-import type { Warnings } from '../../warnings.js'
 import { toUrlText } from '../misplaced-options.js'
+import { findDamage, rejectDamage } from '../namespace-check.js'
 
 const HOME_PREFIX = /^~(?=$|[/\\])/
 
 /** Returns an absolute path, because the working directory may change later. @throws LockOptionError the URL names no local directory */
-export function parseFileUrl(url: unknown, warnings: Warnings, platform: Platform = process.platform): string {
+export function parseFileUrl(url: unknown, allowUnusualNames = false, platform: Platform = process.platform): string {
   const text = toUrlText(url) ?? ''
   const rest = text.slice('file:'.length)
   // In `file://C:\locks`, the drive is not a host.
@@ -26,32 +26,29 @@ export function parseFileUrl(url: unknown, warnings: Warnings, platform: Platfor
   const path = absolute === undefined ? rest : decodePath(absolute)
   if (path === '' || path.includes('\0'))
     throw new LockOptionError('url', text, 'must name a directory, such as file:.locks or file:/var/lock/app')
+  if (!allowUnusualNames) rejectDamage('url', text, findDamageInPath(path))
+
   const expanded = path.replace(HOME_PREFIX, () => join(homedir()))
   try {
-    const dir = resolvePath(expanded, platform)
-    const mistake = findMistake(path)
-    const effect = `Locks are in ${JSON.stringify(dir)}, and do not exclude programs that use the intended directory`
-    // Only a warning: 3.2.0 and earlier use this directory, and running processes may hold locks in it.
-    if (mistake !== undefined) {
-      warnings.warnOnce('DIRECTORY_NAME', `The URL ${JSON.stringify(text)} ${mistake}. ${effect}. Write the path in full`)
-    } else if (/[\r\n]/.test(path)) {
-      warnings.adviseOnce('DIRECTORY_NAME', `The URL ${JSON.stringify(text)} contains a line break. ${effect}. Write the path in full`)
-    }
-    return dir
+    return resolvePath(expanded, platform)
   } catch (cause) {
     throw new LockOptionError('url', text, 'is a relative path, but the working directory has been deleted or is unreadable', { cause })
   }
 }
 
 /** Finds text that a shell would have expanded or removed. Programs that read an .env file do neither. */
-function findMistake(path: string): string | undefined {
+function findDamageInPath(path: string): string | undefined {
   // `%C3%` is part of a percent-encoded character, and `C$\` is a share.
   const [variable] = /\$[{(]?[a-z_]\w*[})]?|%(?![\da-f]{2}%)[a-z_]\w*%/i.exec(path) ?? []
   if (variable !== undefined) return `contains ${variable}, which is not expanded`
-  if (/^[\s'"`]|\s$/.test(path)) return 'has white space or quotes around its path'
-  if (/^(undefined|null)(?=$|[/\\])/.test(path)) return 'seems to be built from an unset variable'
-  if (HOME_PREFIX.test(path)) return isAbsolute(homedir()) ? undefined : 'starts with ~, but HOME is not an absolute path'
-  return path.startsWith('~') ? 'starts with ~ and a user name, which is not expanded' : undefined
+  if (/^null(?=$|[/\\])/.test(path)) return 'seems to be built from an unset variable'
+
+  const isInHome = HOME_PREFIX.test(path)
+  if (isInHome && !isAbsolute(homedir())) return 'starts with ~, but HOME is not an absolute path'
+  if (!isInHome && path.startsWith('~')) return 'starts with ~ and a user name, which is not expanded'
+
+  const damage = findDamage(path)
+  return damage && `has a path that ${damage}`
 }
 
 /** Percent-decodes the path of a `file:///…` URL. A path with an invalid escape sequence is taken literally. */

@@ -1,17 +1,26 @@
 /** Detects clients and stores that were passed as the `redis` option, or as one of its properties. */
 
 import { LockOptionError } from '../../../errors.js'
-import { type ClientDetector, checkInstance, classify, copyInheritedOptions, type Options } from '../../misplaced-options.js'
+import {
+  type ClientDetector,
+  checkInstance,
+  classify,
+  copyInheritedOptions,
+  type Options,
+  rejectAmbiguousGetters,
+} from '../../misplaced-options.js'
 
 /** Connection options of the client libraries. */
-export const CONNECTION_OPTIONS = [
+const CONNECTION_OPTIONS = [
   ...['url', 'host', 'port', 'path', 'socket', 'family', 'connectTimeout', 'tls', 'ssl', 'user', 'username', 'password', 'auth_pass'],
   ...['db', 'database', 'credentialsProvider', 'name', 'connectionName', 'clientInfoTag', 'disableClientInfo', 'RESP', 'readonly'],
   ...['pingInterval', 'commandsQueueMaxLength', 'disableOfflineQueue', 'commandOptions', 'clientSideCache', 'maintNotifications'],
 ]
+/** Those that select the locks. A `url` is always read. */
+const LOCATION_OPTIONS = ['host', 'port', 'path', 'socket', 'db', 'database']
 
 /**
- * Validates the `redis` option. Unless another option specifies the server, inherited getters count as options too.
+ * Validates the `redis` option. Inherited getters count as options too.
  *
  * @throws {LockOptionError} if it is not an object with connection options, or one of them is a client or a store
  */
@@ -23,5 +32,11 @@ export function checkConnectionOptions(redis: object, isServerNamed: boolean, de
     const reason = typeof kind === 'string' ? `is a ${kind}: use the top-level ${kind} option` : kind.reason
     throw new LockOptionError(`redis.${name}`, value, reason)
   }
-  return isServerNamed ? options : copyInheritedOptions(options, CONNECTION_OPTIONS)
+  return copyConnectionOptions(options, isServerNamed)
+}
+
+/** @param isServerNamed whether another option specifies the server */
+export function copyConnectionOptions(options: Options, isServerNamed = false): Options {
+  rejectAmbiguousGetters(options, LOCATION_OPTIONS, isServerNamed)
+  return copyInheritedOptions(options, CONNECTION_OPTIONS)
 }

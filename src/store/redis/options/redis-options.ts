@@ -6,7 +6,6 @@ import type { Warnings } from '../../../warnings.js'
 import { type ClientDetector, hasMethods, isUrl } from '../../misplaced-options.js'
 import type { CommonStoreOptions, SupportedSources } from '../../provider.js'
 import { explainUnknownClient } from '../../unsupported-clients.js'
-import { warnIfDefaultServerUnintended } from './default-server-warning.js'
 import { checkConnectionOptions } from './misplaced-clients.js'
 import { checkIntendedForRedis } from './mistaken-urls.js'
 import {
@@ -130,7 +129,6 @@ export function resolveRedisOptions(options: RedisOptions, prefix: string, warni
   } else if (sentinelName !== undefined && (servers === undefined || (servers.option === 'url' && servers.nodes.length === 1))) {
     throw new LockOptionError('sentinelName', sentinelName, 'has no effect without sentinels')
   }
-  warnIfDefaultServerUnintended(options, servers?.nodes[0]?.label, warnings)
   const warnOnce = client === undefined ? undefined : (code: string, message: string) => warnings.warnOnce(code, message)
   return { prefix, batchLimit, protocol, pollMs, servers, client, warnOnce, sentinelName, promoteAfterMs }
 }

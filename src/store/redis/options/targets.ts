@@ -2,11 +2,11 @@
 
 import { checkInteger, checkObject } from '../../../checks.js'
 import { LockOptionError, REDACTED } from '../../../errors.js'
-import { copyInheritedOptions, isUrl } from '../../misplaced-options.js'
+import { isUrl } from '../../misplaced-options.js'
 import { checkTls, parseConnectionOptions } from './addresses/connection-options.js'
 import { parseConnectionString } from './addresses/connection-string.js'
 import { EMPTY_VALUE_REASON, mergeSettings, type ServerSettings } from './addresses/server-settings.js'
-import { CONNECTION_OPTIONS } from './misplaced-clients.js'
+import { copyConnectionOptions } from './misplaced-clients.js'
 
 /**
  * The address of a Redis server: `'host:port'`, a URL, the path of a Unix socket, a port on localhost, or an object with `host`, `port` and
@@ -29,12 +29,21 @@ const NON_ADDRESS_OPTIONS = new Set(['name', 'keyPrefix', 'clientInfoTag', 'main
 /** The error reason when two options specify the address of one server. */
 const CONFLICTING_ADDRESS_REASON = 'cannot be combined with another address. Specify only one'
 
-/** Returns the server that the connection options specify. Default: 127.0.0.1:6379. */
+/**
+ * Returns the server that the connection options specify. There is no default: with a Redis on each machine, its locks would exclude nobody.
+ *
+ * @throws LockOptionError if they have no URL, host or path
+ */
 export function targetsFromOptions(redis: Options = {}): RedisTarget[] {
   const { url, ...options } = redis
   if (url !== undefined) return targetsFromUrl(url, options)
   const settings = parseConnectionOptions(options)
   rejectUnsetHost(options, settings)
+  const { host, path, port = DEFAULT_PORT } = settings
+  if (host === undefined && path === undefined) {
+    const remedy = `Check for an unset environment variable. For Redis on this machine, pass url: 'localhost:${port}'`
+    throw new LockOptionError('url', undefined, `is required, because no other option selects a store. ${remedy}`)
+  }
   return [toTarget(settings)]
 }
 
@@ -85,8 +94,7 @@ function parseNodeList(nodes: unknown, option: string, shared: ServerSettings): 
 /** Parses a list entry. A string may name several nodes. @param previous the settings of the preceding string, which it inherits */
 function parseNode(entry: unknown, previous: ServerSettings): ServerSettings[] {
   if (isUrl(entry)) return parseUrlOption(entry)
-  const node =
-    typeof entry === 'object' && entry !== null ? copyInheritedOptions(entry as Record<string, unknown>, CONNECTION_OPTIONS) : entry
+  const node = typeof entry === 'object' && entry !== null ? copyConnectionOptions(entry as Options) : entry
   if (typeof node === 'string') return parseConnectionString(node, 'node', previous)
   if (typeof node === 'number') return [{ port: checkInteger('port', node, 1, 65_535) }]
   if (node === undefined || node === null) throw new LockOptionError('node', node, EMPTY_VALUE_REASON)
@@ -98,7 +106,9 @@ function parseNode(entry: unknown, previous: ServerSettings): ServerSettings[] {
     return parseUrlOption(node.url).map((address) => mergeWithAddress(settings, address))
   }
   rejectUnsetHost(node, settings)
-  if ((settings.host ?? settings.port ?? settings.path) === undefined) {
+  // A port alone means localhost, but not beside a URL or path that is unset.
+  const hasUnsetAddress = (settings.host ?? settings.path) === undefined && ('url' in node || 'path' in node)
+  if (hasUnsetAddress || (settings.host ?? settings.port ?? settings.path) === undefined) {
     throw new LockOptionError('node', node, 'must have a host. Check for an unset environment variable')
   }
   const { client = {} } = settings
@@ -130,9 +140,8 @@ function mergeWithAddress(options: ServerSettings, address: ServerSettings): Ser
 /** Rejects a `host` option that is present but undefined. It most likely comes from an unset variable, and does not mean localhost. */
 function rejectUnsetHost(options: Options, { host, path }: ServerSettings): void {
   if (host !== undefined || path !== undefined) return
-  for (const name of ['host', 'hostname']) {
-    if (name in options) throw new LockOptionError('node.host', options[name], `${EMPTY_VALUE_REASON}, or use 127.0.0.1 for localhost`)
-  }
+  const isUnset = 'host' in options || 'hostname' in options || 'host' in Object(options.socket)
+  if (isUnset) throw new LockOptionError('node.host', options.host, `${EMPTY_VALUE_REASON}, or use 127.0.0.1 for localhost`)
 }
 
 /** @throws LockOptionError if a server is listed twice, or the shared options specify a different server */
