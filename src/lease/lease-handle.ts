@@ -46,12 +46,6 @@ export class LeaseHandle implements LeaseObserver {
   private loss: LockLostError | undefined
   /** The abort reason set by `requestStop`. */
   private stopReason: LockLostError | undefined
-  /**
-   * The caller's lock object, and the function that registers its finalizer. Registration is expensive, so it is deferred until the first
-   * renewal. Until then, this reference keeps the object alive.
-   */
-  private lock: object | undefined
-  private register: ((lock: object) => void) | undefined
 
   constructor(
     readonly lease: Lease,
@@ -62,7 +56,6 @@ export class LeaseHandle implements LeaseObserver {
     this.grantedToken = fencingToken
     this.fencingToken = fencingToken
     this.context = context
-    lease.registerFinalizer()
     lease.handles.add(this)
   }
 
@@ -120,19 +113,9 @@ export class LeaseHandle implements LeaseObserver {
     return this.outcome === 'unconfirmed'
   }
 
-  deferFinalizer(lock: object, register: (lock: object) => void): void {
-    this.lock = lock
-    this.register = register
-  }
-
-  /** From now on, the caller's lock object can be garbage collected. */
-  registerFinalizer(): void {
-    if (this.lock === undefined) return
-    this.register?.(this.lock)
-    // The async context may reference the lock object. If this handle retained the context, neither would ever be collected.
-    this.context = tieContextTo(this.lock, this.context)
-    this.lock = undefined
-    this.register = undefined
+  /** The async context may reference the caller's `lock` object. If this handle retained the context, neither would ever be collected. */
+  tieContextTo(lock: object): void {
+    this.context = tieContextTo(lock, this.context)
   }
 
   /** Aborts the signal while the lock is still held, because it is about to be released. */

@@ -67,7 +67,6 @@ export class LeasePoller {
     this.watchers = this.context.store.leaseWatchers?.add(this.restart)
     if (this.watchers === undefined || ++this.idlePollCount < MAX_IDLE_POLLS) this.schedule()
     for (const lease of [...this.leases]) {
-      lease.registerFinalizer()
       this.verify(lease.id)
       if (!this.unanswered.has(lease)) void this.awaitAnswer(lease)
     }

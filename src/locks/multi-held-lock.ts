@@ -4,7 +4,7 @@ import type { LeaseState } from '../lease/lease.js'
 import { AbortController } from '../util/time/native-timers.js'
 import type { Warnings } from '../warnings.js'
 import type { ManagedLock, ReleaseOutcome } from './held-lock.js'
-import { reportLossInBlock } from './loss-report.js'
+import { reportLossInBlock, watchSignal } from './loss-report.js'
 import { PrintableLock } from './printable-lock.js'
 import { mergeSerializedLocks } from './serialization.js'
 
@@ -21,7 +21,7 @@ export function combineLocks(locks: readonly ManagedLock[]): ManagedLock {
 /** Not AbortSignal.any(): Node.js 20 never garbage collects a composite signal that has a listener. */
 function combineSignals(locks: readonly ManagedLock[]): AbortSignal {
   const controller = new AbortController()
-  for (const { signal } of locks) {
+  for (const { unwatchedSignal: signal } of locks) {
     const abort = () => controller.abort(signal.reason)
     if (signal.aborted) abort()
     else signal.addEventListener('abort', abort, { once: true })
@@ -38,10 +38,13 @@ export class MultiHeldLock extends PrintableLock implements ManagedLock {
     this.names = Object.freeze(locks.map((lock) => lock.name))
   }
 
-  /** Created lazily, because the lock of an owner is checked for as long as its signal may be in use. */
   get signal(): AbortSignal {
+    return watchSignal(this, this.unwatchedSignal)
+  }
+
+  /** Created lazily, because the lock of an owner is checked for as long as its signal may be in use. */
+  get unwatchedSignal(): AbortSignal {
     this.#signal ??= combineSignals(this.locks)
-    if (this.#signal.aborted) this.isLossKnown = true
     return this.#signal
   }
 
@@ -65,8 +68,21 @@ export class MultiHeldLock extends PrintableLock implements ManagedLock {
     return Math.min(...this.locks.map((lock) => lock.remainingMs))
   }
 
-  get throwIfLost(): boolean {
-    return this.locks.some((lock) => lock.throwIfLost)
+  /** All locks come from one request. */
+  get throwIfLost(): boolean | undefined {
+    return (this.locks[0] as ManagedLock).throwIfLost
+  }
+
+  get isGuarded(): boolean {
+    return this.locks.every((lock) => lock.isGuarded)
+  }
+
+  get hasSeenLoss(): boolean {
+    return this.locks.some((lock) => lock.hasSeenLoss)
+  }
+
+  set hasSeenLoss(hasSeen: boolean) {
+    for (const lock of this.locks) lock.hasSeenLoss = hasSeen
   }
 
   get isLossKnown(): boolean {

@@ -7,13 +7,14 @@
 
 import { LockLostError, LockOptionError, LockUnavailableError } from '../../errors.js'
 import type { LeaseState } from '../../lease/lease.js'
-import type { HeldLock, ManagedLock, ReleaseOutcome, SingleHeldLock } from '../../locks/held-lock.js'
+import type { HeldLock, ManagedLock, NestedHolder, ReleaseOutcome, SingleHeldLock } from '../../locks/held-lock.js'
 import type { LockMode } from '../../locks/lock-definition.js'
-import { reportLossInBlock } from '../../locks/loss-report.js'
+import { reportLossInBlock, watchSignal } from '../../locks/loss-report.js'
 import { EXCLUSIVE } from '../../locks/mutex.js'
 import { PrintableLock } from '../../locks/printable-lock.js'
 import type { ResolvedAcquireOptions } from '../../options/acquire.js'
 import { getAbortReason } from '../../util/async/abort.js'
+import { LinkedList } from '../../util/collections/linked-list.js'
 import { nextSequenceNumber } from '../../util/sequence.js'
 import type { Clock, Timer } from '../../util/time/clock.js'
 import type { Warnings } from '../../warnings.js'
@@ -34,14 +35,12 @@ interface NestedClaim extends NestedHoldRequest {
   /** The claim's lock manager. */
   readonly manager: { readonly clock: Clock; readonly isClosed: boolean }
   readonly signal: AbortSignal | undefined
-  readonly throwIfLost: boolean
+  readonly throwIfLost: boolean | undefined
   /** Undefined if it is the locksmith's default. */
   readonly ttlMs: number | undefined
   readonly maxHoldMs: number
 }
 
-/** How many claims currently share each lock. */
-const shareCounts = new WeakMap<SingleHeldLock, number>()
 /** For each lock, the queue of the claims directly inside the section that acquired it. */
 const rootQueues = new WeakMap<SingleHeldLock, NestedHoldQueue>()
 /** For each lock, the sequence number at which the last hold that called `guard()` ended. */
@@ -69,7 +68,7 @@ export async function runReentrantSection<T>(
       if (part instanceof ReentrantHandle) continue
       rootQueues.get(part)?.close()
       // Nested calls that were not awaited are still running, but the lock is about to be released: abort their signal.
-      if ((shareCounts.get(part) ?? 0) > 0) part.requestStop('the callback that held it has finished', undefined)
+      if (part.nestedHolders?.first !== undefined) part.requestStop('the callback that held it has finished', undefined)
     }
   }
 }
@@ -88,9 +87,9 @@ export async function shareEnclosingLock(name: string, claim: NestedClaim, waitM
     warningTimer = clock.after(SLOW_WAIT_MS, () => warnSlowWait(lock))
   }
   // During shutdown, only claims that do not have to wait may proceed.
-  const isGone = () => isReleasedOrLost(lock) || (lock.signal.aborted && manager.isClosed)
+  const isGone = () => isReleasedOrLost(lock) || (lock.unwatchedSignal.aborted && manager.isClosed)
   const wait = { waitMs, signal, onWaiting }
-  const hold = await holdQueue.acquire(claim, wait, clock, lock.signal, isGone).finally(() => warningTimer?.cancel())
+  const hold = await holdQueue.acquire(claim, wait, clock, lock.unwatchedSignal, isGone).finally(() => warningTimer?.cancel())
   if (hold === null) return null
   // The section no longer holds the lock, so the name is acquired from the store.
   if (hold === 'ended') return undefined
@@ -231,23 +230,32 @@ export function covers(held: LockMode, requested: LockMode): boolean {
 }
 
 /** The handle of a claim that shares an enclosing section's lock. `guard()` reads `hold`, also from another copy of the package. */
-class ReentrantHandle extends PrintableLock implements ManagedLock {
+class ReentrantHandle extends PrintableLock implements ManagedLock, NestedHolder {
   readonly name: string
   readonly names: readonly string[]
   readonly isReleaseUnconfirmed = false
+  prev: NestedHolder | undefined
+  next: NestedHolder | undefined
+  isGuarded = false
+  hasSeenLoss = false
   private isReleased = false
   private readonly guardCountAtStart: number
 
   constructor(
     readonly hold: SingleHeldLock,
     readonly nestedHold: NestedHold,
-    readonly throwIfLost: boolean,
+    readonly throwIfLost: boolean | undefined,
   ) {
     super()
     this.name = hold.name
     this.names = Object.freeze([hold.name])
     this.guardCountAtStart = hold.guardCount
-    shareCounts.set(hold, (shareCounts.get(hold) ?? 0) + 1)
+    hold.nestedHolders ??= new LinkedList()
+    hold.nestedHolders.add(this)
+  }
+
+  get isExclusive(): boolean {
+    return this.nestedHold.request.lockMode.mode === 'exclusive'
   }
 
   get fencingToken(): number {
@@ -255,7 +263,11 @@ class ReentrantHandle extends PrintableLock implements ManagedLock {
   }
 
   get signal(): AbortSignal {
-    return this.hold.signal
+    return watchSignal(this, this.hold.signal)
+  }
+
+  get unwatchedSignal(): AbortSignal {
+    return this.hold.unwatchedSignal
   }
 
   get state(): LeaseState {
@@ -286,12 +298,18 @@ class ReentrantHandle extends PrintableLock implements ManagedLock {
 
   assertHeld(): void {
     if (this.isReleased) throw new LockLostError(`Lock ${JSON.stringify(this.name)} was released`, { key: this.name })
+    this.hasSeenLoss ||= isReleasedOrLost(this.hold)
     this.hold.assertHeld()
   }
 
   async extend(ttlMs?: number): Promise<void> {
     if (this.isReleased) this.assertHeld()
-    await this.hold.extend(ttlMs)
+    try {
+      await this.hold.extend(ttlMs)
+    } catch (error) {
+      this.hasSeenLoss ||= error instanceof LockLostError && isReleasedOrLost(this.hold)
+      throw error
+    }
   }
 
   async downgrade(): Promise<void> {
@@ -305,7 +323,7 @@ class ReentrantHandle extends PrintableLock implements ManagedLock {
     this.isReleased = true
     if (this.hold.guardCount > this.guardCountAtStart) guardedHoldEndedAt.set(this.hold, nextSequenceNumber())
     this.nestedHold.release()
-    shareCounts.set(this.hold, (shareCounts.get(this.hold) ?? 0) - 1)
+    this.hold.nestedHolders?.remove(this)
     if (state === 'released') return { released: false, reason: 'already released' }
     return state === 'lost' ? { released: false, reason: 'lost' } : { released: true }
   }
