@@ -6,7 +6,7 @@ import { checkNames } from '../../../src/options/names.js'
 import { ALL_STORES } from '../../../src/store/all-stores.js'
 import { expectOptionError } from '../../support/option-error.js'
 
-const DEFAULTS = resolveLocksmithOptions(ALL_STORES).defaults
+const DEFAULTS = resolveLocksmithOptions(ALL_STORES, { url: 'localhost' }).defaults
 const resolve = (options: object) => resolveAcquireOptions(options, DEFAULTS)
 const YEAR = String(MAX_DURATION_MS)
 const INVALID_NUMBERS = [Number.NaN, '100', 2 ** 53, Number.NEGATIVE_INFINITY, null, true, [], 10n, Symbol('s')]

@@ -36,8 +36,6 @@ describe('warnings', () => {
     ['renewInThread option has no effect', () => resolve({ url: 'file:locks', renewInThread: true })],
     ['handOverMs option has no effect', () => resolve({ store, handOverLimit: 0, handOverMs: 10 })],
     ['with the store option: postgres', () => resolve({ store, postgres: { table: 'locks' } })],
-    ['The redis.url option is undefined', () => resolve({ redis: { url: undefined } })],
-    ['The url option is undefined', () => resolve({ url: undefined, redis: { password: 'secret' } })],
     ['write file:/no/such/directory', () => resolve({ url: '/no/such/directory' })],
   ])('warns once: %s', async (message, call) => {
     await call()

@@ -40,9 +40,12 @@ test('is suggested only where it would help', () => {
 test.each([
   [{ store: new FakeStore() }, 'cannot be combined with store'],
   [{ client: { customCommand() {} } }, 'cannot be combined with client'],
-  [{ redis: { credentialsProvider: { type: 'async-credentials-provider' } } }, 'cannot be combined with credentialsProvider'],
-  [{ redis: { tls: { checkServerIdentity: () => undefined } } }, 'cannot be combined with checkServerIdentity'],
-  [{ redis: { tls: { secureContext: createServer() } } }, 'cannot be combined with secureContext'],
+  [
+    { url: 'localhost', redis: { credentialsProvider: { type: 'async-credentials-provider' } } },
+    'cannot be combined with credentialsProvider',
+  ],
+  [{ url: 'localhost', redis: { tls: { checkServerIdentity: () => undefined } } }, 'cannot be combined with checkServerIdentity'],
+  [{ url: 'localhost', redis: { tls: { secureContext: createServer() } } }, 'cannot be combined with secureContext'],
 ])('rejects options that cannot be sent to the worker, with the reason: %#', (options, reason) => {
   const error = expectOptionError(() => resolveLocksmithOptions(ALL_STORES, { ...(options as LocksmithOptions), renewInThread: true }))
   expect(error.option).toBe('renewInThread')
@@ -52,11 +55,11 @@ test.each([
 
 test('drops function options that do not affect the connection', () => {
   const redis = { scripts: { add: () => 1 }, socket: { reconnectStrategy: () => 100 } }
-  expect(() => structuredClone(source({ redis }))).not.toThrow()
+  expect(() => structuredClone(source({ url: 'localhost', redis }))).not.toThrow()
 })
 
 test.each(['true', 1, null])('rejects %o, which is not a boolean', (value) => {
-  expect(expectOptionError(() => resolveLocksmithOptions(ALL_STORES, { renewInThread: value as never })).message).toContain(
-    'must be true or false',
-  )
+  expect(
+    expectOptionError(() => resolveLocksmithOptions(ALL_STORES, { url: 'localhost', renewInThread: value as never })).message,
+  ).toContain('must be true or false')
 })

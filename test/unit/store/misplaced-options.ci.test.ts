@@ -1,5 +1,5 @@
 import { createRequire } from 'node:module'
-import { describe, expect, test, vi } from 'vitest'
+import { describe, expect, test } from 'vitest'
 import { createLocksmith } from '../../../src/index.js'
 import { type LocksmithOptions, resolveLocksmithOptions } from '../../../src/options/locksmith.js'
 import { ALL_STORES } from '../../../src/store/all-stores.js'
@@ -183,28 +183,38 @@ describe('accepts a class instance as options', () => {
     expect(resolveServers({ redis: new Named() })).toEqual(['other:1'])
   })
 
+  test.each<[string, unknown]>([
+    ['db', 3],
+    ['database', 3],
+    ['socket', { port: 7_000 }],
+  ])('but not with a getter %s beside an address, which version 3 ignores', (name, value) => {
+    const inherit = (own: object) => Object.assign(Object.create({ [name]: value }), own)
+    const forms = [{ url: 'host:1', redis: inherit({}) }, { redis: inherit({ host: 'host' }) }, { nodes: [inherit({ host: 'host' })] }]
+    for (const options of forms) expect(expectOptionError(() => resolve(options)).option).toBe(name)
+    expect(expectOptionError(() => resolveV2Options(inherit({ host: 'host' }))).option).toBe(name)
+  })
+
+  test('but not with a getter for the port or the prefix that version 3 ignores', () => {
+    const inherit = (inherited: object, own: object) => Object.assign(Object.create(inherited), own)
+    expect(expectOptionError(() => resolve({ redis: inherit({ port: 7_000 }, { host: 'host' }) })).option).toBe('port')
+    expect(expectOptionError(() => resolve(inherit({ prefix: 'p:' }, { url: new FakeClient() }))).option).toBe('prefix')
+    expect(expectOptionError(() => resolveV2Options(inherit({ prefix: 'p:' }, { host: 'host' }))).option).toBe('prefix')
+    // Version 3 reads these.
+    expect(resolve(inherit({ prefix: 'p:' }, { url: 'host:1' }))).toMatchObject({ prefix: 'p:' })
+    const { locksmith } = resolveV2Options(inherit({ port: 7_000 }, { host: 'host' }))
+    expect(JSON.stringify(locksmith)).toContain('host:7000')
+  })
+
+  test('with getters for TLS and the password beside an address', () => {
+    const { servers } = resolve({ url: 'host:1', redis: Object.create({ tls: true, password: 'p' }) }) as RedisSettings
+    expect(servers?.nodes[0]?.options).toMatchObject({ password: 'p', socket: { tls: true } })
+  })
+
   test('with function properties, as in the options of other clients', () => {
     expect(resolveServers({ redis: { host: 'host', retryStrategy: () => 100 } })).toEqual(['host:6379'])
     expect(resolveServers({ url: 'host:1', redis: { retryStrategy: () => 100 } })).toEqual(['host:1'])
   })
 })
-
-test.each(['url', 'nodes', 'sentinels', 'client', 'store', 'redis'])(
-  'warns once when an undefined %s falls back to the default server',
-  async (option) => {
-    const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-    try {
-      expect(resolveServers({ [option]: undefined })).toEqual(['127.0.0.1:6379'])
-      expect(emitWarning.mock.calls).toEqual([
-        [expect.stringContaining(`The ${option} option is undefined, `), { code: 'HALOCKSMITH_NO_EFFECT', type: 'HalocksmithWarning' }],
-      ])
-      for (const options of [{}, undefined, { [option]: undefined }, { [option]: undefined, url: 'host:1' }]) resolve(options)
-      expect(emitWarning).toHaveBeenCalledTimes(1)
-    } finally {
-      emitWarning.mockRestore()
-    }
-  },
-)
 
 test('rejects options after a client argument, but not the index that map() passes', () => {
   const create = createLocksmith as (...args: unknown[]) => unknown

@@ -28,7 +28,7 @@ function getClientOptions(options?: unknown): BuiltinClientOptions {
 const getSocket = (options: unknown) => getClientOptions(options).options.socket
 
 describe('the address', () => {
-  const NONE = { nodes: undefined, url: undefined, host: undefined, port: undefined }
+  const NONE = { nodes: undefined, host: undefined, port: undefined }
   test.each([undefined, null, {}, NONE, { timeout: 5, prefix: 'p:' }, { host: '127.0.0.1' }])('of %j is 127.0.0.1:6379', (options) => {
     expect(getClientOptions(options)).toMatchObject({ options: { socket: { host: '127.0.0.1', port: 6379 } }, label: '127.0.0.1:6379' })
   })

@@ -18,6 +18,7 @@ const CONNECTION_OPTIONS = [
 ]
 /** Those that select the locks. A `url` is always read. */
 const LOCATION_OPTIONS = ['host', 'port', 'path', 'socket', 'db', 'database']
+const ADDRESS_PARTS = ['host', 'port', 'path']
 
 /**
  * Validates the `redis` option. Inherited getters count as options too.
@@ -37,6 +38,10 @@ export function checkConnectionOptions(redis: object, isServerNamed: boolean, de
 
 /** @param isServerNamed whether another option specifies the server */
 export function copyConnectionOptions(options: Options, isServerNamed = false): Options {
-  rejectAmbiguousGetters(options, LOCATION_OPTIONS, isServerNamed)
-  return copyInheritedOptions(options, CONNECTION_OPTIONS)
+  // A configuration object may offer both a whole address and its parts. The address then wins.
+  const hasAddress = isServerNamed || (Object.hasOwn(options, 'url') && options.url !== undefined)
+  const isUsed = (name: string) => !hasAddress || !ADDRESS_PARTS.includes(name)
+
+  rejectAmbiguousGetters(options, LOCATION_OPTIONS.filter(isUsed), isServerNamed)
+  return copyInheritedOptions(options, CONNECTION_OPTIONS.filter(isUsed))
 }

@@ -135,23 +135,28 @@ describe('misnamed options', () => {
 
   test('passes through options that the client may support', () => {
     const others = { RESP: 2, name: 'app', keyPrefix: 'p', unheardOf: 1, maxRetriesPerRequest: null, role: 'master', hosts: undefined }
-    expect(targetFromOptions(others).options).toEqual({ ...others, socket: { host: '127.0.0.1', port: 6379 } })
+    expect(targetFromOptions({ host: 'h', ...others }).options).toEqual({ ...others, socket: { host: 'h', port: 6379 } })
   })
 })
 
 describe('client options', () => {
-  test('default to 127.0.0.1:6379', () => {
-    for (const redis of [undefined, {}, { password: 'p' }, { url: undefined }, { socket: {} }, { socket: { host: undefined } }]) {
-      expect(targetFromOptions(redis).label).toBe('127.0.0.1:6379')
-    }
-    expect(expectOptionError(() => targetFromOptions({ host: undefined })).option).toBe('node.host')
+  test.each([undefined, {}, { password: 'p' }, { url: undefined }, { socket: {} }, { port: 7000 }])('%j names no server', (redis) => {
+    expect(expectOptionError(() => targetFromOptions(redis)).option).toBe('url')
+  })
+
+  test.each([{ host: undefined }, { socket: { host: undefined } }])('an undefined host does not mean localhost: %o', (options) => {
+    expect(expectOptionError(() => targetFromOptions({ ...options, port: 1 })).option).toBe('node.host')
+    expect(expectOptionError(() => targetFromNode({ ...options, port: 1 })).option).toBe('node.host')
+  })
+
+  test.each([{ url: undefined }, { path: undefined }])('the port of a node does not mean localhost beside %o', (options) => {
+    expect(expectOptionError(() => targetFromNode({ ...options, port: 1 })).option).toBe('node')
   })
 
   test.each([
     [{ host: 'h', port: 1 }, 'h:1'],
     [{ host: 'h', port: '1' }, 'h:1'],
     [{ host: 'h' }, 'h:6379'],
-    [{ port: 1 }, '127.0.0.1:1'],
     [{ path: '/run/redis.sock' }, '/run/redis.sock'],
     [{ path: '/run/redis.sock', port: 6379 }, '/run/redis.sock'],
     [{ socket: { path: '/run/redis.sock' } }, '/run/redis.sock'],
@@ -178,14 +183,14 @@ describe('client options', () => {
     [{ database: 0 }, { database: 0 }],
     [{ connectionName: 'app' }, { name: 'app' }],
   ])('%j is normalized to %j', (input, expected) => {
-    const { socket: _, ...options } = targetFromOptions(input).options
+    const { socket: _, ...options } = targetFromOptions({ host: 'h', ...input }).options
     expect(options).toEqual(expected)
   })
 
   test('keep socket options alongside the address', () => {
     const { options } = targetFromNode({ host: 'h', port: 1, socket: { noDelay: true } }, { socket: { tls: true, connectTimeout: 5 } })
     expect(options.socket).toEqual({ tls: true, connectTimeout: 5, noDelay: true, host: 'h', port: 1 })
-    expect(targetFromOptions({ family: 6, connectTimeout: 5 }).options.socket).toMatchObject({ family: 6, connectTimeout: 5 })
+    expect(targetFromOptions({ host: 'h', family: 6, connectTimeout: 5 }).options.socket).toMatchObject({ family: 6, connectTimeout: 5 })
   })
 
   test('supply the missing parts of a node address', () => {
