@@ -1,5 +1,6 @@
 /** The dashboard's HTTP handler. Serves the static page, `locks.json` (the data that the page polls) and `release.json` (force release, reset). */
 
+import { EventEmitter } from 'node:events'
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isLockError, type Locksmith } from '../api.js'
 import { getStoreLabel, supportsGuard } from '../labels.js'
@@ -42,7 +43,7 @@ const SECURITY_HEADERS = {
  * Creates a request listener, for `node:http` and frameworks built on it, that serves a live view of all locks in the store and prefix of
  * `locksmith`. It can be mounted at any path. While the dashboard is open, it queries the store about once per second.
  *
- * @throws {LockOptionError} if an option is invalid or unknown, or `locksmith` is not a `Locksmith` instance
+ * @throws {LockOptionError} if an option is invalid or unknown, `token` is present but undefined, or `locksmith` is not a `Locksmith`
  * @example
  * import { createServer } from 'node:http'
  * createServer(createDashboard(locksmith, { token: process.env.DASHBOARD_TOKEN })).listen(7420, '127.0.0.1')
@@ -50,9 +51,11 @@ const SECURITY_HEADERS = {
 export function createDashboard(locksmith: Locksmith, options: DashboardOptions = {}): DashboardHandler {
   checkLocksmith(locksmith)
   const dashboard = new Dashboard(locksmith, resolveDashboardOptions(options))
-  return (request, response) => {
+  return function (this: unknown, request, response) {
+    // A server calls its listeners as its methods. On Bun and Deno, it need not be a `net.Server`.
+    const isOwnListener = this instanceof EventEmitter
     void dashboard
-      .handle(request)
+      .handle(request, isOwnListener)
       .catch((error: Error) => json(500, { error: error.message }))
       .then(async ({ status, headers, type = 'text/plain; charset=utf-8', body = '' }) => {
         // Hono always sends its own response to HEAD, and fails if the headers have already been sent.
@@ -77,12 +80,15 @@ class Dashboard {
     this.cache = new QueryCache(locksmith)
   }
 
-  async handle(request: IncomingMessage): Promise<HttpReply> {
+  /** @param isOwnListener a server has called the dashboard directly, so no application has authenticated the request */
+  async handle(request: IncomingMessage, isOwnListener: boolean): Promise<HttpReply> {
     // Express strips the mount path from `url` and keeps the full URL in `originalUrl`.
     const { originalUrl = request.url ?? '/' } = request as { originalUrl?: string }
     const [path = '', query = ''] = originalUrl.split(/\?(.*)/s)
     const segment = path.slice(path.lastIndexOf('/') + 1)
-    const rejection = getHostRejection(request, this.settings.hosts)
+    const isOpen = isOwnListener && this.settings.token === undefined
+    const defaultHosts = isOpen ? [] : undefined
+    const rejection = getHostRejection(request, this.settings.hosts ?? defaultHosts)
     if (rejection !== undefined) return text(421, rejection)
     if (segment === 'release.json') return this.handleRelease(request, new URLSearchParams(query))
     if (request.method !== 'GET' && request.method !== 'HEAD') return text(405, 'Method not allowed. Use GET', { allow: 'GET, HEAD' })

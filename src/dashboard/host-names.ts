@@ -25,7 +25,7 @@ export function getHostRejection(request: IncomingMessage, hosts: readonly strin
   const disallowed = names.find((name) => !isAllowed(name))
   if (requested.length === 0 || disallowed !== undefined) {
     return disallowed
-      ? `Host ${disallowed} is not allowed. Add it to the hosts option or to --allow-host`
+      ? `Host ${disallowed} is not allowed. Add it to the hosts option, as in hosts: [${JSON.stringify(disallowed)}], or to --allow-host`
       : 'The Host header is missing or invalid. Use a hostname from the hosts option or from --allow-host'
   }
   const isListed = names.some((name) => hosts.includes(name))

@@ -8,11 +8,15 @@ import { normalizeHostname } from './host-names.js'
 export interface DashboardOptions {
   /** Lets users force-release locks and reset rate limiters. Otherwise the dashboard is read-only. @default false */
   allowRelease?: boolean | undefined
-  /** An access token of at least 16 characters, which the dashboard prompts for. Without one, every visitor sees all locks. */
+  /**
+   * An access token of at least 16 characters, which the dashboard prompts for. `undefined` is rejected, because it usually comes from an
+   * unset variable. If the option is omitted, every visitor sees all locks.
+   */
   token?: string | undefined
   /**
    * The hostnames, without ports, at which browsers reach the dashboard. Requests for other hostnames are rejected to prevent DNS
-   * rebinding, except for `localhost` and IP addresses. By default, any hostname is accepted.
+   * rebinding, except for `localhost` and IP addresses. By default, none is listed if the dashboard is a server's own listener and has
+   * no `token`. Otherwise, any hostname is accepted.
    */
   hosts?: readonly string[] | undefined
 }
@@ -34,7 +38,7 @@ export function resolveDashboardOptions(options: DashboardOptions): DashboardSet
     const { allowRelease = false, token, hosts } = options
     return {
       allowRelease: checkBoolean('allowRelease', allowRelease),
-      token: token === undefined ? undefined : checkToken(token),
+      token: 'token' in options ? checkToken(token) : undefined,
       hosts: hosts === undefined ? undefined : checkHosts(hosts),
     }
   })
@@ -49,6 +53,9 @@ export function checkLocksmith(locksmith: Locksmith): void {
 }
 
 function checkToken(token: unknown): string {
+  if (token === undefined) {
+    throw new LockOptionError('token', token, 'is not set. Check its variable. To show all locks to every visitor, remove the option')
+  }
   // The error must not reveal the token.
   if (typeof token !== 'string' || token.length < MIN_TOKEN_LENGTH) {
     throw new LockOptionError('token', typeof token, `must be a string of at least ${MIN_TOKEN_LENGTH} characters`)

@@ -55,6 +55,16 @@ test.each([
   expect(await startDashboard(args).exited).toEqual({ code, stderr: expect.stringContaining(message) })
 })
 
+test('rejects an empty token, and starts after the advised command', async () => {
+  const env = { HALOCKSMITH_DASHBOARD_TOKEN: '' }
+  const { code, stderr } = await startDashboard(['--port', '0'], env).exited
+  expect({ code, stderr }).toEqual({ code: 64, stderr: expect.stringContaining('HALOCKSMITH_DASHBOARD_TOKEN is empty') })
+
+  const script = `${/unset .*/.exec(stderr)?.[0]}; exec "$0" dist/cli/main.js dashboard --url ${redis.url} --port 0`
+  const url = await readUrl(start('sh', ['-c', script, process.execPath], { cwd: root, env }))
+  expect((await send(`${url}locks.json`)).status).toBe(200)
+})
+
 test('names the port if it is in use', async () => {
   const { port } = await readUrl(startDashboard(['--port', '0']))
   expect(await startDashboard(['--port', port]).exited).toEqual({ code: 69, stderr: expect.stringContaining(port) })

@@ -6,7 +6,7 @@ import { createDashboard } from '../../src/dashboard/index.js'
 import { PAGE } from '../../src/dashboard/page.generated.js'
 import type { Locksmith } from '../../src/index.js'
 import { MemoryStore } from '../../src/memory.js'
-import { send, useHttpServer } from '../support/dashboard/http.js'
+import { mount, send, useHttpServer } from '../support/dashboard/http.js'
 import { useLocksmiths, waitForWaiters } from '../support/locksmiths.js'
 import { useRedis } from '../support/servers/redis.js'
 import { eventually } from '../support/util/until.js'
@@ -123,6 +123,15 @@ describe('authentication', () => {
     expect((await send(`${url}/`)).status).toBe(200)
   })
 
+  test.each([
+    ['undefined', { token: undefined }, /^token is not set.* remove the option/],
+    ['undefined and inherited', Object.create({ token: undefined }), /^token is not set/],
+    ['empty', { token: '' }, /^token must be a string of at least 16/],
+  ])('rejects a token that is %s', (_, options, message) => {
+    const error = expect.objectContaining({ code: 'LOCK_OPTION', message: expect.stringMatching(message) })
+    expect(() => createDashboard(createMemoryLocksmith(), options)).toThrow(error)
+  })
+
   test('accepts the token in a separate header when a proxy uses Authorization', async () => {
     const url = await serve(createDashboard(createMemoryLocksmith(), { token: TOKEN }))
     const sendWithToken = (token: string, authorization = 'Basic b3BzOnNlY3JldA==') =>
@@ -139,7 +148,7 @@ describe('force release', () => {
   async function serveHeld(options = {}): Promise<{ locksmith: Locksmith; url: string; release: string }> {
     const locksmith = makeLocksmith()
     await locksmith.acquire('a b&c')
-    const url = await serve(createDashboard(locksmith, { allowRelease: true, ...options }))
+    const url = await serve(mount(createDashboard(locksmith, { allowRelease: true, ...options })))
     const { held } = await locksmith.query()
     return { locksmith, url, release: `${url}/release.json?name=a+b%26c&newestToken=${held[0]?.fencingToken}` }
   }

@@ -1,23 +1,25 @@
 import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http'
 import { connect as connectHttp2, createServer as createHttp2Server } from 'node:http2'
+import { createServer as createHttpsServer, get } from 'node:https'
 import { type AddressInfo, connect } from 'node:net'
 import { describe, expect, test } from 'vitest'
 import { getHostRejection } from '../../src/dashboard/host-names.js'
 import { createDashboard } from '../../src/dashboard/index.js'
 import { MemoryStore } from '../../src/memory.js'
-import { proxyTo, send, useHttpServer } from '../support/dashboard/http.js'
+import { mount, proxyTo, send, useHttpServer } from '../support/dashboard/http.js'
 import { useLocksmiths } from '../support/locksmiths.js'
 import { useRedis } from '../support/servers/redis.js'
 
-// The host names under which a dashboard with the `hosts` option can be reached.
+// The host names under which a dashboard can be reached.
 
 const makeLocksmith = useLocksmiths(useRedis())
 const serve = useHttpServer()
 const ALLOWED_HOST = 'locks.example.com'
 
-const dashboard = (hosts: readonly string[] | 'any' = [ALLOWED_HOST]) =>
-  createDashboard(makeLocksmith({ store: new MemoryStore() }), { allowRelease: true, ...(hosts !== 'any' && { hosts }) })
+const dashboard = (hosts: readonly string[] | 'default' = [ALLOWED_HOST]) =>
+  createDashboard(makeLocksmith({ store: new MemoryStore() }), { allowRelease: true, ...(hosts !== 'default' && { hosts }) })
 
 /** Loopback names keep working for local clients. */
 const DIRECT: [host: string, status: number][] = [
@@ -93,7 +95,7 @@ describe('behind a proxy that rewrites Host to 127.0.0.1', () => {
   /** Headers that a browser sends to a non-local host over plain HTTP. */
   const BROWSER = { 'accept-language': 'en', 'user-agent': 'Mozilla/5.0' }
 
-  const serveProxy = async (hosts: readonly string[] | 'any', extraHeaders: (headers: IncomingHttpHeaders) => object) =>
+  const serveProxy = async (hosts: readonly string[], extraHeaders: (headers: IncomingHttpHeaders) => object) =>
     serve(proxyTo(await serve(dashboard(hosts)), extraHeaders))
 
   test.each<[string, (headers: IncomingHttpHeaders) => object]>([
@@ -129,9 +131,48 @@ describe('behind a proxy that rewrites Host to 127.0.0.1', () => {
     }
   })
 
-  test('accepts every host without the option', async () => {
-    const url = await serveProxy('any', () => ({ 'x-forwarded-host': 'other.example' }))
+  test('accepts every host without the option, in an application', async () => {
+    const application = await serve(mount(dashboard('default')))
+    const url = await serve(proxyTo(application, () => ({ 'x-forwarded-host': 'other.example' })))
     expect((await send(url, BROWSER)).status).toBe(200)
+  })
+})
+
+describe("as a server's own listener, without the option", () => {
+  test('rejects a foreign host, and names the option that accepts it', async () => {
+    const url = await serve(dashboard('default'))
+    expect((await send(`${url}/locks.json`)).status).toBe(200)
+    const { status, text } = await send(`${url}/locks.json`, { host: ALLOWED_HOST })
+    expect(status).toBe(421)
+
+    const hosts = JSON.parse(/hosts: (\[.*\])/.exec(text)?.[1] ?? '')
+    expect((await send(`${await serve(dashboard(hosts))}/locks.json`, { host: ALLOWED_HOST })).status).toBe(200)
+  })
+
+  test('accepts every host with a token', async () => {
+    const token = 'a-token-for-the-tests'
+    const url = await serve(createDashboard(makeLocksmith({ store: new MemoryStore() }), { token }))
+    expect((await send(`${url}/locks.json`, { host: ALLOWED_HOST, authorization: `Bearer ${token}` })).status).toBe(200)
+  })
+
+  const readPem = (name: string) => readFileSync(new URL(`../support/servers/tls/${name}`, import.meta.url))
+
+  test('rejects a foreign host over HTTPS', async () => {
+    const tls = { key: readPem('server.key'), cert: readPem('server.pem') }
+    await using server = createHttpsServer(tls, dashboard('default')).listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    const target = { host: '127.0.0.1', port: (server.address() as AddressInfo).port, servername: 'localhost', agent: false }
+    const [response] = await once(get({ ...target, ca: readPem('authority.pem'), headers: { host: ALLOWED_HOST } }), 'response')
+    expect(response.resume().statusCode).toBe(421)
+  })
+
+  test('rejects a foreign host over HTTP/2', async () => {
+    await using server = createHttp2Server(dashboard('default') as never).listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    const client = connectHttp2(`http://127.0.0.1:${(server.address() as AddressInfo).port}`)
+    const [headers] = await once(client.request({ ':authority': ALLOWED_HOST }).resume(), 'response')
+    client.close()
+    expect(headers[':status']).toBe(421)
   })
 })
 

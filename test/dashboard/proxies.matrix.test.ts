@@ -9,7 +9,7 @@ import { createDashboard, type DashboardOptions } from '../../src/dashboard/inde
 import type { HeldLock } from '../../src/index.js'
 import { MemoryStore } from '../../src/memory.js'
 import { useBrowser } from '../support/dashboard/browser.js'
-import { useHttpServer } from '../support/dashboard/http.js'
+import { mount, useHttpServer } from '../support/dashboard/http.js'
 import { getGuideBlock, replaceInExample } from '../support/guides.js'
 import { useLocksmiths } from '../support/locksmiths.js'
 import { PASSWORD, USER, useNginx } from '../support/servers/nginx.js'
@@ -30,11 +30,11 @@ const HOST_DIRECTIVE = 'proxy_set_header Host $http_host'
 const waitForText = (page: Page, text: string | RegExp) =>
   page.getByText(text).filter({ visible: true }).first().waitFor({ timeout: 30_000 })
 
-/** Returns a held lock, and the URL of a dashboard that can release it. */
+/** Returns a held lock, and the URL of an application with a dashboard that can release it. */
 async function serveHeld(options: DashboardOptions = {}): Promise<{ held: HeldLock; url: string }> {
   const locksmith = createTestLocksmith({ store: new MemoryStore() })
   const held = await locksmith.acquire('job')
-  return { held, url: await serve(createDashboard(locksmith, { allowRelease: true, ...options })) }
+  return { held, url: await serve(mount(createDashboard(locksmith, { allowRelease: true, ...options }))) }
 }
 
 async function release(page: Page): Promise<void> {

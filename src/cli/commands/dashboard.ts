@@ -38,7 +38,8 @@ export async function dashboardCommand(locksmith: Locksmith, parsed: ParsedArgs,
     forceRelease: (name, holder) => locksmith.forceRelease(name, holder),
     toJSON: () => JSON.parse(JSON.stringify(locksmith)),
   }
-  const server = createServer(withFlagNames(() => createDashboard(source as unknown as Locksmith, { allowRelease, token, hosts })))
+  const dashboardOptions = { allowRelease, hosts, ...(token !== undefined && { token }) }
+  const server = createServer(withFlagNames(() => createDashboard(source as unknown as Locksmith, dashboardOptions)))
   reportMissingStore(options)
   server.listen(port, host)
   await once(server, 'listening')
@@ -76,7 +77,9 @@ function parseHostList(list = ''): string[] {
 
 /** Returns the access token. One is generated if none is set and other hosts can reach the dashboard. */
 function getAccessToken(host: string): string | undefined {
-  const configured = process.env[TOKEN_ENV_VAR] || undefined
+  const configured = process.env[TOKEN_ENV_VAR]
+  // An empty value usually comes from another variable that is unset, and must not open the dashboard.
+  if (configured === '') throw new UsageError(`${TOKEN_ENV_VAR} is empty. Set it to a token, or remove it: unset ${TOKEN_ENV_VAR}`)
   return configured ?? (LOOPBACK.test(host) ? undefined : randomBytes(24).toString('base64url'))
 }
 

@@ -21,6 +21,11 @@ export function useHttpServer(): (handler: RequestListener) => Promise<string> {
   }
 }
 
+/** Calls a handler from another listener, as an application does. */
+export function mount(handler: RequestListener): RequestListener {
+  return (request, response) => handler(request, response)
+}
+
 /** A reverse proxy that rewrites `Host` to the host of `url`, as many proxies do. `extraHeaders` returns additional request headers. */
 export function proxyTo(url: string, extraHeaders: (headers: IncomingHttpHeaders) => object = () => ({})): RequestListener {
   const { hostname, port, host } = new URL(url)
