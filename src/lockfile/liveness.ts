@@ -1,7 +1,7 @@
 /** Finds direct evidence that the hold behind a claim continues or has ended. These system calls bypass the `fs` option. */
 
-import fs, { type Stats, type StatsFs } from 'node:fs'
-import { hostname, tmpdir, uptime } from 'node:os'
+import fs, { type Stats } from 'node:fs'
+import { hostname, tmpdir } from 'node:os'
 import { basename, dirname, join } from 'node:path'
 import { call, hasCode, NATIVE, orNull, retryOnce, type Steps } from './steps.js'
 
@@ -41,8 +41,6 @@ export type Verdict = 'alive' | 'dead' | 'void' | 'unknown'
  */
 const FLAGS = ({ win32: [0x40, 0x10000000], darwin: [0x24, 0x14] } as Record<string, [hold: number, probe: number]>)[process.platform]
 const OPEN_SUFFIX = '.open'
-/** The types of ext4, XFS, Btrfs, F2FS, ZFS and OverlayFS. See statfs(2). */
-const LOCAL_FILE_SYSTEMS = [0xef53, 0x58465342, 0x9123683e, 0xf2f52010, 0x2fc12fc1, 0x794c7630]
 
 let identity: Identity | undefined
 /** The last file descriptor that was found in `/proc`. Consecutive locks usually get the same one. */
@@ -79,7 +77,7 @@ export function* judge(evidence: Evidence, claimPath: string, staleMs: number): 
   // The host name may have changed. Or this is a clone of that machine, so a missing process proves nothing.
   if (bootId === ownBootId && ownEnvironment.every((field, index) => field === environment[index]))
     return (yield* judgeProcess(evidence, claimPath)) === 'alive' ? 'alive' : 'unknown'
-  return hostname === ownHostname && bootId !== ownBootId && (yield* orNull(isFromEarlierBoot(claimPath, staleMs))) ? 'dead' : 'unknown'
+  return hostname === ownHostname && bootId !== ownBootId && (yield* orNull(isFromFuture(claimPath, staleMs))) ? 'dead' : 'unknown'
 }
 
 /** Splits a scope in the format that {@link readIdentity} writes on this platform. */
@@ -89,13 +87,13 @@ function parseScope(scope: string): Scope {
   return FLAGS ? [hostname, undefined, platform] : fields
 }
 
-/** For a claim with this host name and another boot ID, which a running machine with the same name could have written too. */
-function* isFromEarlierBoot(claimPath: string, staleMs: number): Steps<boolean> {
+/**
+ * For a claim with this host name and another boot ID. If the clock has come back earlier after a reboot, the claim would not become stale.
+ * A claim from before this boot proves nothing: a running container with the same name may have renewed it just before this one started.
+ */
+function* isFromFuture(claimPath: string, staleMs: number): Steps<boolean> {
   const { mtimeMs } = yield* call<Stats>('stat', claimPath)
-  // The clock has come back earlier.
-  if (mtimeMs > Date.now() + staleMs) return true
-  // On a shared file system, that machine may have renewed its claim just before this one started.
-  return mtimeMs < Date.now() - uptime() * 1_000 && LOCAL_FILE_SYSTEMS.includes((yield* call<StatsFs>('statfs', claimPath)).type)
+  return mtimeMs > Date.now() + staleMs
 }
 
 function* judgeProcess({ pid, tid, start, dir, handle }: Evidence, claimPath: string): Steps<Verdict> {

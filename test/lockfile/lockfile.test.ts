@@ -334,24 +334,29 @@ test.for<[string, object | string, number, boolean]>([
   expect([lockfile.checkSync(file), list()]).toEqual([isValid, ['data', 'data.lock.owner']])
 })
 
+test.each([true, false])('a directory with an unexpanded variable is not created, with realpath: %s', async (realpath) => {
+  await expect(lockfile.lock(join(dirname(file), '$HOME', 'data'), { realpath })).rejects.toMatchObject({ code: 'ENOENT' })
+  expect(list()).toEqual(['data'])
+})
+
 describe('a claim with another boot ID or host name', () => {
   beforeEach(skipWithoutProc)
 
   const [host, boot, ...namespaces] = `${getIdentity().scope}`.split(' ')
   const toScope = (...start: unknown[]) => [...start, ...namespaces].join(' ')
-  const [EXT4, NFS] = [0xef53, 0x6969]
+  const EXT4 = 0xef53
   const beforeBootSeconds = Math.ceil(uptime()) + 60
 
   test.each([
-    ['from before this boot', host, beforeBootSeconds, EXT4, 1e12, false],
-    ['from before this boot, on a shared file system', host, beforeBootSeconds, NFS, 1e12, true],
-    ['from before this boot, of another host', 'other', beforeBootSeconds, EXT4, 1e12, true],
-    ['that was renewed during this boot', host, 0, EXT4, 10_000, true],
-    ['from the future', host, -3_600, NFS, 10_000, false],
-    ['from less than stale in the future', host, -5, EXT4, 10_000, true],
-  ])('%s', (_, name, ageSeconds, type, stale, isValid) => {
+    ['from before this boot, which a container with the same name may hold', host, beforeBootSeconds, 1e12, true],
+    ['from before this boot, which is stale', host, beforeBootSeconds, 10_000, false],
+    ['from before this boot, of another host', 'other', beforeBootSeconds, 1e12, true],
+    ['that was renewed during this boot', host, 0, 10_000, true],
+    ['from the future', host, -3_600, 10_000, false],
+    ['from less than stale in the future', host, -5, 10_000, true],
+  ])('%s', (_, name, ageSeconds, stale, isValid) => {
     plantClaim({ scope: toScope(name, 'earlier'), stale }, ageSeconds)
-    expect(lockfile.checkSync(file, { fs: { statfsSync: () => ({ type }) } })).toBe(isValid)
+    expect(lockfile.checkSync(file, { fs: { statfsSync: () => ({ type: EXT4 }) } })).toBe(isValid)
   })
 
   test.each([
