@@ -151,23 +151,6 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
   },
 }
 
-/** Called by the shell completion scripts. Not enumerable, so that help and suggestions omit it. */
-Object.defineProperty(COMMANDS, '__names', {
-  value: {
-    usage: '__names SHELL',
-    help: 'print lock names for shell completion',
-    options: {},
-    load: async () => {
-      const { completeNames } = await import('./completion/complete-names.js')
-      return {
-        validate: () => {},
-        execute: (_, parsed) =>
-          completeNames(parsed, (command) => (Object.hasOwn(COMMANDS, command) ? getCommandOptions(command) : undefined)),
-      }
-    },
-  } satisfies CommandSpec,
-})
-
 /** @throws UsageError if the subcommand is unknown */
 export function getCommand(name: string): CommandSpec {
   if (Object.hasOwn(COMMANDS, name)) return COMMANDS[name] as CommandSpec

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { createLocksmith } from '../locksmith/locksmith.js'
 import { ALL_STORES } from '../store/all-stores.js'
 import { parseCommandLine } from './args/options.js'
-import { describeIgnoredVariables, getStoreOptions, hideArguments } from './args/store-options.js'
+import { getStoreOptions, hideArguments, renameOption } from './args/store-options.js'
 import { UsageError } from './args/usage.js'
 import { getCommand, getCommandOptions } from './commands.js'
 import { type CliResult, EXIT } from './output/cli-result.js'
@@ -20,6 +20,8 @@ async function main(args: readonly string[]): Promise<CliResult> {
   if (['help', '--help', '-h'].includes(name)) return { code: EXIT.success, output: (await import('./output/help.js')).formatHelp(rest[0]) }
   if (['--version', '-v', 'version'].includes(name)) return { code: EXIT.success, output: readVersion() }
   if (name === 'completion') return { code: EXIT.success, output: (await import('./output/help.js')).getCompletionOutput(rest[0]) }
+  // Called by the completion scripts. The line that is being typed selects the store.
+  if (name === '__names') return (await import('./completion/complete-names.js')).completeNames(rest[0])
   const command = getCommand(name)
   const separatorIndex = rest.indexOf('--')
   if ((separatorIndex === -1 ? rest : rest.slice(0, separatorIndex)).some((arg) => arg === '--help' || arg === '-h')) {
@@ -31,12 +33,11 @@ async function main(args: readonly string[]): Promise<CliResult> {
   // The default listener would print the library's warnings a second time, with the process id.
   process.removeAllListeners('warning')
   if (!process.stderr.isTTY) muteRoutineWarnings()
-  // `doctor` reports warnings as findings instead, and completion must not write into the line that the user is typing.
-  const stopPrintingWarnings = name === 'doctor' || name === '__names' ? undefined : printWarnings()
+  // `doctor` reports warnings as findings instead.
+  const stopPrintingWarnings = name === 'doctor' ? undefined : printWarnings()
   // Only the first validation of an option emits its warning.
   validate(parsed)
   const options = getStoreOptions(parsed)
-  if (name !== '__names') describeIgnoredVariables(parsed, options).forEach(printMessage)
   const locksmith = createLocksmith(ALL_STORES, options)
   const removeShutdownHandlers = installShutdownHandlers(() => locksmith.close())
   try {
@@ -69,7 +70,7 @@ function toErrorResult(error: unknown): CliResult {
   if (error instanceof UsageError) return { code: EXIT.usage, message: error.message }
   const { code, message, option = '' } = error as { code?: string; message: string; option?: string }
   if (code !== 'LOCK_OPTION') return { code: EXIT.unavailable, message }
-  return { code: EXIT.usage, message: `${FLAG_NAMES[option] ?? option}${message.slice(option.length)}` }
+  return { code: EXIT.usage, message: renameOption(message, option, FLAG_NAMES[option] ?? option) }
 }
 
 function finish({ code, signal, output, isVerbatim, message }: CliResult): void {

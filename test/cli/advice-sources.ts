@@ -34,6 +34,7 @@ export const FOLLOWED_ELSEWHERE: Readonly<Record<string, readonly Source[]>> = {
     ['cli/commands/release.ts', 'Pass --yes'],
     ['cli/commands/release.ts', 'pass --holder TOKEN'],
   ],
+  'cli/store-selection.ci.test.ts': [['cli/args/store-variables.ts', '']],
   'dashboard/proxies.matrix.test.ts': [['dashboard/host-names.ts', 'proxy_set_header']],
   'package/users.ci.test.ts': [['store/sqlite/directory/access-remedies.ts', '']],
   'stores/mongodb/connecting.ci.test.ts': [

@@ -155,6 +155,23 @@ const ADVICE: readonly Advice[] = [
     },
   },
   {
+    title: 'show: forget, from a working directory with an unusual name',
+    sources: FORGET,
+    follow() {
+      const dir = join(createTempDir(), '$x #y')
+      const locksmith = createLocksmith({ url: `file:${dir}/locks`, prefix: PREFIX, allowUnusualNames: true })
+      return followForget(`cd '${dir}' && halocksmith show ${STORE} -- "$NAME"`, { LOCKS_URL: 'file:locks' }, locksmith)
+    },
+  },
+  {
+    title: 'show: forget, with --allow-unusual-names',
+    sources: FORGET,
+    follow() {
+      const locksmith = createLocksmith({ prefix: '"shop"', allowUnusualNames: true })
+      return followForget(`halocksmith show ${STORE} --allow-unusual-names -- "$NAME"`, { PREFIX: '"shop"' }, locksmith)
+    },
+  },
+  {
     title: 'show: forget, with --table and a placeholder for the URL',
     sources: FORGET,
     async follow() {
@@ -310,15 +327,15 @@ const ADVICE: readonly Advice[] = [
     async follow() {
       const command = extract(await shell('halocksmith'), /halocksmith --\w+/)
       expect(await shell('halocksmith nonsense')).toContain(command)
-      const examples = extract(await shell(command), /(^ {2}halocksmith .*\n)+/m)
+      const examples = extract(await shell(command), /^ {2}export .*\n( {2}halocksmith .*\n)+/m)
       const dir = createTempDir()
       for (const job of ['backup', 'report']) writeFileSync(join(dir, `${job}.sh`), `#!/bin/sh\necho ${job}`, { mode: 0o755 })
-      expect(await shell(`cd "${dir}"\n${examples}`)).toMatch(/^backup\nreport\nno locks.*\n$/)
+      expect(await shell(`cd "${dir}"\n${examples}`, { HOME: dir })).toMatch(/^backup\nreport\nno locks.*\n$/)
       // Behind a run that hangs, the next one ends with a message.
       const locksmith = createLocksmith({ url: otherRedis.url })
-      await locksmith.forget('report')
       await using _ = await locksmith.acquire('report')
-      expect(await shell(extract(examples, /.*--every.*--wait 2h.*/).replace('2h', '2s'))).toContain('"report"')
+      const nextRun = extract(examples, /.*--every.*--wait 2h.*/).replace('2h', '2s')
+      expect(await shell(nextRun, { HALOCKSMITH_URL: otherRedis.url })).toContain('"report"')
     },
   },
   {

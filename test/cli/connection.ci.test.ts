@@ -11,11 +11,9 @@ const { start, call } = useCli(redis)
 const HOLD = ['x', '--', 'sh', '-c', 'echo ready; exec sleep 30']
 
 describe('the URL', () => {
-  test.each([
-    ['comes from HALOCKSMITH_URL in preference to REDIS_URL', () => ({ HALOCKSMITH_URL: redis.url, REDIS_URL: 'redis://127.0.0.1:1' })],
-    ['falls back to REDIS_URL', () => ({ HALOCKSMITH_URL: '', REDIS_URL: redis.url })],
-  ])('%s', async (_, env) => {
-    expect(await start(['ls'], { env: env() }).exited).toMatchObject({ code: 0, out: expect.stringMatching(/^no locks in Redis .*\n$/) })
+  test('comes from HALOCKSMITH_URL, whatever REDIS_URL names', async () => {
+    const env = { HALOCKSMITH_URL: redis.url, REDIS_URL: 'redis://127.0.0.1:1' }
+    expect(await start(['ls'], { env }).exited).toMatchObject({ code: 0, out: expect.stringMatching(/^no locks in Redis .*\n$/) })
   })
 
   test('is read from the first line of stdin with --url -, and the command gets the rest', async () => {

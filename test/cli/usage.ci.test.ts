@@ -37,7 +37,7 @@ test.each([
   ],
   [['dashboard', '--allow-host', 'a/b'], {}, /^halocksmith: --allow-host must contain only hostnames/],
   [['ls'], { HALOCKSMITH_URL: 'http://a' }, /^halocksmith: HALOCKSMITH_URL must start with /],
-  [['ls'], { HALOCKSMITH_URL: '', REDIS_URL: 'http://a' }, /^halocksmith: REDIS_URL must start with /],
+  [['ls'], { HALOCKSMITH_URL: '' }, /^halocksmith: HALOCKSMITH_URL is empty/],
   [['ls', '--url', 'http://a'], {}, /^halocksmith: --url must start with /],
 ])('%j with %j: the error names the flag or variable that supplied the value', async (args, env, message) => {
   expect(await start(args, { env }).exited).toMatchObject({ code: 64, out: '', err: expect.stringMatching(message) })

@@ -17,14 +17,14 @@ test('the command line runs', async () => {
   const npx = (...args: string[]) => run(inject('app'), 'npx', '--no-install', 'halocksmith', ...args)
   const { version } = JSON.parse(readFileSync(new URL('../../package.json', import.meta.url), 'utf8'))
   expect(await npx('--version')).toBe(`${version}\n`)
-  expect(await npx('run', 'x', '--', 'echo', 'two words')).toBe('two words\n')
+  expect(await npx('run', '--url', redis.url, 'x', '--', 'echo', 'two words')).toBe('two words\n')
 })
 
 test.each([
   ['Bun', []],
   ['Deno', ['run', '-A']],
 ] as const)('the command line runs in %s', async (runtime, flags) => {
-  const env = { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
+  const env = { HALOCKSMITH_URL: redis.url, DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
   const cli = (...args: string[]) =>
     runWithEnv(env, inject('app'), inject('runtimes')[runtime], ...flags, 'node_modules/halocksmith/dist/cli/main.js', ...args)
   expect(await cli('run', 'x', '--', 'echo', 'two words')).toBe('two words\n')

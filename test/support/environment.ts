@@ -1,7 +1,8 @@
 /** What a test run takes from the environment of whoever starts it. */
 
 /** The variables that the command line, the library or a PostgreSQL driver reads. Those of the tests, such as `HALOCKSMITH_FUZZ`, differ. */
-const PRODUCT_VARIABLE = /^(REDIS_URL|DATABASE_URL|PG[A-Z_]+|HALOCKSMITH_(URL|DASHBOARD_TOKEN|NAME|PASSED|RUN|TOKEN))$/
+const PRODUCT_VARIABLE =
+  /^(REDIS_URL|DATABASE_URL|PG[A-Z_]+|HALOCKSMITH_(URL|PREFIX|TABLE|NODES|SENTINELS|DASHBOARD_TOKEN|NAME|PASSED|RUN|TOKEN))$/
 
 /** A developer's shell may name the servers of another project. The tests must neither use them nor depend on their settings. */
 export function removeProductVariables(env: NodeJS.ProcessEnv): void {

@@ -24,6 +24,7 @@ export const STORE_OPTIONS: OptionSpecs = {
   'sentinel-name': { type: 'string', valueName: 'NAME', help: 'name of the primary that the Sentinels monitor' },
   prefix: { type: 'string', valueName: 'STRING', help: 'namespace for lock names (default: __halocksmith:)' },
   table: { type: 'string', valueName: 'NAME', help: 'SQL table (table or schema.table), or collection' },
+  'allow-unusual-names': { type: 'boolean', help: 'accept a prefix, table or path that looks damaged' },
 }
 
 export interface ParsedArgs {

@@ -3,23 +3,25 @@
 import { readSync } from 'node:fs'
 import { type LocksmithOptions, resolveLocksmithOptions } from '../../options/locksmith.js'
 import { ALL_STORES } from '../../store/all-stores.js'
-import { DEFAULT_PREFIX } from '../../store/factory.js'
 import { parseFileUrl } from '../../store/sqlite/url.js'
 import { findUrlProvider } from '../../store/store-set.js'
 import { monotonicMs } from '../../util/time/native-timers.js'
 import { sleepSync } from '../output/terminal.js'
 import type { ParsedArgs } from './options.js'
+import { getPrimaryUrlVariable, rejectUnreadVariable, requireUrlVariable } from './store-variables.js'
 import { UsageError } from './usage.js'
 
-const DEFAULT_URL = 'redis://127.0.0.1:6379'
-const DEFAULT_VALUES: Readonly<Record<string, string>> = { prefix: DEFAULT_PREFIX, table: 'halocksmith' }
 const NEWLINE = 10
 const MAX_LINE_BYTES = 4_096
 const READ_TIMEOUT_MS = 10_000
 
-/** @throws UsageError if an option is invalid. The message names the flag or variable that supplied it. */
+/** @throws UsageError if no store is selected, or an option is invalid. The message names the flag or variable that supplied it. */
 export function getStoreOptions(parsed: ParsedArgs): LocksmithOptions {
   const options = readOptions(parsed)
+  const hasTable = findUrlProvider(ALL_STORES, options.url)?.tableOption !== undefined
+  if (parsed.values.prefix === undefined) rejectUnreadVariable('prefix')
+  if (hasTable && parsed.values.table === undefined) rejectUnreadVariable('table')
+
   try {
     resolveLocksmithOptions(ALL_STORES, options)
     return options
@@ -27,26 +29,17 @@ export function getStoreOptions(parsed: ParsedArgs): LocksmithOptions {
     const { option = '', message } = error as { option?: string; message: string }
     const name = getOptionSource(option, parsed)
     if (name === undefined) throw error
-    throw new UsageError(name + message.slice(option.length))
+    throw new UsageError(renameOption(message, option, name))
   }
 }
 
-/**
- * Returns a message for each variable, such as `HALOCKSMITH_PREFIX`, whose value would select other locks as a flag. Reading such a
- * variable would move the locks of every script that already has it in its environment. Cron mails each message, so there is none for a
- * variable that does not apply to the selected store.
- */
-export function describeIgnoredVariables({ values }: ParsedArgs, { url, nodes, sentinels }: LocksmithOptions): string[] {
-  const hasAddress = (url ?? nodes ?? sentinels) !== undefined
-  const hasTable = findUrlProvider(ALL_STORES, url)?.tableOption !== undefined
-  const applicableFlags = ['prefix', ...(hasTable ? ['table'] : []), ...(hasAddress ? [] : ['nodes', 'sentinels'])]
-
-  return applicableFlags.flatMap((flag) => {
-    const variable = `HALOCKSMITH_${flag.toUpperCase()}`
-    const value = process.env[variable]
-    if (!value || value === DEFAULT_VALUES[flag] || values[flag] !== undefined) return []
-    return [`${variable} is ignored, so this command may use other locks than your application. To use its value, pass --${flag}`]
-  })
+/** Rewrites the message of a `LockOptionError`, which starts with `option`. The options that it advises become flags too. */
+export function renameOption(message: string, option: string, name: string): string {
+  const reason = message
+    .slice(option.length)
+    .replace('allowUnusualNames: true', '--allow-unusual-names')
+    .replace(/\bprefix: '([\w:]+)'/g, '--prefix $1')
+  return name + reason
 }
 
 /**
@@ -55,15 +48,27 @@ export function describeIgnoredVariables({ values }: ParsedArgs, { url, nodes, s
  */
 export function toStoreFlags(options: LocksmithOptions): ParsedArgs['values'] {
   const { nodes, sentinels, sentinelName, prefix } = options
-  const url = (nodes ?? sentinels) ? undefined : String(options.url ?? DEFAULT_URL)
-  const { name, tableOption: path } = findUrlProvider(ALL_STORES, url) ?? {}
+  const { name, tableOption: path } = findUrlProvider(ALL_STORES, options.url) ?? {}
+  const absoluteUrl = name === 'SQLite' ? `file:${parseFileUrl(options.url, true)}` : undefined
+  // The working directory may have an unusual name, which the user's relative URL did not contain.
+  const hasUnusualPath = absoluteUrl !== undefined && isRejected(absoluteUrl)
   return {
-    url: name === 'SQLite' ? `file:${parseFileUrl(url, true)}` : url,
+    url: absoluteUrl ?? options.url?.toString(),
     nodes: nodes?.join(),
     sentinels: sentinels?.join(),
     'sentinel-name': sentinelName,
     prefix,
     table: path && (options as Record<string, Record<string, string> | undefined>)[path[0]]?.[path[1]],
+    'allow-unusual-names': options.allowUnusualNames || hasUnusualPath,
+  }
+}
+
+function isRejected(fileUrl: string): boolean {
+  try {
+    parseFileUrl(fileUrl)
+    return false
+  } catch {
+    return true
   }
 }
 
@@ -72,10 +77,7 @@ function getOptionSource(option: string, { values }: ParsedArgs): string | undef
   if (option === 'node') return values.nodes === undefined ? '--sentinels' : '--nodes'
   if (option === 'prefix') return '--prefix'
   if (option !== 'url') return undefined
-  if (values.url !== undefined) return '--url'
-
-  const usesRedisUrl = !process.env.HALOCKSMITH_URL && Boolean(process.env.REDIS_URL)
-  return usesRedisUrl ? 'REDIS_URL' : 'HALOCKSMITH_URL'
+  return values.url === undefined ? 'HALOCKSMITH_URL' : '--url'
 }
 
 function readOptions({ values }: ParsedArgs): LocksmithOptions {
@@ -83,19 +85,19 @@ function readOptions({ values }: ParsedArgs): LocksmithOptions {
   const sentinelName = values['sentinel-name'] as string | undefined
   const selectors = Object.entries({ url, nodes, sentinels }).filter(([, value]) => value !== undefined)
   if (selectors.length > 1) throw new UsageError(`${selectors.map(([name]) => `--${name}`).join(' and ')} cannot be used together`)
-  const shared = { ...(prefix !== undefined && { prefix }), ...(sentinelName !== undefined && { sentinelName }) }
-  if (nodes !== undefined) return { ...shared, ...getTableOption(table), nodes: parseServerList('nodes', nodes) }
-  const { HALOCKSMITH_URL: halocksmithUrl, REDIS_URL: redisUrl } = process.env
-  // An empty variable is a mistake. Unless there is another URL, pass it on so that validation rejects it.
-  const envUrl = halocksmithUrl || (redisUrl ?? halocksmithUrl)
-  if (sentinels !== undefined) {
-    // Sentinels provide the primary's address, but not its credentials.
-    const credentialsUrl = [halocksmithUrl, redisUrl].find((candidate) => candidate && findUrlProvider(ALL_STORES, candidate) === undefined)
-    const credentials = credentialsUrl && { redis: { url: credentialsUrl } }
-    return { ...shared, ...getTableOption(table), sentinels: parseServerList('sentinels', sentinels), ...credentials }
+  const shared = {
+    ...(prefix !== undefined && { prefix }),
+    ...(sentinelName !== undefined && { sentinelName }),
+    ...(values['allow-unusual-names'] === true && { allowUnusualNames: true }),
   }
-  const storeUrl = url === '-' ? readStdinLine() : (url ?? envUrl)
-  return { ...shared, ...getTableOption(table, storeUrl), ...(storeUrl !== undefined && { url: storeUrl }) }
+  if (nodes !== undefined) return { ...shared, ...getTableOption(table), nodes: parseServerList('nodes', nodes) }
+  if (sentinels !== undefined) {
+    const servers = { ...shared, ...getTableOption(table), sentinels: parseServerList('sentinels', sentinels) }
+    const primaryUrl = getPrimaryUrlVariable()
+    return primaryUrl === undefined ? servers : { ...servers, redis: { url: primaryUrl } }
+  }
+  const storeUrl = url === '-' ? readStdinLine() : (url ?? requireUrlVariable())
+  return { ...shared, ...getTableOption(table, storeUrl), url: storeUrl }
 }
 
 function getTableOption(table: string | undefined, url?: string): LocksmithOptions {

@@ -6,9 +6,10 @@ import type { LockInfo } from '../../locks/lock-info.js'
 import { createLocksmith } from '../../locksmith/locksmith.js'
 import { ALL_STORES } from '../../store/all-stores.js'
 import { setTimeout } from '../../util/time/native-timers.js'
-import { type OptionSpecs, type ParsedArgs, parseCommandLine } from '../args/options.js'
+import { parseCommandLine } from '../args/options.js'
 import { getStoreOptions } from '../args/store-options.js'
 import { describeMissingStore } from '../commands/missing-store.js'
+import { COMMANDS, getCommandOptions } from '../commands.js'
 import { type CliResult, EXIT } from '../output/cli-result.js'
 import { print } from '../output/terminal.js'
 import { parseBashLine, toBashCompletion } from './shell-words.js'
@@ -20,9 +21,6 @@ const MAX_COMPLETIONS = 1_000
 const COMMANDS_WITHOUT_NAME = ['dashboard', 'doctor']
 const COMMANDS_WITH_LIMITER_NAME = ['ls', 'show', 'top', 'reset']
 
-/** Returns the options of a subcommand, or undefined if it is unknown. */
-type OptionSpecsLookup = (command: string) => OptionSpecs | undefined
-
 /**
  * Prints the lock names that match the command line being typed. The line is read from stdin as NUL-terminated strings, because it may
  * contain a password and other users can read arguments.
@@ -30,12 +28,14 @@ type OptionSpecsLookup = (command: string) => OptionSpecs | undefined
  * - fish and zsh send the words up to the cursor, and receive NUL-terminated names.
  * - bash sends `COMP_WORDBREAKS` and the line up to the cursor, and receives one quoted completion per line.
  */
-export async function completeNames({ positionals: [shell] }: ParsedArgs, getSpecs: OptionSpecsLookup): Promise<CliResult> {
+export async function completeNames(shell: string | undefined): Promise<CliResult> {
+  // A warning would appear in the line that the user is typing.
+  process.removeAllListeners('warning')
   try {
     const fields = readFileSync(0, 'utf8').split('\0').slice(0, -1)
     const [breaks = '', text = ''] = fields
     const line = shell === 'bash' ? parseBashLine(text, breaks) : { words: fields }
-    const names = line === undefined ? [] : await findNames(line.words, getSpecs)
+    const names = line === undefined ? [] : await findNames(line.words)
     const isBashLine = line !== undefined && 'quote' in line
     if (isBashLine) {
       for (const name of names) print(toBashCompletion(name, line))
@@ -49,12 +49,11 @@ export async function completeNames({ positionals: [shell] }: ParsedArgs, getSpe
 }
 
 /** @param words the words from the program name to the word being typed */
-async function findNames([, command = '', ...words]: readonly string[], getSpecs: OptionSpecsLookup): Promise<string[]> {
+async function findNames([, command = '', ...words]: readonly string[]): Promise<string[]> {
   const prefix = words.pop() ?? ''
-  const specs = getSpecs(command)
-  if (specs === undefined || COMMANDS_WITHOUT_NAME.includes(command)) return []
+  if (!Object.hasOwn(COMMANDS, command) || COMMANDS_WITHOUT_NAME.includes(command)) return []
 
-  const parsed = parseCommandLine(words, specs)
+  const parsed = parseCommandLine(words, getCommandOptions(command))
   const isNameTyped = parsed.positionals.length + (parsed.rest ?? []).length > 0
   // With `--url -`, the command will read the URL from stdin, so the store is not known yet.
   if (isNameTyped || parsed.values.url === '-') return []

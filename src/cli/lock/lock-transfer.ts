@@ -21,7 +21,7 @@ export const TRANSFER_ENV_VAR = 'HALOCKSMITH_PASSED'
 
 /** The SQLite store that has the lock. */
 export interface FileStoreContext {
-  readonly options: Pick<LocksmithOptions, 'url' | 'prefix'>
+  readonly options: Pick<LocksmithOptions, 'url' | 'prefix' | 'allowUnusualNames'>
   readonly locksmith: Locksmith
 }
 
@@ -40,7 +40,10 @@ const SUSPENDED_LEASE_MS = 86_400_000
 /** Returns undefined unless the store's locks end with their process. */
 export function getFileStoreContext(options: LocksmithOptions, locksmith: Locksmith): FileStoreContext | undefined {
   const { provider, settings } = resolveStoreOptions(ALL_STORES, options, processWarnings)
-  return provider.getTransferUrl && { options: { url: provider.getTransferUrl(settings), prefix: options.prefix }, locksmith }
+  if (provider.getTransferUrl === undefined) return undefined
+
+  // The names have been accepted, but the absolute URL also contains the working directory, which may have any name.
+  return { options: { url: provider.getTransferUrl(settings), prefix: options.prefix, allowUnusualNames: true }, locksmith }
 }
 
 /** Detaches the lock from this process, and waits until the store has recorded that. Resolves to undefined if the lock is lost first. */

@@ -4,7 +4,8 @@ import { type OptionSpecs, STORE_OPTIONS } from '../args/options.js'
 import { COMMANDS, getCommand } from '../commands.js'
 import { COMPLETION_COMMAND, getCompletionScript } from '../completion/scripts.js'
 
-const EXAMPLES = `  halocksmith run backup -- ./backup.sh                        # one at a time
+const EXAMPLES = `  export HALOCKSMITH_URL=file:~/.locks                         # the store
+  halocksmith run backup -- ./backup.sh                        # one at a time
   halocksmith run --every 24h --wait 2h report -- ./report.sh  # once per day
   halocksmith ls                                               # list holders`
 
@@ -23,8 +24,8 @@ ${EXAMPLES}
 Commands (run halocksmith COMMAND --help for options):
 ${commands.join('\n')}
 
-Choose the store with --url file:DIR, postgres:, mysql:, mongodb: or redis://….
-The default store is $HALOCKSMITH_URL, then $REDIS_URL, then localhost:6379.`
+Every command needs a store: pass --url, or set HALOCKSMITH_URL.
+Its URL is file:DIR, postgres://…, mysql://…, mongodb://… or redis://….`
 }
 
 /** @throws UsageError if the shell is not supported */

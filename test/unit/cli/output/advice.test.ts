@@ -9,6 +9,7 @@ test.each([
   '--url rediss://cache.example:6380/2',
   '--nodes a:1,b:2,c:3 --prefix app:',
   '--sentinels a:1,b:2 --sentinel-name main',
+  '--url file:/var/lock/app --allow-unusual-names',
   '--url mysql://db.example/app --table locks',
   '--url mongodb://a:1,b:2/app --table locks',
 ])('advice keeps %s', (flags) => {
@@ -16,9 +17,8 @@ test.each([
   expect(formatCommand('show', toStoreFlags(options), 'x')).toBe(`halocksmith show ${flags} x`)
 })
 
-test('advice knows every store option, and names the default store too', () => {
-  expect(Object.keys(toStoreFlags({}))).toEqual(Object.keys(STORE_OPTIONS))
-  expect(formatCommand('show', toStoreFlags({}), 'x')).toBe('halocksmith show --url redis://127.0.0.1:6379 x')
+test('advice knows every store option', () => {
+  expect(Object.keys(toStoreFlags({ url: 'cache' }))).toEqual(Object.keys(STORE_OPTIONS))
 })
 
 test.each([

@@ -32,7 +32,8 @@ export async function checkDirectory(locksmith: Locksmith, { dir }: { dir: strin
 /** Checks a store in `tempDir` in place of `realDir`, and then deletes `tempDir`. */
 async function checkTemporaryStore(tempDir: string, realDir: string, options: LocksmithOptions): Promise<Finding[]> {
   const dir = join(tempDir, basename(realDir))
-  const tempOptions = { ...options, url: `file:${dir}` }
+  // The absolute path contains the working directory, which may have any name.
+  const tempOptions = { ...options, url: `file:${dir}`, allowUnusualNames: true }
   const locksmith = createLocksmith(ALL_STORES, tempOptions)
   const findings: Finding[] = []
   try {
