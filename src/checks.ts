@@ -1,5 +1,6 @@
 /** Validators for arguments and options. Each throws a LockOptionError that states the requirement and the rejected value. */
 
+import { types } from 'node:util'
 import { LockOptionError, REDACTED } from './errors.js'
 
 /** One year: the maximum lease duration and the maximum finite wait. */
@@ -25,6 +26,45 @@ export function checkObject(option: string, value: unknown): asserts value is Re
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return
   // A string may be a URL with a password.
   throw new LockOptionError(option, typeof value === 'string' ? REDACTED : value, 'must be an object')
+}
+
+/** Validates the options of a call. A signal or a promise has no options of its own, so it would pass for an empty object. */
+export function checkCallOptionsObject(options: unknown): asserts options is Record<string, unknown> {
+  checkObject('options', options)
+  if (typeof options.aborted === 'boolean') throw new LockOptionError('options', options, 'is an AbortSignal. Pass { signal }')
+  if (isPromise(options)) throw new LockOptionError('options', options, 'is a promise. Await it, or pass a function as the callback')
+}
+
+export function isPromise(value: unknown): boolean {
+  return typeof (value as PromiseLike<unknown> | null | undefined)?.then === 'function'
+}
+
+/** Unlike the function of `node:util`, also recognizes a bound function, which has the prototype of its target. */
+export function isGeneratorFunction(fn: unknown): boolean {
+  const tag = (fn as { [Symbol.toStringTag]?: unknown })[Symbol.toStringTag]
+  return tag === 'GeneratorFunction' || tag === 'AsyncGeneratorFunction'
+}
+
+const GENERATOR_REMEDY =
+  'which would run only after the call has ended. Iterate it inside a callback, or call acquire() inside the generator'
+
+/** @throws LockOptionError unless `fn` is a function that runs when it is called */
+export function checkCallback(fn: unknown): void {
+  if (typeof fn === 'function') {
+    if (isGeneratorFunction(fn)) throw new LockOptionError('fn', fn, `must not be a generator, ${GENERATOR_REMEDY}`)
+    return
+  }
+  const hint = readOption('fn', fn, () => isPromise(fn))
+    ? ', not a promise: that work has already started without the lock. Pass () => work() instead of work()'
+    : ''
+  throw new LockOptionError('fn', fn, `must be a function${hint}`)
+}
+
+/** Returns the result of a callback. @throws LockOptionError if it is a generator, as that of `() => readPages()` can be */
+export function checkCallbackResult<T>(result: T): T {
+  const isGenerator = typeof result === 'object' && types.isGeneratorObject(result)
+  if (isGenerator) throw new LockOptionError('fn', result, `must not return a generator, ${GENERATOR_REMEDY}`)
+  return result
 }
 
 /**

@@ -39,6 +39,7 @@ export function resolveOptions(file: unknown, input: LockOptions | undefined, is
   // `files.map(lock)` passes an index.
   const options = (typeof input !== 'number' && input) || {}
   ensure(typeof options === 'object', 'options', 'an object')
+  ensure(!('then' in options || 'aborted' in options), 'options', 'an object such as { signal }, not a promise or an AbortSignal')
 
   // proper-lockfile treats `realpath: undefined` as false, and both libraries must find the same lock.
   const { realpath, lockfilePath, fs, stale, update, retries, waitMs, onCompromised, signal, metadata } = { realpath: true, ...options }

@@ -3,13 +3,12 @@
  * holds nothing until it is acquired. They differ only in their `LockMode`.
  */
 
-import { readOption } from '../checks.js'
+import { checkCallback, isPromise, readOption } from '../checks.js'
 import { LockOptionError } from '../errors.js'
 import type { LimiterServices } from '../limiter-contract.js'
 import type { AcquireOptions } from '../options/acquire.js'
-import { checkCallback, checkRequestOptions, createUnusedCallbackError, isPromise } from '../options/call-styles.js'
+import { checkRequestOptions, createUnusedCallbackError } from '../options/call-styles.js'
 import { createInspector, INSPECT } from '../util/inspect.js'
-import type { Warnings } from '../warnings.js'
 import type { HeldLock } from './held-lock.js'
 import type { SkippedResult } from './lock-info.js'
 
@@ -70,7 +69,6 @@ export interface LockDefinition<Options extends AcquireOptions = AcquireOptions>
 
 /** Executes the acquire calls (claims) of a mutex, semaphore or read-write lock on its behalf. Implemented by `LockManager`. */
 export interface ClaimRunner {
-  readonly warnings: Warnings
   getLimiterServices(): LimiterServices
   /** Like {@link Locksmith.acquire}, for any lock mode. */
   acquire(names: string | readonly string[], mode: LockMode, options: AcquireOptions | undefined, isTry?: false): Promise<HeldLock>
@@ -90,12 +88,11 @@ export interface ClaimRunner {
 export function parseSectionArgs<Options, T>(
   first: Options | CriticalSection<T>,
   second: CriticalSection<T> | undefined,
-  warnings: Warnings,
 ): [Options | undefined, CriticalSection<T>] {
   if (typeof first !== 'function') {
     readOption('options', first, () => {
       if (second === undefined && isPromise(first)) checkCallback(first)
-      if (first !== undefined) checkRequestOptions(first, warnings)
+      if (first !== undefined) checkRequestOptions(first)
     })
     return [first, second as CriticalSection<T>]
   }
@@ -121,17 +118,16 @@ export function createLockDefinition<Options extends AcquireOptions>(
   defaults: AcquireOptions | undefined,
   toClaim: (options: Options | undefined) => [LockMode, AcquireOptions | undefined],
 ): LockDefinition<Options> {
-  const { warnings } = runner
   const merge = (options: Options | undefined, isTry = false, extra?: unknown): [LockMode, AcquireOptions | undefined] =>
     readOption('options', options, () => {
       if (typeof extra === 'function') throw createUnusedCallbackError(extra)
-      if (options !== undefined) checkRequestOptions(options, warnings)
+      if (options !== undefined) checkRequestOptions(options)
       if (defaults === undefined) return toClaim(options)
-      checkRequestOptions(defaults, warnings)
+      checkRequestOptions(defaults)
       return toClaim(options === undefined && !isTry ? (defaults as Options) : applyDefaults(defaults, options, isTry))
     })
   const run = <T>(first: Options | CriticalSection<T>, second: CriticalSection<T> | undefined, isTry: boolean) => {
-    const [options, fn] = parseSectionArgs(first, second, warnings)
+    const [options, fn] = parseSectionArgs(first, second)
     return runner.run(name, ...merge(options, isTry), fn, isTry)
   }
   // These are async, so that invalid options reject like all other failures.

@@ -2,6 +2,7 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { type AcquireOptions, type HeldLock, LockOptionError, type Locksmith } from '../api.js'
+import { checkCallback, checkCallOptionsObject } from '../checks.js'
 import { compileLockNames, type LockNames } from './lock-names.js'
 import { getLocksmithPropertyKey, injectLocksmithProperty } from './tokens.js'
 
@@ -48,10 +49,11 @@ export function currentLock(): HeldLock {
  * {@link Locksmith.using}.
  *
  * @param names one or more name templates, as in `@Locked('invoice:{0}')`, or a function, as in `@Locked((order: Order) => order.id)`
- * @throws {LockOptionError} if `names` or an option is invalid, or the target is not an instance method
+ * @throws {LockOptionError} if `names` or an option is invalid, or the target is a generator or not an instance method
  */
 export function Locked<Args extends unknown[]>(names: LockNames<Args>, options: LockedOptions = {}): LockedDecorator {
   const resolveNames = compileLockNames(names as LockNames<never[]>)
+  checkCallOptionsObject(options as unknown)
   const { skipIfBusy = false, locksmith, ...acquireOptions } = options
   if (typeof skipIfBusy !== 'boolean') throw new LockOptionError('skipIfBusy', skipIfBusy, 'must be true or false')
   const key = getLocksmithPropertyKey(locksmith)
@@ -83,8 +85,10 @@ function isContext(value: unknown): value is DecoratorContext {
 }
 
 function checkMethod(value: unknown, isInstanceMember: boolean): Method {
-  if (typeof value === 'function' && isInstanceMember) return value as Method
-  throw new LockOptionError('@Locked()', value, 'can only decorate an instance method')
+  const isInstanceMethod = typeof value === 'function' && isInstanceMember
+  if (!isInstanceMethod) throw new LockOptionError('@Locked()', value, 'can only decorate an instance method')
+  checkCallback(value)
+  return value as Method
 }
 
 function getInjectedLocksmith(instance: object, key: symbol): Locksmith {

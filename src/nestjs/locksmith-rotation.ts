@@ -6,6 +6,7 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { type CloseOptions, LockClosedError, type Locksmith } from '../api.js'
+import { isGeneratorFunction } from '../checks.js'
 import { clearTimeout, monotonicMs, setTimeout } from '../util/time/native-timers.js'
 
 /** The maximum delay of a Node.js timer. */
@@ -168,7 +169,8 @@ export class LocksmithRotation {
   /** Wraps the callbacks among the arguments, to track when they are running. */
   #trackCallbacks(args: readonly unknown[], generation: Generation, onStart = (): void => {}): readonly unknown[] {
     return args.map((arg) => {
-      if (typeof arg !== 'function') return arg
+      // The locksmith refuses a generator, which a wrapper would hide.
+      if (typeof arg !== 'function' || isGeneratorFunction(arg)) return arg
       return (...callbackArgs: unknown[]) => {
         const context = { generation, isRunning: true }
         const run = () => {

@@ -1,6 +1,6 @@
 /** Recognizes calls in the style of other lock libraries, and arguments that have no effect, and says what to write instead. */
 
-import { checkObject, readOption } from '../checks.js'
+import { checkCallOptionsObject, readOption } from '../checks.js'
 import { LockOptionError } from '../errors.js'
 import type { Warnings } from '../warnings.js'
 
@@ -31,18 +31,13 @@ export const REQUEST_REPLACEMENTS = {
 const CALLBACK_REASON = 'is a callback, which acquire() and tryAcquire() do not run. Use using() or tryUsing()'
 
 /** Validates the options argument of a lock request. @throws LockOptionError if it is not an object */
-export function checkRequestOptions(options: unknown, warnings: Warnings): asserts options is Record<string, unknown> {
+export function checkRequestOptions(options: unknown, _warnings?: Warnings): asserts options is Record<string, unknown> {
   if (typeof options === 'function') throw new LockOptionError('options', options, CALLBACK_REASON)
   if (typeof options === 'number') {
     const forms = `{ ttlMs: ${options} } for the lease, { waitMs: ${options} } for the wait, or { permits: ${options} } on a semaphore`
     throw new LockOptionError('options', options, `must be an object. Use ${forms}`)
   }
-  checkObject('options', options)
-  // Only warnings, because 3.0.0 accepted these objects as empty options.
-  if (typeof options.aborted === 'boolean')
-    warnings.warnOnce('NO_EFFECT', 'An AbortSignal has no effect in place of the options. Pass { signal }')
-  if (isPromise(options))
-    warnings.warnOnce('NO_EFFECT', 'A promise has no effect in place of the options. Await it, or pass a function to using()')
+  checkCallOptionsObject(options)
 }
 
 /** Creates the error for `acquire(name, options, fn)`, which would hold the lock and never call `fn`. */
@@ -50,18 +45,7 @@ export function createUnusedCallbackError(fn: unknown): LockOptionError {
   return new LockOptionError('fn', fn, CALLBACK_REASON)
 }
 
-/** @throws LockOptionError unless `fn` is a function */
-export function checkCallback(fn: unknown): void {
-  if (typeof fn === 'function') return
-  const hint = readOption('fn', fn, () => isPromise(fn))
-    ? ', not a promise: that work has already started without the lock. Pass () => work() instead of work()'
-    : ''
-  throw new LockOptionError('fn', fn, `must be a function${hint}`)
-}
-
-export function isPromise(value: unknown): boolean {
-  return typeof (value as PromiseLike<unknown> | null | undefined)?.then === 'function'
-}
+export { checkCallback } from '../checks.js'
 
 const WAITING_METHODS = { tryAcquire: 'acquire', tryUsing: 'using', tryOnce: 'once' } as const
 

@@ -1,6 +1,7 @@
 /** One call of a rate limiter: its arguments, its deadline, and the event about its wait. */
 
 import { type AcquireOptions, LockOptionError } from '../api.js'
+import { checkCallback, checkCallbackResult } from '../checks.js'
 import { hasSubscribers, type LockEvents, publish } from '../events.js'
 import type { LimiterServices } from '../limiter-contract.js'
 import { getAbortReason, raceWithSignal } from '../util/async/abort.js'
@@ -33,8 +34,11 @@ export class Call<T = unknown> {
   ) {
     // The arguments are either (fn) or (options, fn).
     if (typeof first === 'function' && second !== undefined) throw new LockOptionError('options', second, 'must come before the callback')
-    this.fn = (second ?? first) as () => T
-    if (typeof this.fn !== 'function') throw new LockOptionError('fn', this.fn, 'must be a function. Pass () => work() instead of work()')
+    const fn = (second ?? first) as () => T
+    if (typeof fn !== 'function') throw new LockOptionError('fn', fn, 'must be a function. Pass () => work() instead of work()')
+    checkCallback(fn)
+    // A promise may resolve to a generator: an SDK has then sent its request, and streams the response.
+    this.fn = () => checkCallbackResult(fn())
 
     const givenOptions = second === undefined ? undefined : first
     const options = checkCallOptions((givenOptions ?? {}) as RateLimitCallOptions, maxWeight)

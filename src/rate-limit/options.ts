@@ -2,6 +2,7 @@
 
 import { LockOptionError } from '../api.js'
 import {
+  checkCallOptionsObject,
   checkDuration,
   checkInteger,
   checkObject,
@@ -104,7 +105,7 @@ export function checkCallOptions<T>(
   maxWeight = MAX_PERMITS,
 ): RateLimitCallOptions<T> & { weight: number } {
   return readOption('options', options, () => {
-    checkObject('options', options as unknown)
+    checkCallOptionsObject(options as unknown)
     rejectUnknownOptions(options, CALL_KEYS, 'a call of a rate limiter')
 
     const { weight = 1, actualWeight, waitMs, priority, signal } = options

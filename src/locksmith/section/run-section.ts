@@ -1,5 +1,6 @@
 /** Runs a critical section: a callback that runs under a lock, which is released afterward. */
 
+import { checkCallbackResult } from '../../checks.js'
 import { type LockLostError, LockUnavailableError } from '../../errors.js'
 import type { ManagedLock, ReleaseOutcome } from '../../locks/held-lock.js'
 import type { CriticalSection } from '../../locks/lock-definition.js'
@@ -23,7 +24,7 @@ export async function runSection<L extends ManagedLock, T>(
   let value: T
   retainContextStorage()
   try {
-    value = await fn(lock)
+    value = checkCallbackResult(await fn(lock))
   } catch (error) {
     // Read first, because `release` may inspect the signal.
     const { isLossKnown } = lock
