@@ -69,9 +69,10 @@ test.each(['nosuch', 'constructor', '__proto__'])('throws when help is requested
   expect(() => formatHelp(command)).toThrow(`unknown command ${command}`)
 })
 
-test('the help begins with the usage, a description and three examples', () => {
+test('the help begins with the usage, a description, a store and three examples', () => {
   const lines = formatHelp().split('\n')
   expect(lines[0]).toBe('Usage: halocksmith COMMAND [options]')
-  expect(lines.slice(3, 6).every((line) => line.startsWith('  halocksmith '))).toBe(true)
-  expect(lines[6]).toBe('')
+  expect(lines[3]).toMatch(/^ {2}export HALOCKSMITH_URL=/)
+  expect(lines.slice(4, 7).every((line) => line.startsWith('  halocksmith '))).toBe(true)
+  expect(lines[7]).toBe('')
 })
