@@ -1,6 +1,6 @@
 /** Validates the options of the v2 API, in every form that halocksmith 2 accepted, and creates a locksmith from them. */
 
-import { checkDuration, checkInteger, MAX_DURATION_MS } from '../checks.js'
+import { checkDuration, checkInteger, MAX_DURATION_MS, readOption } from '../checks.js'
 import { LockOptionError, REDACTED } from '../errors.js'
 import { createLocksmithWithPolicies, type Locksmith } from '../locksmith/locksmith.js'
 import { checkTtlMs } from '../options/acquire.js'
@@ -16,6 +16,7 @@ import {
 import type { NodeAddress } from '../store/redis/options/targets.js'
 import type { LockStore } from '../store/store.js'
 import { findUrlProvider } from '../store/store-set.js'
+import { lazy } from '../util/lazy.js'
 import { processWarnings } from '../warnings.js'
 
 /** Options of the v2 API, `halocksmith(options)`. Numeric options also accept strings, such as environment variables. */
@@ -40,7 +41,7 @@ export interface HalocksmithOptions {
   retries?: number | undefined
   /** The wait per retry, in milliseconds. A lock request waits up to `retries × retryTimeout`. @default 1_000 */
   retryTimeout?: number | undefined
-  /** `'setnx'` shares locks with halocksmith 2 processes during an upgrade. Waiters then poll every `retryTimeout`. @default 'queue' */
+  /** With `'queue'`, locks do not exclude halocksmith 2 processes, and a handoff takes one request less. @default 'setnx' on Redis */
   protocol?: 'queue' | 'setnx' | undefined
   /** An existing client of any supported Redis library, which is never closed. By default, halocksmith opens its own connection. */
   redisClient?: unknown
@@ -64,8 +65,11 @@ export interface V2Settings {
   readonly usesSetnxProtocol: boolean
 }
 
-/** The minimum polling interval, even if `retryTimeout` is shorter. Applies to `setnx`, which has no queue. */
+/** The bounds of the polling interval while a halocksmith 2 process holds the lock. Other waiters may be queued behind the one that polls. */
 const MIN_POLL_MS = 10
+const MAX_POLL_MS = 200
+
+const clients = lazy((): typeof import('../store/redis/clients/detect.js') => require('../store/redis/clients/detect.js'))
 
 /** The v2 API has keys of any length, its own unit check and its own timeout error. `close()` waits for its locks as for callbacks. */
 const V2_DEFAULTS = {
@@ -106,7 +110,18 @@ export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings 
   }
   const options: HalocksmithOptions = relocateMisplacedOptions(normalized, NAMES, ALL_STORES.detectClient)
   const { timeout = 120, retries = 100, retryTimeout = 1000, redisClient, ...rest } = options
-  const { nodes, sentinels, sentinelName, failover, failoverAfterMs, protocol, prefix, allowUnusualNames, store, ...redis } = rest
+  const {
+    nodes,
+    sentinels,
+    sentinelName,
+    failover,
+    failoverAfterMs,
+    protocol: givenProtocol,
+    prefix,
+    allowUnusualNames,
+    store,
+    ...redis
+  } = rest
   const ttlMs = toTtlMs(coerceNumber(timeout))
   const attempts = retries === Number.POSITIVE_INFINITY ? retries : checkInteger('retries', coerceNumber(retries), 0, MAX_DURATION_MS)
   const retryMs = checkDuration('retryTimeout', coerceNumber(retryTimeout), 0, Math.ceil)
@@ -117,11 +132,18 @@ export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings 
   const addresses = { nodes, sentinels, redis: (nodes ?? sentinels) === undefined ? withDefaultHost(redis) : redis }
   const serverOptions = nonRedisUrl === undefined ? { ...addresses, sentinelName, failover, failoverAfterMs } : { url: nonRedisUrl }
   const connection = redisClient === undefined ? serverOptions : { client: redisClient }
-  const polling = protocol === 'setnx' && { pollMs: Math.max(MIN_POLL_MS, retryMs) }
+  const canShareLocks = redisClient === undefined ? nonRedisUrl === undefined : isSingleRedisClient(redisClient)
+  const protocol = givenProtocol === undefined && canShareLocks ? 'setnx' : givenProtocol
+  const polling = protocol === 'setnx' && { pollMs: Math.min(Math.max(MIN_POLL_MS, retryMs), MAX_POLL_MS) }
   const storeOptions = { ...connection, ...(prefix !== undefined && { prefix }), allowUnusualNames, protocol, ...polling }
   const locksmith = createLocksmithWithPolicies(ALL_STORES, store === undefined ? storeOptions : { store }, V2_DEFAULTS)
   const usesSetnxProtocol = store === undefined && protocol === 'setnx'
   return { locksmith, ttlMs, waitMs: waitMs > MAX_DURATION_MS ? Number.POSITIVE_INFINITY : waitMs, usesSetnxProtocol }
+}
+
+/** Whether a value is a client of Redis, and not of a Cluster or of another store. */
+function isSingleRedisClient(client: unknown): boolean {
+  return readOption('client', client, () => clients().recognizeClient(Object(client)) === 'client' && !clients().isClusterClient(client))
 }
 
 /** halocksmith 2 defaults to the local server. It has no `url`, `path` or `socket`, so an unset variable in those is still an error. */

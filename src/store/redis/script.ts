@@ -1,7 +1,7 @@
 /** Builds the Lua script of a store. Its settings are embedded in the source, so that they need not be sent with every call. */
 
 import { sha1 } from './protocol/messages.js'
-import { batch, setnx } from './scripts.generated.js'
+import { batch } from './scripts.generated.js'
 
 /** The script's source, and its SHA-1 digest for EVALSHA. */
 export interface LuaScript {
@@ -22,16 +22,19 @@ export interface ScriptSettings {
   readonly voterKey?: string | undefined
   /** The key prefix of halocksmith 2, whose keys are `<prefix><name>`. If set, the script also checks for locks of that version. */
   readonly oldPrefix: string | undefined
-  readonly protocol: LockProtocol
+  /** With `setnx`, which requires `oldPrefix`, the script also takes the locks of halocksmith 2. Default `queue`. */
+  readonly protocol?: LockProtocol | undefined
+  /** With `setnx`: how often a claim polls while a process of halocksmith 2 holds the lock. Default 1,000, as in that version. */
+  readonly pollMs?: number | undefined
 }
 
-/** With `setnx`, the script also writes halocksmith 2 locks, and there is no queue. */
 export type LockProtocol = 'queue' | 'setnx'
 
 /** Builds the script. Equal settings produce an identical script. */
-export function scriptFor({ inboxPrefix, claimWindowMs, waiterLifeMs, oldPrefix, protocol, voterKey }: ScriptSettings): LuaScript {
-  const values = [toLua(inboxPrefix), claimWindowMs, waiterLifeMs, toLua(oldPrefix), toLua(voterKey)]
-  const source = `local INBOX, CLAIM_WINDOW, WAITER_TTL, V2_PREFIX, VOTER = ${values.join(', ')}\n${protocol === 'setnx' ? setnx : batch}`
+export function scriptFor(settings: ScriptSettings): LuaScript {
+  const { inboxPrefix, claimWindowMs, waiterLifeMs, oldPrefix, protocol, pollMs = 1_000, voterKey } = settings
+  const values = [toLua(inboxPrefix), claimWindowMs, waiterLifeMs, toLua(oldPrefix), protocol === 'setnx' && pollMs, toLua(voterKey)]
+  const source = `local INBOX, CLAIM_WINDOW, WAITER_TTL, V2_PREFIX, V2_POLL_MS, VOTER = ${values.join(', ')}\n${batch}`
   return { source, sha1: sha1(source), voterKey }
 }
 

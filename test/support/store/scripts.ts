@@ -16,7 +16,6 @@ export function createScriptRunner(
     claimWindowMs: 5_000,
     waiterLifeMs: 10_000,
     oldPrefix: undefined,
-    protocol: 'queue',
     ...settings,
   })
   return async (...operations) => {

@@ -1,5 +1,5 @@
 -- Runs a batch of lock operations. A failed operation does not affect the others. script.ts prepends a line that declares the store's
--- settings: INBOX, CLAIM_WINDOW, WAITER_TTL, V2_PREFIX, VOTER.
+-- settings: INBOX, CLAIM_WINDOW, WAITER_TTL, V2_PREFIX, V2_POLL_MS, VOTER. V2_POLL_MS is set only with the `setnx` protocol.
 --
 -- KEYS[i]   the state key of operation i. Its queue is KEYS[i]:queue and its waiters are in KEYS[i]:waiters, in the same slot. On a Cluster
 --           these two keys are also declared, after the state keys of all operations, so that during a slot migration a call either finds
@@ -44,7 +44,23 @@ for i = 1, #ARGV do
   -- The files below may set `reply`, and never raise an error. They are inlined because creating a closure costs as much as a command.
   -- Those in fast-path/ are only an optimization: without them, the general operations give the same results.
   local ok, reply = true, nil
-  if opcode == OP_ACQUIRE or opcode == OP_STEAL then
+
+  -- With either protocol, a force release removes the holder's copy at the key of halocksmith 2.
+  local uses_v2_key, is_v2_claim = opcode == OP_FORCE_RELEASE and V2_PREFIX, false
+  if V2_POLL_MS and not uses_v2_key then
+    is_v2_claim = opcode == OP_ACQUIRE or opcode == OP_ACQUIRE_OR_RESULT or opcode == OP_STEAL
+    local ends_hold = opcode == OP_RELEASE or opcode == OP_RELEASE_WITH_RESULT or opcode == OP_DOWNGRADE
+    -- If there are more keys than operations, the server requires all keys to be declared. A release at exit declares them in any case.
+    uses_v2_key = ends_hold or #KEYS == #ARGV and (is_v2_claim or opcode == OP_RENEW)
+  end
+  local v2_key, v2_kind, v2_step
+  if uses_v2_key then
+--- @include "includes/v2-before"
+  end
+
+  if reply then
+    v2_step = nil
+  elseif opcode == OP_ACQUIRE or opcode == OP_STEAL then
 --- @include "includes/claim"
 --- @include "includes/v2-check"
     if last_token and not reply then
@@ -87,6 +103,10 @@ for i = 1, #ARGV do
   if not ok then
     -- A failed redis.call raises a table in Redis 7 and later, and a string in earlier versions.
     reply = { REPLY_FAILED, type(reply) == 'table' and reply.err or tostring(reply) }
+  end
+
+  if v2_step and type(reply) == 'string' then
+--- @include "includes/v2-after"
   end
 
   -- The lookup of an owner counts as a miss whatever it finds, because a replica may lack that owner's grant.

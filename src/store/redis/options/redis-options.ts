@@ -66,13 +66,12 @@ export interface RedisOptions extends CommonStoreOptions {
    */
   batchLimit?: number | undefined
   /**
-   * `'setnx'` shares locks with processes that still run halocksmith 2. It supports only a single Redis server and exclusive locks without
-   * priorities, and waiters poll. See docs/upgrading.md.
+   * With `'setnx'`, exclusive locks also exclude processes that still run halocksmith 2, except on a Cluster. See docs/upgrading.md.
    * @default 'queue'
    */
   protocol?: 'queue' | 'setnx' | undefined
   /**
-   * With `protocol: 'setnx'`: how often a waiter polls, in milliseconds. Jitter shortens the interval by up to 20%. At least 10.
+   * With `protocol: 'setnx'`: how often a waiter polls while a halocksmith 2 process holds the lock, in milliseconds. At least 10.
    * @default 1_000
    */
   pollMs?: number | undefined
@@ -86,7 +85,6 @@ const MAX_BATCH_LIMIT = 1_024
 const MIN_PROMOTION_NODES = 3
 const DEFAULT_FAILOVER_MS = 10_000
 const MIN_FAILOVER_MS = 1_000
-const V2_SINGLE_SERVER = 'halocksmith 2 supports only a single server'
 
 /** The validated options. They are also sent to the renewal worker. */
 export interface RedisSettings {
@@ -122,11 +120,7 @@ export function resolveRedisOptions(options: RedisOptions, prefix: string, warni
   const servers = client === undefined ? resolveServers(options, supported.detectClient) : undefined
   const promoteAfterMs = checkFailover(options, servers)
   if (servers === undefined) checkClient(options, supported)
-  if (protocol === 'setnx') {
-    if (servers !== undefined && servers.nodes.length > 1) {
-      throw new LockOptionError(servers.option, servers.nodes, `must contain exactly one node with protocol: 'setnx': ${V2_SINGLE_SERVER}`)
-    }
-  } else if (sentinelName !== undefined && (servers === undefined || (servers.option === 'url' && servers.nodes.length === 1))) {
+  if (sentinelName !== undefined && (servers === undefined || (servers.option === 'url' && servers.nodes.length === 1))) {
     throw new LockOptionError('sentinelName', sentinelName, 'has no effect without sentinels')
   }
   const warnOnce = client === undefined ? undefined : (code: string, message: string) => warnings.warnOnce(code, message)
@@ -182,14 +176,9 @@ function checkFailover({ failover = 'none', failoverAfterMs }: RedisOptions, ser
 }
 
 /** Validates `protocol` and `pollMs`, and returns `pollMs`. */
-function checkProtocol(options: RedisOptions): number | undefined {
-  const { protocol, pollMs } = options
+function checkProtocol({ protocol, pollMs }: RedisOptions): number | undefined {
   if (protocol !== undefined && protocol !== 'queue' && protocol !== 'setnx') {
     throw new LockOptionError('protocol', protocol, "must be 'queue' or 'setnx'")
-  }
-  for (const option of protocol === 'setnx' ? (['sentinels', 'sentinelName', 'failover', 'failoverAfterMs'] as const) : []) {
-    if (options[option] === undefined) continue
-    throw new LockOptionError(option, options[option], `cannot be combined with protocol: 'setnx': ${V2_SINGLE_SERVER}`)
   }
   if (pollMs === undefined) return undefined
   if (protocol !== 'setnx') throw new LockOptionError('pollMs', pollMs, "requires protocol: 'setnx'. Otherwise waiters are notified")

@@ -10,7 +10,7 @@
  * <prefix>inbox:<digest>           channel          notifications for one locksmith
  * <prefix>{<name>}:inbox:<digest>  sharded channel  on a Cluster: notifications for one locksmith about this lock (*)
  * <prefix>promoter                 channel          elects the process that promotes a replica
- * <prefix><name>                   string           with protocol 'setnx': the halocksmith 2 lock. Built only by the scripts
+ * <prefix><name>                   string           the halocksmith 2 lock. Built only by the scripts: see lua/includes/v2-key.lua
  *
  * (*) also derived from the state key by the scripts
  * ```

@@ -179,7 +179,7 @@ function parseClaimDecision(reply: OperationReply): ClaimDecision {
     case 4:
       return { status: 'withdrawn' }
     case 5:
-      throw v2KeyFailure(replyToString(second), third)
+      throw v2KeyFailure(replyToString(second), third, fourth)
     case 6:
       return { status: 'known', outcome: replyToString(second) }
     case 8:
@@ -190,16 +190,22 @@ function parseClaimDecision(reply: OperationReply): ClaimDecision {
   }
 }
 
-/** The failure for an existing key at the location of a halocksmith 2 lock. @param reason why the key is not such a lock, if it is not */
-function v2KeyFailure(key: string, reason: unknown): StoreFailure {
-  const text = {
-    text: 'holds a non-numeric string, which is not a halocksmith 2 lock. Use another prefix or lock name',
-    type: 'holds a non-string value, which is not a halocksmith 2 lock. Use another prefix or lock name',
-  }[replyToString(reason)]
-  const v2LockText =
-    "holds a halocksmith 2 lock: a process of that version holds it or crashed while holding it. Use protocol: 'setnx' to share locks " +
-    'with that version, or delete the key if no such process is still running'
-  return new StoreFailure('conflict', `${key} ${text ?? v2LockText}`)
+/** The failure of a claim because of the key of halocksmith 2. See `lua/includes/v2-before.lua` for the reasons. */
+function v2KeyFailure(key: string, reason: unknown, serverError: unknown): StoreFailure {
+  switch (replyToString(reason)) {
+    case 'denied': {
+      const remedy = "Grant the user +getrange +set, or if no process of halocksmith 2 is left, pass protocol: 'queue'"
+      const cause = replyToString(serverError).replace(SCRIPT_LOCATION, '')
+      return new StoreFailure('refused', `cannot take ${key}, which excludes halocksmith 2 (${cause}). ${remedy}`)
+    }
+    case 'text':
+      return new StoreFailure('conflict', `${key} holds a string that is not a halocksmith 2 lock. Use another prefix or lock name`)
+    default: {
+      const remedy = "Use protocol: 'setnx' to share locks with that version, or delete the key if no such process is still running"
+      const cause = 'a process of that version holds it or crashed while holding it'
+      return new StoreFailure('conflict', `${key} holds a halocksmith 2 lock: ${cause}. ${remedy}`)
+    }
+  }
 }
 
 /** Whether a token was derived from the server time. False for a while after the server's clock was set back. */

@@ -59,6 +59,8 @@ export class Subscriber {
     /** Whether the scripts publish notifications. */
     private readonly hasNotifications: boolean,
     private readonly warn: (code: string, message: string) => void,
+    /** Whether a claim must request a pushed grant again, because only its own request takes the key of halocksmith 2. */
+    private readonly confirmsGrants = false,
   ) {
     this.isCluster = client.isCluster === true
     this.sharded = new ShardedSubscriber(client, clock)
@@ -227,7 +229,7 @@ export class Subscriber {
    */
   private onGrant(listener: SessionListener, message: Extract<InboxMessage, { kind: 'g' }>): void {
     const { id, fencingToken, serverMs, leaseMs, othersWait } = message
-    if (this.isSharded) return listener.changed(id)
+    if (this.isSharded || this.confirmsGrants) return listener.changed(id)
     const nowMs = this.clock.now()
     const sentAtMs = this.pipeline.toLocalTimeLowerBound(serverMs)
     const validUntilMs = Math.min(sentAtMs + leaseMs - SERVER_ROUNDING_MS, nowMs + leaseMs)

@@ -4,10 +4,10 @@ import type { Clock } from '../../../util/time/clock.js'
 import { formatIsoDate, wallMs } from '../../../util/time/native-timers.js'
 import { type SessionListener, StoreFailure } from '../../store.js'
 import type { RedisClient } from '../clients/client.js'
-import { RedisStore } from '../redis-store.js'
+import { RedisStore, type RedisStoreOptions } from '../redis-store.js'
 import { asStoreFailure } from './poll.js'
 
-export interface QuorumNodeOptions {
+export interface QuorumNodeOptions extends Pick<RedisStoreOptions, 'protocol' | 'pollMs'> {
   readonly client: RedisClient
   /** `host:port`, for error messages. */
   readonly label: string

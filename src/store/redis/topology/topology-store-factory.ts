@@ -7,7 +7,8 @@ import { getSecrets } from '../clients/builtin/client.js'
 import type { RedisClient } from '../clients/client.js'
 import { parseHostPort, type RedisTarget, withAddress, withoutAddress } from '../options/targets.js'
 import { promoterChannel } from '../protocol/keys.js'
-import { RedisStore } from '../redis-store.js'
+import { RedisStore, type RedisStoreOptions } from '../redis-store.js'
+import type { LockProtocol } from '../script.js'
 import type { Topology } from './classify.js'
 import type { PrimaryResolver } from './primary-monitor.js'
 import type { ReplicaSetNode, SeedNode } from './probe.js'
@@ -32,6 +33,8 @@ export interface DiscoveringStoreOptions {
   readonly promoteAfterMs: number | undefined
   readonly prefix: string
   readonly batchLimit: number | undefined
+  readonly protocol?: LockProtocol | undefined
+  readonly pollMs?: number | undefined
   readonly clock?: Clock
 }
 
@@ -49,13 +52,14 @@ export class TopologyStoreFactory {
 
   create(nodes: readonly SeedNode[], topology: Topology): TopologyStore {
     const { kind } = topology
-    const { prefix, batchLimit, sentinelName, primary, nodes: targets } = this.options
+    const { sentinelName, primary, nodes: targets } = this.options
     const { clock } = this
     switch (kind) {
       case 'single':
-        return { kind, store: new RedisStore({ client: (nodes[0] as SeedNode).client, prefix, batchLimit, clock }) }
+        return { kind, store: new RedisStore({ client: (nodes[0] as SeedNode).client, ...this.storeOptions }) }
       case 'quorum':
-        return { kind, store: new (quorum().QuorumStore)({ nodes, prefix, batchLimit, clock }) }
+        // With `setnx`, each node gets the key of halocksmith 2: a process of that version makes one of them the primary when it starts.
+        return { kind, store: new (quorum().QuorumStore)({ nodes, ...this.storeOptions }) }
       case 'replicas': {
         const members = nodes.map((node, i) => ({ ...node, target: targets[i] as RedisTarget }))
         const resolver = new (replicaSet().ReplicaSetResolver)(members, clock, this.createPromoter(members))
@@ -68,8 +72,13 @@ export class TopologyStoreFactory {
         return { kind, store: this.createFailoverStore(resolver, [...targets, primary]) }
       }
       case 'cluster':
-        return { kind, store: new RedisStore({ client: this.createClusterClient(nodes), prefix, batchLimit, clock }) }
+        return { kind, store: new RedisStore({ client: this.createClusterClient(nodes), ...this.storeOptions }) }
     }
+  }
+
+  private get storeOptions(): Omit<RedisStoreOptions, 'client' | 'voter'> {
+    const { prefix, batchLimit, protocol, pollMs } = this.options
+    return { prefix, batchLimit, protocol, pollMs, clock: this.clock }
   }
 
   private createClusterClient(nodes: readonly SeedNode[]): RedisClient {
@@ -82,12 +91,12 @@ export class TopologyStoreFactory {
   }
 
   private createFailoverStore(resolver: PrimaryResolver, targets: readonly RedisTarget[]): RedisStore {
-    const { prefix, batchLimit, promoteAfterMs } = this.options
+    const { promoteAfterMs } = this.options
     const { clock } = this
     const secrets = targets.flatMap(({ options }) => getSecrets(options))
     const { options } = targets.at(-1) as RedisTarget
     const client = new (failover().FailoverClient)({ resolver, options, secrets, staleAfterMs: promoteAfterMs, clock })
-    return new RedisStore({ client, prefix, batchLimit, clock })
+    return new RedisStore({ client, ...this.storeOptions })
   }
 
   private createPromoter(nodes: readonly ReplicaSetNode[]): ReplicaPromoter | undefined {
