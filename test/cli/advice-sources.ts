@@ -61,6 +61,7 @@ export const NOT_FOLLOWED: readonly Source[] = [
   ['cli/args/usage.ts', 'requires exactly one lock name'],
   ['cli/completion/scripts.ts', 'requires a supported shell'],
   ['cli/output/help.ts', 'Usage: '],
+  ['cli/output/help.ts', 'Every command needs a store'],
   ['cli/process/calling-process.ts', 'or use halocksmith run'],
   ['store/mongodb/mongodb-backend.ts', 'start mongod with --replSet'],
   ['store/mysql/failures.ts', 'Raise it with ALTER USER'],

@@ -2,8 +2,9 @@ import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { inject, test } from 'vitest'
 import { getGuideExample } from '../support/guides.js'
+import { getRuntimeCommand } from './command.js'
 import { createProject } from './project.js'
-import { runNode } from './run.js'
+import { run, runNode } from './run.js'
 
 // Mounts the dashboard in frameworks that the project does not depend on, with the code of docs/dashboard.md if it shows them.
 
@@ -93,4 +94,24 @@ test.concurrent.for(Object.keys(PROGRAMS))('the dashboard works with %s', async 
   const project = await createProject(inject('app'), packages)
   await writeFile(join(project, 'dashboard.mjs'), COMMON + code)
   expect(await runNode(project, 'dashboard.mjs')).toBe('done\n')
+})
+
+const OWN_LISTENER = `
+import { createServer, get } from 'node:http'
+import { createLocksmith } from 'halocksmith'
+import { createDashboard } from 'halocksmith/dashboard'
+import { MemoryStore } from 'halocksmith/memory'
+
+const server = createServer(createDashboard(createLocksmith({ store: new MemoryStore() })))
+await new Promise((resolve) => server.listen(0, '127.0.0.1', resolve))
+const url = 'http://127.0.0.1:' + server.address().port + '/locks.json'
+const getStatus = (host) => new Promise((resolve) => get(url, { headers: { host } }, ({ statusCode }) => resolve(statusCode)))
+console.log([await getStatus('localhost'), await getStatus('other.example')].join())
+process.exit()
+`
+
+test.concurrent.for(['Bun', 'Deno'] as const)("a server's own listener rejects a foreign host on %s", async (runtime, { expect }) => {
+  const project = await createProject(inject('app'), [])
+  await writeFile(join(project, 'dashboard.mjs'), OWN_LISTENER)
+  expect(await run(project, ...getRuntimeCommand(runtime, false), 'dashboard.mjs')).toBe('200,421\n')
 })
