@@ -90,6 +90,13 @@ function getErrorChain(error: unknown, depth = 0): Record<string, unknown>[] {
   return [fields, ...NESTED_ERROR_KEYS.flatMap((key) => getErrorChain(fields[key], depth + 1))]
 }
 
+/** Reports a failure of the store as a `LockUnavailableError`. */
+export function requestFromStore<Result>(lock: HeldLock, reply: Promise<Result>): Promise<Result> {
+  return reply.catch((cause: Error) => {
+    throw new LockUnavailableError(`guard() cannot check lock ${JSON.stringify(lock.name)}: ${cause.message}`, { key: lock.name, cause })
+  })
+}
+
 export function createLostError(lock: HeldLock, cause?: unknown): LockLostError {
   const reason = 'another holder acquired it, or the transaction took its snapshot before the lock was acquired'
   return createNotCoveredError(lock, `${reason}. Roll back and acquire the lock first`, cause)

@@ -8,9 +8,9 @@
  * Writing the guard row instead would make a holder's concurrent transactions wait for each other.
  */
 
-import { type HeldLock, type LockOptionError, LockUnavailableError } from '../api.js'
+import type { HeldLock, LockOptionError } from '../api.js'
 import type { GuardRecord, GuardRow } from '../store/index.js'
-import { createForeignReplyError, createLostError, isMysqlWriteDenied, translateMysqlGuardError } from './guard-errors.js'
+import { createForeignReplyError, createLostError, isMysqlWriteDenied, requestFromStore, translateMysqlGuardError } from './guard-errors.js'
 import { adaptSession } from './guard-session.js'
 import { createRequestId, toTransactionAdapter } from './transactions.js'
 
@@ -73,12 +73,6 @@ export async function guardRecords(lock: HeldLock, targets: readonly GuardedReco
   if (targets.length === 1) await transaction.writeCommitRow?.(targets[0] as GuardedRecord)
 }
 
-function requestFromStore<Result>(lock: HeldLock, reply: Promise<Result>): Promise<Result> {
-  return reply.catch((cause: Error) => {
-    throw new LockUnavailableError(`guard() cannot check lock ${JSON.stringify(lock.name)}: ${cause.message}`, { key: lock.name, cause })
-  })
-}
-
 function adaptSql(value: object, lock: HeldLock): Transaction {
   const { run, cachesStatements, createNotInTransactionError } = toTransactionAdapter(value)
   let prefix: string | undefined
@@ -101,7 +95,7 @@ function adaptSql(value: object, lock: HeldLock): Transaction {
     selectNumber((idSql) => `${prefix}SELECT CONCAT_WS(' ', ${idSql}, MAX(version)) AS reply FROM ${table} ${where(key)} ${clause}`)
 
   return {
-    createNotInTransactionError,
+    createNotInTransactionError: () => createNotInTransactionError(', on the server that stores the lock'),
     async writeCommitRow({ record, table, commitKey, fencingToken, isFirstOfGrant, isTransferred }) {
       if (commitKey === undefined || !isFirstOfGrant) return
 

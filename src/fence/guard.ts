@@ -2,7 +2,7 @@
 
 import { type HeldLock, LockOptionError } from '../api.js'
 import type { GuardRow } from '../store/index.js'
-import { createForeignReplyError, createLostError, createRowSecurityError, translateGuardError } from './guard-errors.js'
+import { createForeignReplyError, createLostError, createRowSecurityError, requestFromStore, translateGuardError } from './guard-errors.js'
 import { type GuardedRecord, guardRecords } from './guard-record.js'
 import { createRequestId, type SqlRow, type SqlStatement, type TransactionAdapter, toTransactionAdapter } from './transactions.js'
 
@@ -24,7 +24,6 @@ interface GuardableLock extends HeldLock {
   readonly locks?: readonly GuardableLock[]
   /** For a nested `reentrant` lock, the outer lock that it shares. */
   readonly hold?: GuardableLock
-  readonly warnings?: { warnOnce(code: string, message: string, key: string, name: string): void }
 }
 
 /**
@@ -36,8 +35,8 @@ interface GuardableLock extends HeldLock {
  * @param transaction a transaction of `pg`, postgres.js, pg-promise, mysql2, Prisma, Drizzle, Knex, Kysely, TypeORM, Sequelize or MikroORM,
  * or a session of mongodb or Mongoose. At REPEATABLE READ and SERIALIZABLE, it must not have run a query before the lock was acquired
  * @throws {LockLostError} if another holder has acquired the lock, or the transaction's snapshot may predate the lock. Roll back the transaction
- * @throws {LockOptionError} if the lock is in another store or is a semaphore with a limit above 1, or if `transaction` is invalid or
- * read-only
+ * @throws {LockOptionError} if the lock is in another store or is a semaphore with a limit above 1, or if `transaction` is invalid,
+ * read-only or in a copy of the database
  * @throws {LockUnavailableError} if privileges or row-level security keep the transaction's role from the lock table, or if its driver
  * returns the result of another query
  * @throws {Error} the database library's own error, if the statement fails or the database does not respond
@@ -57,7 +56,7 @@ interface GuardableLock extends HeldLock {
  */
 export async function guard(lock: HeldLock, transaction: object): Promise<void> {
   const names = getGuardedNames(lock)
-  const [{ table, record }] = names as [GuardedName]
+  const [{ table, record, database }] = names as [GuardedName]
 
   // MySQL and MongoDB.
   if (record !== undefined) {
@@ -69,7 +68,7 @@ export async function guard(lock: HeldLock, transaction: object): Promise<void> 
   // PostgreSQL: one statement compares the tokens and locks the guard rows.
   const adapter = toTransactionAdapter(transaction)
   const run = (statement: SqlStatement) => runChecked(adapter, statement, lock)
-  const rows = await run(createGuardStatement(table, names)).catch((error) => {
+  const rows = await run(createGuardStatement(table, names, database?.idSql)).catch((error) => {
     throw translateGuardError(error, lock, transaction, table)
   })
   if (rows.length < names.length) {
@@ -79,9 +78,14 @@ export async function guard(lock: HeldLock, transaction: object): Promise<void> 
   }
   assertHoldsActive(lock)
 
+  // A copy of the database has rows that pass, but locking them keeps nobody out.
+  const [earlierXid, isolation, databaseId] = rows[0] as SqlRow
+  // The application's transforms may change the case of a text.
+  const isInCopy = database !== undefined && !(await requestFromStore(lock, database.hasId(String(databaseId).toLowerCase())))
+  if (isInCopy) throw new LockOptionError('transaction', transaction, OTHER_DATABASE_REASON, { key: lock.name })
+
   // Verify that a transaction is open. It gets an ID on its first write, or at the latest by locking the row. If there is still no ID,
   // each statement ran in autocommit mode.
-  const [earlierXid, isolation] = rows[0] as SqlRow
   const xid = earlierXid ?? (await run(XID_STATEMENT))[0]?.[0]
   if (typeof xid !== 'string') throw adapter.createNotInTransactionError()
 
@@ -90,40 +94,6 @@ export async function guard(lock: HeldLock, transaction: object): Promise<void> 
   for (const { hold } of getParts(lock)) {
     if (hold !== undefined) lastNestedXids.set(hold, xid)
   }
-
-  // Behind a pooler, the store may get no connection until this transaction has ended, so guard() does not wait for this check.
-  const lockedTokens = rows.map(([, , token]) => Number(token))
-  void warnAboutOtherDatabase(lock, names, lockedTokens)
-}
-
-/** Warns if the rows that the transaction has locked are not those of the store. A copy of the database has older rows, which pass. */
-async function warnAboutOtherDatabase(lock: HeldLock, names: readonly GuardedName[], lockedTokens: readonly number[]): Promise<void> {
-  // The application's transforms may have changed the values.
-  if (!lockedTokens.every(Number.isFinite)) return
-
-  const areElsewhere = await Promise.all(names.map((name) => isRowElsewhere(name, lockedTokens)))
-  if (!areElsewhere.includes(true)) return
-
-  const [part] = getParts(lock) as [GuardableLock]
-  const cause = `it is not in the database that stores lock ${JSON.stringify(lock.name)}`
-  const message = `guard() does not protect this transaction: ${cause}. Pass the transaction's database to createLocksmith()`
-  const { warnings } = part.hold ?? part
-  warnings?.warnOnce('OTHER_DATABASE', message, 'OTHER_DATABASE', lock.name)
-}
-
-/**
- * A row with an older token than the lock's may be in another database, but also has the token of the first reader if others have joined
- * it. The store's own row tells which. Whether that row is locked would not, because the transaction may have ended by then.
- */
-async function isRowElsewhere({ fencingToken, readToken }: GuardedName, lockedTokens: readonly number[]): Promise<boolean> {
-  if (lockedTokens.includes(fencingToken)) return false
-
-  // The store reports its own outages.
-  const storedToken = await readToken?.().catch(() => undefined)
-  if (storedToken === undefined) return false
-
-  const hasChangedHands = storedToken > fencingToken
-  return !hasChangedHands && !lockedTokens.includes(storedToken)
 }
 
 /**
@@ -217,6 +187,10 @@ const WRONG_STORE_REASON =
   'must be stored in the PostgreSQL, MySQL or MongoDB database that the transaction writes to: pass its URL to createLocksmith(). ' +
   'For data in Redis, use fence(). For other databases, compare lock.fencingToken. See docs/fencing.md'
 
+const OTHER_DATABASE_REASON =
+  'must be in the database that stores the lock, but is in another one, such as a copy. ' +
+  'In all processes, pass the database that the transaction writes to as the url or client of createLocksmith()'
+
 /** The transaction ID is null until the transaction has written something. */
 const SELECT_XID = 'SELECT txid_current_if_assigned()::text AS xid'
 /** Pgpool-II may send a `SELECT` to a standby, where the transaction has no ID, unless it calls a volatile function such as this one. */
@@ -226,8 +200,8 @@ const XID_STATEMENT: SqlStatement = { fragments: [`${SELECT_XID} WHERE NOT pg_is
  * Builds the statement that selects the row of each name whose holder has not changed, and locks it until the transaction ends. Rows are
  * locked in name order to prevent deadlocks.
  */
-function createGuardStatement(table: string, names: readonly GuardedName[]): SqlStatement {
-  const select = `${SELECT_XID}, current_setting('transaction_isolation') AS isolation, held.number::text AS token`
+function createGuardStatement(table: string, names: readonly GuardedName[], databaseIdSql = 'NULL'): SqlStatement {
+  const select = `${SELECT_XID}, current_setting('transaction_isolation') AS isolation, ${databaseIdSql} AS database`
   return selectRows(select, table, names, '<=', 'ORDER BY name FOR SHARE')
 }
 

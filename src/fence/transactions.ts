@@ -161,8 +161,8 @@ export interface TransactionAdapter {
   run(statement: SqlStatement): Promise<readonly SqlRow[]>
   /** Whether a statement with a new text costs a round trip. */
   readonly cachesStatements: boolean
-  /** Creates the error for an object that turns out not to be in a transaction. */
-  createNotInTransactionError(): LockOptionError
+  /** Creates the error for an object that turns out not to be in a transaction. @param suffix ends the message */
+  createNotInTransactionError(suffix?: string): LockOptionError
 }
 
 /** @throws {LockOptionError} if `value` is not a transaction of a supported library */
@@ -172,8 +172,8 @@ export function toTransactionAdapter(value: unknown): TransactionAdapter {
     const library = isObject ? LIBRARIES.find(({ matches }) => matches(value as Candidate)) : undefined
     if (library === undefined) throw new LockOptionError('transaction', value, `must be a transaction of ${LIBRARY_NAMES}`)
 
-    const createNotInTransactionError = () =>
-      new LockOptionError('transaction', value, `must be an open transaction. Pass ${library.expectedArgument}`)
+    const createNotInTransactionError = (suffix = '') =>
+      new LockOptionError('transaction', value, `must be an open transaction. Pass ${library.expectedArgument}${suffix}`)
     if (!library.isTransaction(value as Candidate)) throw createNotInTransactionError()
 
     const run = async (statement: SqlStatement) => {

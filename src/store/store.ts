@@ -309,8 +309,8 @@ export interface GuardRow {
   readonly key: string
   /** Whether a transaction has locked the row. Absent if the store cannot tell. */
   readonly isLocked?: () => Promise<boolean>
-  /** On PostgreSQL: the token in the row, as the store's own connection reads it, or undefined if the row is missing. @internal */
-  readonly readToken?: () => Promise<number | undefined>
+  /** On PostgreSQL: tells the store's database from its copies. `idSql` is an expression whose value identifies a database. @internal */
+  readonly database?: { readonly idSql: string; hasId(id: string): Promise<boolean> }
   /** Present on MySQL and MongoDB, whose row has no `part` or `number`. */
   readonly record?: GuardRecord
 }

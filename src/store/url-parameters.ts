@@ -1,7 +1,6 @@
 /** Finds the parameters of a URL that select the server or enable TLS, and that a driver would drop in silence. */
 
 import { LockOptionError, REDACTED } from '../errors.js'
-import type { Warnings } from '../warnings.js'
 
 /** What a parameter selects. An `indirect` one refers to a file or a service that has the address. */
 export type LocationPart = 'host' | 'port' | 'socket' | 'database' | 'indirect'
@@ -14,8 +13,9 @@ const LOCATION_NAMES: readonly (readonly [LocationPart, RegExp])[] = [
   ['database', /^(db|database)(name)?$/],
   ['indirect', /^(service|(read)?defaults?(extra)?(file|group)|optionfiles|loginpath|cloudsqlinstance|socketfactory|(named)?pipe|dnssrv)$/],
 ]
-const TLS_NAME = /^(use|require)?(ssl|tls)(mode|accept|negotiation|ca|cafile|rootcert|cert|key|certificatekeyfile)?$/
-const TLS_OFF = /^(false|no|0|disabled?)$/i
+const TLS_NAME = /^(use|require)?(ssl|tls)(mode|accept|negotiation|ca|cafile|rootcert|cert|key|identity|certificatekeyfile)?$/
+/** `postgres` is the default of `sslnegotiation`. */
+const TLS_OFF = /^(false|no|0|disabled?|postgres)$/i
 const TLS_ON = /^(true|yes|1|required?)$/i
 const PARAMETER = /([?&;,#\s])([\w-]+)=([^?&;,#\s]*)/g
 /** Ends inside the name of an application, which is free text such as `api;host=web1`. */
@@ -28,8 +28,13 @@ export function getLocationPart(name: string): LocationPart | undefined {
   return LOCATION_NAMES.find(([, pattern]) => pattern.test(simplify(name)))?.[0]
 }
 
-export function requestsTls(name: string, value: string): boolean {
+function requestsTls(name: string, value: string): boolean {
   return TLS_NAME.test(simplify(name)) && !TLS_OFF.test(value)
+}
+
+/** Returns the name of the first parameter that asks for TLS. */
+export function findTlsRequest(parameters: Iterable<[name: string, value: string]>): string | undefined {
+  return [...parameters].find(([name, value]) => value !== '' && requestsTls(name, value))?.[0]
 }
 
 export function isSameLocation(part: LocationPart, first: string, second: string): boolean {
@@ -42,17 +47,10 @@ export function createConflictError(option: string, part: LocationPart): LockOpt
   return new LockOptionError(option, REDACTED, `has two different values for the ${part}. Remove one of them`)
 }
 
-/**
- * Reports a parameter that may select another server, but cannot be honored.
- *
- * @param mayBeSame the URL also names a server in a supported way, which can be the same one. Then this only warns
- * @throws LockOptionError otherwise
- */
-export function reportUnsupportedLocation(option: string, name: string, mayBeSame: boolean, warnings: Warnings): void {
-  const remedy = 'Write the server as host:port/database, and remove the parameter'
-  if (!mayBeSame)
-    throw new LockOptionError(option, REDACTED, `selects its server or database with the unsupported parameter ${name}. ${remedy}`)
-  warnings.warnOnce('NO_EFFECT', `The parameter ${name} of the ${option} option has no effect on where locks are stored. ${remedy}`)
+/** For a parameter that may select another server, but cannot be honored. Without it, `localhost` would be each machine's own server. */
+export function createUnsupportedLocationError(option: string, name: string): LockOptionError {
+  const remedy = `Write the server as host:port/database. To keep the current locks, only remove ${name}`
+  return new LockOptionError(option, REDACTED, `selects its server or database with the unsupported parameter ${name}. ${remedy}`)
 }
 
 /** @throws LockOptionError if {@link findWrongSeparator} finds one */

@@ -1,11 +1,12 @@
 /** Validates the options of the MongoDB store. The driver parses the URL. */
 
 import { unescape as percentDecode } from 'node:querystring'
+import { URLSearchParams } from 'node:url'
 import { checkObject, rejectUnknownOptions } from '../../checks.js'
 import { LockOptionError, REDACTED } from '../../errors.js'
 import { toUrlText } from '../misplaced-options.js'
 import type { CommonStoreOptions } from '../provider.js'
-import { checkSeparators, createConflictError } from '../url-parameters.js'
+import { checkSeparators, createConflictError, findTlsRequest } from '../url-parameters.js'
 import { ClientRunner, type CommandRunner, toDbGetter } from './client.js'
 import { ThreadRunner } from './thread-runner.js'
 
@@ -56,9 +57,17 @@ export function resolveMongodbOptions({ url, client }: CommonStoreOptions, optio
   return { createRunner: () => new ThreadRunner(text), address, database: parseDatabase(text), collection, prefix }
 }
 
+/** The driver ignores a certificate file unless TLS is enabled. */
 function checkTls(url: string): void {
-  const [, tls = `${url.startsWith('mongodb+srv:')}`] = /^[^?#]*\?(?:[^#]*&)?(?:tls|ssl)=(\w+)/i.exec(url) ?? []
-  checkSeparators('url', url, tls === 'true')
+  const [, query = ''] = /^[^?#]*\?([^#]*)/.exec(url) ?? []
+  const [, setting] = /(?:^|&)(?:tls|ssl)=(\w+)/i.exec(query) ?? []
+  const hasTls = setting === undefined ? url.startsWith('mongodb+srv:') : setting === 'true'
+  checkSeparators('url', url, hasTls)
+
+  const name = findTlsRequest(new URLSearchParams(query))
+  if (name === undefined || setting !== undefined || hasTls) return
+  const remedy = 'Add tls=true to the URL, or tls=false to keep sending plain text'
+  throw new LockOptionError('url', REDACTED, `has the parameter ${name}, with which the driver does not use TLS. ${remedy}`)
 }
 
 /** The driver rejects unknown parameters itself, but ignores `dbName` if the path names a database. */

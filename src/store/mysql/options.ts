@@ -3,7 +3,6 @@
 import { checkObject, rejectUnknownOptions } from '../../checks.js'
 import { LockOptionError, REDACTED } from '../../errors.js'
 import { optionalRequire } from '../../util/process/optional-require.js'
-import type { Warnings } from '../../warnings.js'
 import { createLoadFailure } from '../failure-policy.js'
 import { toUrlText } from '../misplaced-options.js'
 import { checkNamespace } from '../namespace-check.js'
@@ -32,12 +31,7 @@ const MISSING_DRIVER =
   'the MySQL store requires the "mysql2" package. Run "npm install mysql2". Bundles do not include it: in a bundle, pass a mysql2 pool as client instead of url'
 
 /** @throws LockOptionError if an option is unknown or invalid */
-export function resolveMysqlOptions(
-  source: CommonStoreOptions,
-  options: MysqlOptions = {},
-  prefix: string,
-  warnings: Warnings,
-): MysqlSettings {
+export function resolveMysqlOptions(source: CommonStoreOptions, options: MysqlOptions = {}, prefix: string): MysqlSettings {
   checkObject('mysql', options)
   rejectUnknownOptions(options, new Set(['table']), 'mysql')
   const { table = 'halocksmith' } = options
@@ -48,7 +42,7 @@ export function resolveMysqlOptions(
 
   const { url, client } = source
   const pool = url === undefined ? getCorePool(client) : undefined
-  const config = pool?.config.connectionConfig ?? parseMysqlUrl(toUrlText(url) as string, warnings)
+  const config = pool?.config.connectionConfig ?? parseMysqlUrl(toUrlText(url) as string)
   const [name = '', database = config.database] = table.split('.').reverse()
   if (!database) throw new LockOptionError(pool ? 'client' : 'url', REDACTED, 'must name a database, unless mysql.table is database.table')
   return {

@@ -6,14 +6,13 @@
 import { readFileSync } from 'node:fs'
 import { LockOptionError, REDACTED } from '../../errors.js'
 import { MAX_TIMEOUT_MS } from '../../util/time/clock.js'
-import type { Warnings } from '../../warnings.js'
 import { type DatabaseUrl, normalizeDatabaseUrl, splitDatabaseUrl } from '../database-url.js'
 import {
   checkSeparators,
   createConflictError,
+  createUnsupportedLocationError,
   getLocationPart,
   isSameLocation,
-  reportUnsupportedLocation,
   simplify,
 } from '../url-parameters.js'
 import type { ConnectionConfig } from './pool.js'
@@ -38,19 +37,16 @@ function reject(reason: string, cause?: unknown): never {
 }
 
 /** @throws LockOptionError if the URL is invalid, or has a parameter for TLS or the server that cannot be honored */
-export function parseMysqlUrl(text: string, warnings: Warnings): ConnectionConfig {
+export function parseMysqlUrl(text: string): ConnectionConfig {
   const normalized = normalizeDatabaseUrl('url', text, FORM)
   const url = splitDatabaseUrl(normalized)
   const { parameters } = url
-  const ssl = toSslOption(
-    [...parameters].map(([name, value]) => [simplify(name), value]),
-    warnings,
-  )
+  const ssl = toSslOption([...parameters].map(([name, value]) => [simplify(name), value]))
   checkSeparators('url', normalized, Object(ssl).verifyIdentity === true)
   const pick = (names: readonly string[], parse: (value: string) => unknown) =>
     Object.fromEntries([...parameters].filter(([name]) => names.includes(name)).map(([name, value]) => [name, parse(value)]))
   const options = {
-    ...toLocation(url, warnings),
+    ...toLocation(url),
     user: url.user || parameters.get('user'),
     password: url.password || parameters.get('password'),
     // Prisma's name.
@@ -63,26 +59,21 @@ export function parseMysqlUrl(text: string, warnings: Warnings): ConnectionConfi
 }
 
 /** Parameters supply the parts that the rest of the URL leaves out. A socket takes precedence over the host and port, as in mysql2. */
-function toLocation({ host, port, database, parameters }: DatabaseUrl, warnings: Warnings): ConnectionConfig {
+function toLocation({ host, port, database, parameters }: DatabaseUrl): ConnectionConfig {
   const location = { host, port, database, socket: '' }
-  const unsupported: string[] = []
   for (const [name, value] of parameters) {
     const named = getLocationPart(name)
     const isSocketPath = named === 'host' && value.startsWith('/')
     const part = isSocketPath ? 'socket' : named
     if (part === undefined || value === '') continue
 
-    if (part === 'indirect') {
-      unsupported.push(name)
-    } else if (location[part] === '') {
+    if (part === 'indirect') throw createUnsupportedLocationError('url', name)
+    if (location[part] === '') {
       location[part] = value
     } else if (!isSameLocation(part, location[part], value)) {
       throw createConflictError('url', part)
     }
   }
-
-  const hasServer = location.host !== '' || location.socket !== ''
-  for (const name of unsupported) reportUnsupportedLocation('url', name, hasServer, warnings)
 
   const isPortValid = /^\d*$/.test(location.port) && Number(location.port) <= 65_535
   if (!isPortValid) reject('must have a port from 1 to 65535')
@@ -94,7 +85,7 @@ function toLocation({ host, port, database, parameters }: DatabaseUrl, warnings:
   }
 }
 
-function toSslOption(parameters: readonly (readonly [string, string])[], warnings: Warnings): object | string | undefined {
+function toSslOption(parameters: readonly (readonly [string, string])[]): object | string | undefined {
   const hasKey = parameters.some(([name]) => name === 'sslkey')
   // For Prisma, `sslcert` is the server's certificate.
   const files: Record<string, string> = { sslca: 'ca', sslrootcert: 'ca', sslcert: hasKey ? 'cert' : 'ca', sslkey: 'key' }
@@ -115,10 +106,7 @@ function toSslOption(parameters: readonly (readonly [string, string])[], warning
     } else if (typeof driverOption === 'string' && driverOption !== '') {
       // The name of one of the driver's profiles, which cannot be combined with other settings.
       if (tlsParameters.length > 1) {
-        warnings.adviseOnce(
-          'NO_EFFECT',
-          "The URL's other TLS parameters have no effect, because ssl names a profile. Replace it with ssl-ca",
-        )
+        reject('names a profile in ssl, with which mysql2 ignores the other TLS parameters. Remove them, or replace ssl with ssl-ca')
       }
       return driverOption
     } else {

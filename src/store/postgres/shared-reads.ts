@@ -1,11 +1,16 @@
 /** Combines concurrent reads. The connection runs one statement at a time, so a statement for each would delay renewals. */
 
 import { coalesce } from '../../util/async/coalesce.js'
+import { withTimeout } from '../../util/async/timeout.js'
+import { systemClock } from '../../util/time/clock.js'
 import { ScanQueue } from '../scan-queue.js'
 import type { PostgresSettings, StoreConnections } from './connection/store-connections.js'
 import type { PostgresRow } from './drivers/driver-connection.js'
 import { isTransactionConflict, isValueError } from './failures.js'
-import { groupOmittedRequests, LIST_PAGE_SIZE } from './table/lock-table.js'
+import { getColumn, groupOmittedRequests, LIST_PAGE_SIZE, READ_DATABASE_ID_SQL } from './table/lock-table.js'
+
+/** Behind a pooler, the store may get no connection until the transaction that awaits the reply has ended. */
+const DATABASE_ID_TIMEOUT_MS = 3_000
 
 interface Lookup {
   readonly key: string
@@ -18,7 +23,7 @@ type LookupOutcome = { readonly rows: readonly PostgresRow[] } | { readonly erro
 
 export class SharedReads {
   readonly isGuarded = coalesce((keys: readonly string[]) => this.probeGuards(keys), LIST_PAGE_SIZE)
-  readonly readToken = coalesce((keys: readonly string[]) => this.readTokens(keys), LIST_PAGE_SIZE)
+  private readonly queueDatabaseId = coalesce((ids: readonly string[]) => this.compareDatabaseIds(ids), LIST_PAGE_SIZE)
   private readonly queueLookup = coalesce((lookups: readonly Lookup[]) => this.findAll(lookups), LIST_PAGE_SIZE)
   private readonly scans = new ScanQueue<readonly PostgresRow[]>(1)
 
@@ -38,6 +43,14 @@ export class SharedReads {
   scan(marker: string, prefix: string, fromKey: string): Promise<readonly PostgresRow[]> {
     const parameters = [marker, prefix, fromKey]
     return this.scans.run(JSON.stringify(parameters), () => this.connections.query(() => this.table.current.listPageSql, parameters))
+  }
+
+  /** Whether the store's database has this ID. A restart or failover changes it, and a pooler can hide both, so a mismatch is read again. */
+  async hasDatabaseId(id: string): Promise<boolean> {
+    if (id === this.table.databaseId) return true
+
+    const createError = () => new Error(`the store did not confirm the transaction's database within ${DATABASE_ID_TIMEOUT_MS} ms`)
+    return withTimeout(DATABASE_ID_TIMEOUT_MS, systemClock, this.queueDatabaseId(id), createError)
   }
 
   private async findAll(lookups: readonly Lookup[]): Promise<LookupOutcome[]> {
@@ -67,10 +80,10 @@ export class SharedReads {
     }
   }
 
-  private async readTokens(keys: readonly string[]): Promise<(number | undefined)[]> {
-    const rows = await this.connections.query(() => this.table.current.readTokensSql, JSON.stringify(keys))
-    const tokens = new Map(rows.map(({ name, token }) => [name, Number(token)]))
-    return keys.map((key) => tokens.get(key))
+  private async compareDatabaseIds(ids: readonly string[]): Promise<boolean[]> {
+    const [row] = await this.connections.query(() => READ_DATABASE_ID_SQL, '')
+    this.table.databaseId = getColumn(row, 'id')
+    return ids.map((id) => id === this.table.databaseId)
   }
 
   private async probeGuards(keys: readonly string[]): Promise<boolean[]> {

@@ -1,33 +1,52 @@
 /** Validates PostgreSQL connection URLs. */
 
+import { URLSearchParams } from 'node:url'
 import { LockOptionError, REDACTED } from '../../errors.js'
-import type { Warnings } from '../../warnings.js'
 import { type DatabaseUrl, normalizeDatabaseUrl, splitDatabaseUrl } from '../database-url.js'
 import { toUrlText } from '../misplaced-options.js'
-import { checkSeparators, getLocationPart, isSameLocation, reportUnsupportedLocation, requestsTls } from '../url-parameters.js'
+import { checkSeparators, createUnsupportedLocationError, findTlsRequest, getLocationPart, isSameLocation } from '../url-parameters.js'
 
 export const URL_PATTERN = /^['"]?postgres(ql)?:\/\//i
-/** The parameters with which `pg` uses TLS. */
-const TLS_PARAMETERS = ['ssl', 'sslmode', 'sslcert', 'sslkey', 'sslrootcert', 'sslnegotiation']
+/** The values of `PGSSLMODE` with which `pg` uses TLS. */
+const TLS_MODES = ['prefer', 'require', 'verify-ca', 'verify-full', 'no-verify']
 
-/** See {@link normalizeDatabaseUrl}. Also reports the parameters for TLS or the server that `pg` would ignore. */
-export function normalizePostgresUrl(option: string, value: unknown, warnings: Warnings): string {
+/** See {@link normalizeDatabaseUrl}. Also rejects the parameters for TLS or the server that `pg` would ignore. */
+export function normalizePostgresUrl(option: string, value: unknown): string {
   const text = toUrlText(value) ?? `${value}`
   if (!URL_PATTERN.test(text)) throw new LockOptionError(option, REDACTED, 'must start with postgres://')
   const normalized = normalizeDatabaseUrl(option, text, 'postgres://user:password@host:5432/database')
-  const url = splitDatabaseUrl(normalized)
-  const tlsNames = [...url.parameters].filter(([name, setting]) => requestsTls(name, setting)).map(([name]) => name)
-  const hasTls = tlsNames.some((name) => TLS_PARAMETERS.includes(name)) || requestsTls('sslmode', process.env.PGSSLMODE || 'disable')
-  checkSeparators(option, normalized, hasTls)
-  checkLocation(option, url, warnings)
-  // Only a warning, because 3.0.0 documented that such a URL connects without TLS.
-  if (tlsNames.length > 0 && !hasTls)
-    warnings.warnOnce('NO_EFFECT', `The parameter ${tlsNames[0]} of the ${option} option does not enable TLS. Add sslmode=verify-full`)
+  const parameters = parseParameters(normalized)
+  checkSeparators(option, normalized, usesTls(parameters))
+  checkLocation(option, splitDatabaseUrl(normalized))
+  checkTls(option, parameters)
   return normalized
 }
 
+/** Returns the query parameters of a connection string. As in `pg`, the last of several values applies. */
+export function parseParameters(url: string): Record<string, string> {
+  const [, query] = /^[^?#]*\?([^#]*)/.exec(url) ?? []
+  return Object.fromEntries(new URLSearchParams(query))
+}
+
+/** @throws LockOptionError if a parameter asks for TLS, but `pg` would connect without it, and `sslmode` does not say so */
+export function checkTls(option: string, parameters: Record<string, string>): void {
+  const name = findTlsRequest(Object.entries(parameters))
+  if (name === undefined || parameters.sslmode || usesTls(parameters)) return
+
+  const remedy = 'Add sslmode=verify-full to the URL, or sslmode=disable to keep sending plain text'
+  throw new LockOptionError(option, REDACTED, `has the parameter ${name}, with which pg does not use TLS. ${remedy}`)
+}
+
+/** Follows the precedence of `pg`. */
+function usesTls({ sslmode, sslcert, sslkey, sslrootcert, ssl, sslnegotiation }: Record<string, string>): boolean {
+  if (sslmode) return sslmode !== 'disable'
+  if (sslcert || sslkey || sslrootcert) return true
+  if (ssl !== undefined) return !['', '0', 'false'].includes(ssl)
+  return sslnegotiation === 'direct' || TLS_MODES.includes(process.env.PGSSLMODE ?? '')
+}
+
 /** Of the parameters that select a server or database, `pg` reads only `host` and `port`. The others must agree with what it uses. */
-function checkLocation(option: string, { parameters, ...url }: DatabaseUrl, warnings: Warnings): void {
+function checkLocation(option: string, { parameters, ...url }: DatabaseUrl): void {
   const { PGHOST, PGPORT, PGDATABASE, PGUSER, USER } = process.env
   const host = parameters.get('host') || url.host || PGHOST || ''
   const used = {
@@ -40,7 +59,6 @@ function checkLocation(option: string, { parameters, ...url }: DatabaseUrl, warn
   for (const [name, value] of parameters) {
     const part = name === 'host' || name === 'port' ? undefined : getLocationPart(name)
     if (part === undefined || value === '' || isSameLocation(part, used[part], value)) continue
-    // A server can have several addresses, but another port or database is certainly not the same.
-    reportUnsupportedLocation(option, name, host !== '' && part !== 'port' && part !== 'database', warnings)
+    throw createUnsupportedLocationError(option, name)
   }
 }

@@ -20,9 +20,11 @@ import { Database, type Execute, type Transaction } from './database.js'
 
 const CONNECT_TIMEOUT_MS = 5_000
 const RETENTION_MS = 3_600_000
+const DATABASE_ID = 'database'
 
 const TABLE = {
-  locateSql: '',
+  getLocateSql: () => '',
+  databaseId: DATABASE_ID,
   prepare: async () => {},
   current: {
     qualifiedName: 'locks',
@@ -225,7 +227,7 @@ export class PostgresDatabase extends Database {
     if (names.some((name) => snapshot.get(name) !== this.guardRows.get(name)))
       return Object.assign(new Error('could not serialize'), { code: '40001' })
     for (const name of names) rowLocks.set(name, 'shared')
-    const rows = names.map(() => ({ xid: '1', isolation: 'repeatable read' }))
+    const rows = names.map(() => ({ xid: '1', isolation: 'repeatable read', database: DATABASE_ID }))
     return { rows: withRequestId(rows, id) }
   }
 }

@@ -4,7 +4,6 @@ import { guard } from '../../../src/fence/index.js'
 import { createLocksmith } from '../../../src/index.js'
 import { MysqlBackend } from '../../../src/store/mysql/mysql-backend.js'
 import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
-import { processWarnings } from '../../../src/warnings.js'
 import { runGuideAlternative } from '../../support/guides.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
@@ -105,7 +104,7 @@ describe.each([
 
     async function openBackend() {
       const proxy = await TcpProxy.start(target.server.port)
-      const backend = new MysqlBackend(resolveMysqlOptions({ url: target.server.url({ port: proxy.port }) }, {}, '', processWarnings))
+      const backend = new MysqlBackend(resolveMysqlOptions({ url: target.server.url({ port: proxy.port }) }, {}, ''))
       onTestFinished(() => backend.close())
       return { backend, proxy }
     }

@@ -1,7 +1,6 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { MysqlBackend } from '../../../src/store/mysql/mysql-backend.js'
 import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
-import { processWarnings } from '../../../src/warnings.js'
 import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { expectPermanentError } from '../../support/servers/postgres-locks.js'
 import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
@@ -10,7 +9,7 @@ import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 /** Logins, maintenance and backups on servers with default settings. */
 
 function openBackend(url: string): MysqlBackend {
-  const backend = new MysqlBackend(resolveMysqlOptions({ url }, {}, '', processWarnings))
+  const backend = new MysqlBackend(resolveMysqlOptions({ url }, {}, ''))
   onTestFinished(() => backend.close())
   return backend
 }

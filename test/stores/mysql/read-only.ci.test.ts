@@ -1,7 +1,6 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { MysqlBackend } from '../../../src/store/mysql/mysql-backend.js'
 import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
-import { processWarnings } from '../../../src/warnings.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
 import { testReadOnly } from '../../support/store/read-only-suite.js'
@@ -21,7 +20,7 @@ describe.each([
     ['batch', ['', 'a ', 'ä'.repeat(200_000), ...Array.from({ length: 125 }, (_, i) => 'x'.repeat(i * 9))]],
     ['large value', ['x'.repeat(7_000_000)]],
   ])('inserts a %s unchanged', async (prefix, values) => {
-    const backend = new MysqlBackend(resolveMysqlOptions(target, {}, '', processWarnings))
+    const backend = new MysqlBackend(resolveMysqlOptions(target, {}, ''))
     onTestFinished(() => backend.close())
     const records = values.map((value, i) => ({ key: prefix + '.'.repeat(i), value, version: 1 + i * 2 ** 45 }))
     expect(await backend.write(records.map((record) => ({ ...record, expectedVersion: 0, heldUntilMs: 0, expiresAtMs: 9e12 })))).toBe(

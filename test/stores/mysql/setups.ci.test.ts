@@ -7,7 +7,6 @@ import { guard } from '../../../src/fence/index.js'
 import { getStoreLabel } from '../../../src/labels.js'
 import { MysqlBackend } from '../../../src/store/mysql/mysql-backend.js'
 import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
-import { processWarnings } from '../../../src/warnings.js'
 import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
 import { expectNoSecret, expectPermanentError } from '../../support/servers/postgres-locks.js'
@@ -152,7 +151,7 @@ describe.each(MYSQL_SERVERS)('%s', (name) => {
   })
 
   test('prunes around the rows that a transaction has locked', async () => {
-    const backend = new MysqlBackend(resolveMysqlOptions(target, {}, '', processWarnings))
+    const backend = new MysqlBackend(resolveMysqlOptions(target, {}, ''))
     onTestFinished(() => backend.close())
     const lock = await create().acquire('k')
     await transactOnPool(openPool(target.url))(async ({ handle }) => {

@@ -10,7 +10,6 @@ import { guard } from '../../../src/fence/index.js'
 import { createLocksmith } from '../../../src/index.js'
 import { MysqlBackend } from '../../../src/store/mysql/mysql-backend.js'
 import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
-import { processWarnings } from '../../../src/warnings.js'
 import { installConda, installPinned } from '../../support/install.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
@@ -119,7 +118,7 @@ describe('MySQL 5.7', () => {
   const [create, { call }] = [useLocksmiths(target), useCli(target)]
 
   test('serves contended locks, and prunes their rows', async () => {
-    const backend = new MysqlBackend(resolveMysqlOptions(target, {}, '', processWarnings))
+    const backend = new MysqlBackend(resolveMysqlOptions(target, {}, ''))
     onTestFinished(() => backend.close())
     const tokens = await Promise.all([1, 2, 3, 4].map(() => create().using(['a', 'b'], (lock) => lock.fencingToken)))
     expect(new Set(tokens).size).toBe(4)

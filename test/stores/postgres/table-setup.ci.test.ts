@@ -9,7 +9,7 @@ import type { Locksmith, LocksmithOptions } from '../../../src/index.js'
 import { resolvePostgresOptions } from '../../../src/store/postgres/options.js'
 import { processWarnings } from '../../../src/warnings.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
-import { THIRD_RELEASE, unpackRelease } from '../../support/released.js'
+import { requireRelease, THIRD_RELEASE, unpackRelease, V3_5_3 } from '../../support/released.js'
 import { startPgBouncer } from '../../support/servers/pgbouncer.js'
 import { type TestDatabase, usePostgres } from '../../support/servers/postgres.js'
 import { expectPermanentError } from '../../support/servers/postgres-locks.js'
@@ -37,6 +37,12 @@ async function createDatabaseWithTable(table?: string): Promise<TestDatabase> {
   return database
 }
 
+function createReleased(options: LocksmithOptions): Locksmith {
+  const locksmith = requireRelease(V3_5_3, '.').createLocksmith(options)
+  onTestFinished(async () => void (await locksmith.close()))
+  return locksmith
+}
+
 function recordWarnings(): string[] {
   const codes: string[] = []
   onTestFinished(onLockEvent('halocksmith:warning', ({ code }) => void codes.push(code)))
@@ -52,13 +58,13 @@ async function doctor(url: string) {
 const getStatement = (message = ''): string => message.slice(message.lastIndexOf('run: ') + 'run: '.length)
 
 /** Starts one request per URL, such that each finds no table before any has created it. */
-async function startTogether(database: TestDatabase, urls: readonly string[]) {
+async function startTogether(database: TestDatabase, urls: readonly string[], tables: readonly (string | undefined)[] = []) {
   const gate = await database.connect()
   await gate.query("SELECT pg_advisory_lock(x'68616c6f636b'::bigint)")
   const requests = []
-  for (const url of urls) {
+  for (const [index, url] of urls.entries()) {
     requests.push(
-      createLocksmith({ url })
+      createLocksmith({ url, postgres: { table: tables[index] } })
         .tryAcquire('k')
         .then(
           (lock) => (lock ? 'acquired' : 'busy'),
@@ -126,6 +132,61 @@ describe('the default table', () => {
   })
 })
 
+describe('a table option that names a default table', () => {
+  test.each(['halocksmith', PUBLIC])('%s uses the existing default table, also that of 3.5.3', async (table) => {
+    const database = await postgres.createDatabase()
+    const url = database.url()
+    const lock = await createReleased({ url }).acquire('k')
+    expect(await createLocksmith({ url, postgres: { table } }).tryAcquire('k')).toBeNull()
+    expect(await listTables(database)).toEqual([OWN])
+    await lock.extend(60_000)
+  })
+
+  test('creates the table in public if it is first, where 3.5.3 finds it with and without the option', async () => {
+    const database = await postgres.createDatabase()
+    const url = database.url()
+    await createLocksmith({ url, postgres: { table: 'halocksmith' } }).acquire('k')
+    for (const table of [undefined, 'halocksmith']) expect(await createReleased({ url, postgres: { table } }).tryAcquire('k')).toBeNull()
+    expect(await listTables(database)).toEqual([PUBLIC])
+  })
+
+  test.each([
+    [undefined, PUBLIC],
+    [PUBLIC, undefined],
+    [OWN, PUBLIC],
+  ])('%s and %s agree on one table if they start together', async (...tables) => {
+    const database = await postgres.createDatabase()
+    await database.query('CREATE SCHEMA halocksmith')
+    expect((await startTogether(database, [database.url(), database.url()], tables)).sort()).toEqual(['acquired', 'busy'])
+    expect(await listTables(database)).toHaveLength(1)
+  })
+
+  test(`${OWN} is not created beside ${PUBLIC}, and the advice works`, async () => {
+    const database = await postgres.createDatabase()
+    const url = database.url()
+    await database.query('CREATE SCHEMA halocksmith')
+    await createLocksmith({ url, postgres: { table: PUBLIC } }).acquire('k')
+    const error = await createLocksmith({ url, postgres: { table: OWN } })
+      .acquire('k')
+      .catch((reason) => reason)
+    expect(error).toMatchObject({ code: 'LOCK_OPTION' })
+    expect(await listTables(database)).toEqual([PUBLIC])
+
+    const [, table] = /table: '(.+?)'/.exec(error.message) ?? []
+    expect(await createLocksmith({ url, postgres: { table } }).tryAcquire('k')).toBeNull()
+  })
+
+  test.each([OWN, PUBLIC])('%s selects the same table as in 3.5.3 if both exist', async (table) => {
+    const database = await createDatabaseWithTable()
+    const url = database.url()
+    await createReleased({ url, postgres: { table: PUBLIC } }).query()
+    const warnings = recordWarnings()
+    await createReleased({ url, postgres: { table } }).acquire('k')
+    expect(await createLocksmith({ url, postgres: { table } }).tryAcquire('k')).toBeNull()
+    expect(warnings).toEqual([])
+  })
+})
+
 describe.each([THIRD_RELEASE])('when $commit joins', (release) => {
   function createOlder(options: LocksmithOptions): Locksmith {
     const locksmith: Locksmith = createRequire(import.meta.url)(unpackRelease(release)).createLocksmith(options)
@@ -175,13 +236,13 @@ test('a role that loses its access to the schema public keeps locking, and still
   await database.query('REVOKE USAGE ON SCHEMA public FROM PUBLIC')
   await locksmith.using('k', () => {})
   await lock.extend(60_000)
-  await createLocksmith({ url: database.url(), postgres: { table: PUBLIC } }).using('k', () => {})
+  await createReleased({ url: database.url(), postgres: { table: PUBLIC } }).using('k', () => {})
   await expect(locksmith.tryAcquire('k')).rejects.toThrow('permission denied')
   expect(warnings).toContain('TWO_TABLES')
 })
 
 test('says to omit the quotes in the name of a schema', async () => {
-  const locksmith = createLocksmith({ url: postgres.url, postgres: { table: '"Tenant_A".halocksmith' } })
+  const locksmith = createLocksmith({ url: postgres.url, allowUnusualNames: true, postgres: { table: '"Tenant_A".halocksmith' } })
   await expectPermanentError(() => locksmith.acquire('k'), /Write it without them/)
 })
 

@@ -4,7 +4,6 @@ import { resolveMongodbOptions } from '../../../src/store/mongodb/options.js'
 import { MysqlBackend } from '../../../src/store/mysql/mysql-backend.js'
 import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
 import { backendConformance } from '../../../src/testing/conformance/backend/suite.js'
-import { processWarnings } from '../../../src/warnings.js'
 import { RECORD_SERVERS, useRecordServer } from '../../support/servers/record-servers.js'
 import { testCases } from '../../support/store/store-cases.js'
 
@@ -12,7 +11,7 @@ describe.each(RECORD_SERVERS)('%s', (name) => {
   const target = useRecordServer(name)
   const open = () =>
     name.startsWith('mysql')
-      ? new MysqlBackend(resolveMysqlOptions(target, {}, '', processWarnings))
+      ? new MysqlBackend(resolveMysqlOptions(target, {}, ''))
       : new MongodbBackend(resolveMongodbOptions(target, {}, ''))
   testCases('conformance', backendConformance(open))
 })

@@ -3,7 +3,6 @@ import { expect, onTestFinished, test } from 'vitest'
 import { guard } from '../../../src/fence/index.js'
 import { MysqlBackend } from '../../../src/store/mysql/mysql-backend.js'
 import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
-import { processWarnings } from '../../../src/warnings.js'
 import { getRejection, useLocksmiths } from '../locksmiths.js'
 import type { MysqlServer, TestServer } from '../servers/record-servers.js'
 import { transactOnPool } from './guard-suite.js'
@@ -31,7 +30,7 @@ export function testReadOnly(target: TestServer<MysqlServer>, logsStatements = f
   })
 
   test('confirms no write, and creates no table', async () => {
-    const backend = new MysqlBackend(resolveMysqlOptions(target, {}, '', processWarnings))
+    const backend = new MysqlBackend(resolveMysqlOptions(target, {}, ''))
     onTestFinished(() => backend.close())
     const record = { key: 'old', version: 1, expectedVersion: 0, value: 'a', heldUntilMs: 0, expiresAtMs: 9e12 }
     expect(await backend.write([record])).toBe(1)

@@ -10,7 +10,6 @@ import { resolveMongodbOptions } from '../../../src/store/mongodb/options.js'
 import { MysqlBackend } from '../../../src/store/mysql/mysql-backend.js'
 import { resolveMysqlOptions } from '../../../src/store/mysql/options.js'
 import { storeConformance } from '../../../src/testing/index.js'
-import { processWarnings } from '../../../src/warnings.js'
 import { useHttpServer } from '../dashboard/http.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../locksmiths.js'
 import { useCli } from '../processes/cli.js'
@@ -25,7 +24,7 @@ function useBackends(target: TestServer): () => BuiltInBackend {
   let client: MongoClient | undefined
   afterAll(() => client?.close())
   return () => {
-    if (target.url.startsWith('mysql')) return new MysqlBackend(resolveMysqlOptions(target, {}, '', processWarnings))
+    if (target.url.startsWith('mysql')) return new MysqlBackend(resolveMysqlOptions(target, {}, ''))
     client ??= new MongoClient(target.url)
     return new MongodbBackend(resolveMongodbOptions({ client }, {}, ''))
   }

@@ -1,9 +1,8 @@
 import { inspect } from 'node:util'
-import { expect, onTestFinished, test, vi } from 'vitest'
+import { expect, test } from 'vitest'
 import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
 import { ALL_STORES } from '../../../src/store/all-stores.js'
 import { parseMysqlUrl } from '../../../src/store/mysql/url.js'
-import { processWarnings } from '../../../src/warnings.js'
 import { expectOptionError } from '../../support/option-error.js'
 
 test.each([
@@ -38,17 +37,11 @@ test.each([
 })
 
 test.each(['ssl-mode=PREFERRED', 'useSSL=true', 'ssl_mode=required&ssl=false', 'tls=skip-verify', 'ssl={}'])('%s enables TLS', (query) => {
-  expect(parseMysqlUrl(`mysql://db/shop?${query}`, processWarnings)).toHaveProperty('ssl', expect.any(Object))
+  expect(parseMysqlUrl(`mysql://db/shop?${query}`)).toHaveProperty('ssl', expect.any(Object))
 })
 
-test('warns if a TLS profile of mysql2 overrides other TLS parameters', () => {
-  const adviseOnce = vi.spyOn(processWarnings, 'adviseOnce').mockImplementation(() => {})
-  onTestFinished(() => adviseOnce.mockRestore())
+test('rejects TLS parameters that a profile of mysql2 would override', () => {
   const url = 'mysql://app@db/shop?ssl=Amazon%20RDS'
-
-  parseMysqlUrl(url, processWarnings)
-  expect(adviseOnce).not.toHaveBeenCalled()
-
-  expect(parseMysqlUrl(`${url}&ssl-mode=VERIFY_IDENTITY`, processWarnings)).toMatchObject({ ssl: 'Amazon RDS' })
-  expect(adviseOnce).toHaveBeenCalledWith('NO_EFFECT', expect.stringContaining('other TLS parameters'))
+  expect(expectOptionError(() => parseMysqlUrl(`${url}&ssl-mode=VERIFY_IDENTITY`)).message).toContain('other TLS parameters. Remove them')
+  expect(parseMysqlUrl(url)).toMatchObject({ ssl: 'Amazon RDS' })
 })

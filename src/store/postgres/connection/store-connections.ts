@@ -119,7 +119,7 @@ export class StoreConnections {
 
   private async setUp(connection: DriverConnection): Promise<void> {
     const { table, create } = this.settings
-    const { key, rows } = await runLocateSql(table, (sql) => setUpSession(connection, sql))
+    const { key, rows } = await runLocateSql(table, connection, (sql) => setUpSession(connection, sql))
     await table.prepare(connection, create, rows)
     this.keys.onConnected(key)
   }

@@ -53,6 +53,9 @@ interface PgClient {
 interface PgOptions {
   readonly connectionString?: string | undefined
   readonly connectionTimeoutMillis?: number | undefined
+  /** Command-line options for the server. */
+  readonly options?: string | undefined
+  readonly ssl?: unknown
   readonly stream?: unknown
   readonly onConnect?: ((client: PgClient) => unknown) | undefined
   readonly verify?: ((client: PgClient, callback: (error?: unknown) => void) => void) | undefined

@@ -20,6 +20,14 @@ const SET_LOCK_TIMEOUT_SQL = `(SELECT current_setting('lock_timeout') <> '0' OR 
 /** True on a primary. A standby may lack the latest grants, and fails as it does for a write, because it cannot assign a transaction ID. */
 const REQUIRE_PRIMARY_SQL = 'CASE WHEN pg_is_in_recovery() THEN txid_current() > 0 ELSE true END'
 
+/**
+ * A text that differs between a database and its copies, whose rows can be identical. A copy on the same server has another name, and any
+ * other server has another start time. The text does not depend on the session's settings.
+ */
+export const DATABASE_ID_SQL = `concat('database-', encode(convert_to(current_database(), 'UTF8'), 'hex'), '-',
+  extract(epoch FROM pg_postmaster_start_time()))`
+export const READ_DATABASE_ID_SQL = `SELECT ${DATABASE_ID_SQL} AS id WHERE ${REQUIRE_PRIMARY_SQL}`
+
 /** The server knows the size of a value without reading it. */
 const ROW_BYTES_SQL = 'octet_length(state) + coalesce(octet_length(queue), 0)'
 /** The share of a reply for each name in the first parameter. It is NULL for a single name, which has no limit. */
@@ -47,8 +55,6 @@ export class LockTable {
   readonly writeSql: WriteStatements
   /** Returns those of the names that a transaction guards. Does not wait for that transaction. */
   readonly isGuardedSql: string
-  /** Returns the token in the guard row of each name that has one. A standby returns nothing, because its rows may be outdated. */
-  readonly readTokensSql: string
   /** Returns the server's time, and the state of each name that is in use. The second parameter says whether a standby may reply. */
   readonly lookUpSql: string
   /** Returns the server's time and the next {@link LIST_PAGE_SIZE} names with a prefix, plus one more row if there is another page. */
@@ -78,10 +84,6 @@ export class LockTable {
       WHERE ${isUnchanged}
         AND EXISTS (${guardRow} OFFSET 0)
         AND NOT EXISTS (${guardRow} FOR UPDATE SKIP LOCKED)`
-    this.readTokensSql = `SELECT g AS name, number::text AS token
-      FROM json_array_elements_text($1::text::json) AS g,
-        LATERAL (SELECT number FROM ${qualifiedName} WHERE part = 1 AND name = g OFFSET 0) AS s
-      WHERE ${isUnchanged} AND NOT pg_is_in_recovery()`
 
     const timeRow = `SELECT NULL AS name, ${NOW}::text AS state, NULL AS queue, NULL AS omitted WHERE ${isUnchanged}`
     this.lookUpSql = `${timeRow}

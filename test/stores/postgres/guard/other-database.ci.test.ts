@@ -1,16 +1,18 @@
 import pg from 'pg'
 import { expect, onTestFinished, test } from 'vitest'
 import { guard } from '../../../../src/fence/index.js'
-import type { Locksmith, LockWarning } from '../../../../src/index.js'
+import type { Locksmith } from '../../../../src/index.js'
 import { useLocksmiths } from '../../../support/locksmiths.js'
+import { startPgBouncer } from '../../../support/servers/pgbouncer.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
 import { TcpProxy } from '../../../support/servers/tcp-proxy.js'
-import { until } from '../../../support/util/until.js'
 
-/** `guard()` in a copy of the database that stores the lock. The copy has old rows of the lock table. */
+/** `guard()` in a copy of the database that stores the lock. The copy has rows of the lock table. */
 
 const postgres = usePostgres()
 const createLocksmith = useLocksmiths()
+
+const IN_COPY = { code: 'LOCK_OPTION', message: expect.stringContaining('must be in the database that stores the lock') }
 
 async function begin(url: string): Promise<pg.Client> {
   const client = new pg.Client(url)
@@ -31,13 +33,9 @@ async function setUp() {
   copyUrl.pathname += '_copy'
 
   const proxy = await TcpProxy.start(postgres.port)
-  const warnings: LockWarning[] = []
-  const locksmith = createLocksmith({ url: original.url({ port: proxy.port }), onWarning: (warning) => warnings.push(warning) })
-  return { url: original.url(), copyUrl: copyUrl.href, locksmith, proxy, warnings }
+  const locksmith = createLocksmith({ url: original.url({ port: proxy.port }) })
+  return { original, url: original.url(), copyUrl: copyUrl.href, locksmith, proxy }
 }
-
-/** The store's connection runs its statements in order, so the check has ended when a later one has. */
-const waitForCheck = (locksmith: Locksmith) => locksmith.query().then(() => locksmith.query())
 
 test.each<[string, (locksmith: Locksmith, client: pg.Client) => Promise<void>]>([
   ['a mutex', (locksmith, client) => locksmith.using('a', (lock) => guard(lock, client))],
@@ -49,48 +47,53 @@ test.each<[string, (locksmith: Locksmith, client: pg.Client) => Promise<void>]>(
       return mutex.using(() => mutex.using((lock) => guard(lock, client)))
     },
   ],
-])('%s causes one warning in the copy, and none in the original', async (_, useGuarded) => {
-  const { url, copyUrl, locksmith, warnings } = await setUp()
+])('%s is rejected in the copy, and passes in the original', async (_, useGuarded) => {
+  const { url, copyUrl, locksmith } = await setUp()
+  for (let i = 0; i < 2; i++) await expect(useGuarded(locksmith, await begin(copyUrl))).rejects.toMatchObject(IN_COPY)
+
   const client = await begin(url)
   await useGuarded(locksmith, client)
   await client.query('COMMIT')
-  await waitForCheck(locksmith)
-  expect(warnings).toEqual([])
-
-  for (let i = 0; i < 2; i++) await useGuarded(locksmith, await begin(copyUrl))
-  await waitForCheck(locksmith)
-  expect(warnings).toEqual([{ code: 'OTHER_DATABASE', message: expect.stringContaining('does not protect this transaction') }])
 })
 
-test('a reader that has joined another causes a warning only in the copy', async () => {
-  const { url, copyUrl, locksmith, warnings } = await setUp()
+test('a copy that has the current row of the lock is rejected', async () => {
+  const { original, copyUrl, locksmith } = await setUp()
+  const lock = await locksmith.acquire('a')
+  const [{ number }] = await original.query("SELECT max(number) AS number FROM halocksmith.halocksmith WHERE part = 1 AND name LIKE '%:a'")
+  const client = await begin(copyUrl)
+  await client.query('UPDATE halocksmith.halocksmith SET number = $1 WHERE part = 1', [number])
+  await expect(guard(lock, client)).rejects.toMatchObject(IN_COPY)
+})
+
+test('a reader that has joined another needs no reply of the store in the original, and never passes in the copy', async () => {
+  const { url, copyUrl, locksmith, proxy } = await setUp()
   await createLocksmith({ url }).readWriteLock('a').read.acquire()
   const lock = await locksmith.readWriteLock('a').read.acquire()
-  await guard(lock, await begin(url))
-  await waitForCheck(locksmith)
-  expect(warnings).toEqual([])
-
-  await guard(lock, await begin(copyUrl))
-  await until(() => warnings.length > 0)
-  expect(warnings).toMatchObject([{ code: 'OTHER_DATABASE' }])
-})
-
-test.each([false, true])('guard() does not wait for the check, which may follow the commit (and a later grant: %s)', async (hasGrant) => {
-  const { url, locksmith, proxy, warnings } = await setUp()
-  const other = createLocksmith({ url })
-  await other.readWriteLock('a').read.acquire()
-  const lock = await locksmith.readWriteLock('a').read.acquire()
-  const client = await begin(url)
+  await expect(guard(lock, await begin(copyUrl))).rejects.toMatchObject(IN_COPY)
 
   proxy.blackHole()
+  await guard(lock, await begin(url))
+  await expect(guard(lock, await begin(copyUrl))).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+  proxy.heal()
+})
+
+test("passes while the transaction occupies a pooler's only connection", async ({ skip }) => {
+  const bouncer = await startPgBouncer(postgres.server, { poolSize: 1 }).catch((error) => skip(error.message))
+  onTestFinished(() => bouncer.close())
+  const url = (await postgres.createDatabase()).url({ port: bouncer.port })
+  await createLocksmith({ url }).readWriteLock('a').read.acquire()
+  const lock = await createLocksmith({ url }).readWriteLock('a').read.acquire()
+
+  const client = await begin(url)
+  client.on('error', () => {})
   await guard(lock, client)
   await client.query('COMMIT')
-  if (hasGrant) {
-    await other.forceRelease('a')
-    await createLocksmith({ url }).acquire('a')
-  }
-  proxy.heal()
+})
 
-  await waitForCheck(locksmith)
-  expect(warnings.map(({ code }) => code)).not.toContain('OTHER_DATABASE')
+test('passes after a restart of the server', async () => {
+  const url = (await postgres.createDatabase()).url()
+  const lock = await createLocksmith({ url }).acquire('a', { ttlMs: 600_000 })
+  await postgres.server.stop()
+  await postgres.server.start()
+  await expect(guard(lock, await begin(url))).resolves.toBeUndefined()
 })

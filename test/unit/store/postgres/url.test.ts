@@ -1,7 +1,6 @@
 import pg from 'pg'
 import { expect, test } from 'vitest'
 import { normalizePostgresUrl } from '../../../../src/store/postgres/url.js'
-import { processWarnings } from '../../../../src/warnings.js'
 
 /** Returns the connection parameters that the driver derives from a connection string. */
 function parse(connectionString: string) {
@@ -28,7 +27,7 @@ test.each([
   'postgres://app:secret@%2Frun%2Fpostgresql/shop',
   'postgresql:///shop?host=/run/postgresql',
 ])('interprets %s as the driver does', (url) => {
-  expect(parse(normalizePostgresUrl('url', url, processWarnings))).toEqual(parse(url))
+  expect(parse(normalizePostgresUrl('url', url))).toEqual(parse(url))
 })
 
 test.each([
@@ -48,7 +47,7 @@ test.each([
   '123?a',
   'päß wörd',
 ])('accepts the password %s without percent-encoding', (password) => {
-  const url = normalizePostgresUrl('url', `postgres://app:${password}@db:5433/shop?application_name=api`, processWarnings)
+  const url = normalizePostgresUrl('url', `postgres://app:${password}@db:5433/shop?application_name=api`)
   expect(parse(url)).toEqual({ host: 'db', port: 5433, user: 'app', password, database: 'shop' })
 })
 
@@ -59,7 +58,7 @@ test.each([
   'postgres://app:secret@one:5432,two:5432?application_name=api@v2',
   'postgres://app:secret@db:99999/shop',
 ])('rejects %s without revealing the password', (url) => {
-  expect(() => normalizePostgresUrl('url', url, processWarnings)).toThrow(
+  expect(() => normalizePostgresUrl('url', url)).toThrow(
     expect.objectContaining({ code: 'LOCK_OPTION', message: expect.not.stringMatching(/secret/) }),
   )
 })
