@@ -6,7 +6,7 @@
 import { type MessagePort, parentPort, workerData } from 'node:worker_threads'
 import { ALL_STORES } from '../store/all-stores.js'
 import { openWorkerStore, type WorkerStoreConfig } from '../store/factory.js'
-import { optionalRequire } from '../util/process/optional-require.js'
+import { optionalRequire, optionalResolve } from '../util/process/optional-require.js'
 import { systemClock } from '../util/time/clock.js'
 import { elapsedSinceMs, type Timestamp } from '../util/time/native-timers.js'
 import { WORKER_VERSION } from '../version.js'
@@ -30,6 +30,11 @@ export type RenewalWorkerMessage = TrackedLease | readonly string[] | 'load' | '
 const { source, session, port, startedAt, startedAtMs, version } = workerData as RenewalWorkerData
 // A worker script from an earlier build may have been left next to a bundle.
 if (version !== WORKER_VERSION) throw new Error(`its script has version ${WORKER_VERSION} instead of ${version}. Rebuild the bundle`)
+// The store would notice a missing driver only at the first renewal. MongoDB's is not loaded here, because it has a thread of its own.
+const driver = source.name === 'mongodb' ? 'mongodb' : source.driver
+if (driver !== undefined && optionalResolve(driver).loaded === undefined) {
+  throw new Error(`it cannot find the package ${driver}. Install that where the script of the thread runs`)
+}
 // The main thread uses the same store, and reports its warnings.
 const store = openWorkerStore(ALL_STORES, source, new Warnings(() => {}))
 
@@ -46,7 +51,8 @@ const worker = new RenewalWorker(store, session, systemClock, (report) => {
 
 /** Loads the driver without connecting. The reply bypasses `port`, which the main thread only reads synchronously. */
 async function loadDriver(): Promise<void> {
-  if (source.driver !== undefined) optionalRequire(source.driver)
+  const error = source.driver === undefined ? undefined : optionalRequire(source.driver).error
+  if (error !== undefined) throw error
   await store.load?.()
   parentPort?.postMessage('loaded')
 }

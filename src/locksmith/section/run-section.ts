@@ -14,7 +14,7 @@ type ReleaseFailure = 'lost' | LockUnavailableError
 
 /**
  * Runs `fn`, then releases the lock, by default unless `serialize()` has transferred it. Nothing masks an error of `fn`, and only a loss
- * with `throwIfLost` replaces its result.
+ * replaces its result: see {@link shouldThrowLoss}.
  */
 export async function runSection<L extends ManagedLock, T>(
   lock: L,
