@@ -20,6 +20,9 @@ export interface OnceOptions<T = unknown> extends AcquireOptions {
   everyMs?: number | undefined
 }
 
+/** For the command line, which repeats a call: an option that gives the time since its first call, which marks the tick. */
+export const TICK_AGE_MS = Symbol('tickAgeMs')
+
 /** The fraction of the interval by which a run may start early: clocks differ, timers fire early, and daylight saving shortens a day. */
 const EARLY_START_TOLERANCE = 0.1
 
@@ -38,6 +41,8 @@ export interface ResolvedOnceOptions {
   getKeepMs(times: RunTimes, result: unknown): unknown
   /** The interval of a scheduled job, whose successful run is never repeated, even if its result cannot be shared. */
   readonly everyMs?: number
+  /** See {@link TICK_AGE_MS}. */
+  readonly tickAgeMs?: number
   readonly acquireOptions: ResolvedAcquireOptions
 }
 
@@ -53,7 +58,8 @@ export function resolveOnceOptions(options: OnceOptions<never> | undefined, base
     const fixedKeepMs = checkDuration('keepMs', keepMs === undefined ? 0 : keepMs, 0, Math.floor)
     if (everyMs === undefined) return { getKeepMs: () => fixedKeepMs, acquireOptions }
     const intervalMs = checkDuration('everyMs', everyMs, 1, Math.ceil)
-    return { getKeepMs: (times: RunTimes) => getIntervalKeepMs(intervalMs, times), everyMs: intervalMs, acquireOptions }
+    const tickAgeMs = (options as { [TICK_AGE_MS]?: number })[TICK_AGE_MS] ?? 0
+    return { getKeepMs: (times: RunTimes) => getIntervalKeepMs(intervalMs, times), everyMs: intervalMs, tickAgeMs, acquireOptions }
   })
 }
 
@@ -64,6 +70,11 @@ export function resolveOnceOptions(options: OnceOptions<never> | undefined, base
 export function getIntervalKeepMs(everyMs: number, { calledAtMs, startedAtMs, finishedAtMs }: RunTimes): number {
   const missedTicks = Math.floor((startedAtMs - calledAtMs) / everyMs + EARLY_START_TOLERANCE)
   return Math.max(0, Math.ceil((missedTicks + 1 - EARLY_START_TOLERANCE) * everyMs - (finishedAtMs - calledAtMs)))
+}
+
+/** Whether a job may run again if its last run started `ageMs` ago. */
+export function isDue(ageMs: number, everyMs: number): boolean {
+  return ageMs >= (1 - EARLY_START_TOLERANCE) * everyMs
 }
 
 /** Whether a result that is cached for another `ttlMs` had a longer interval. {@link getIntervalKeepMs} never exceeds `everyMs`. */

@@ -5,7 +5,7 @@ import { onLockEvent } from '../../events.js'
 import type { HeldLock } from '../../locks/held-lock.js'
 import { getResultTtlMs, type Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
-import { getIntervalKeepMs, outlastsInterval } from '../../options/once.js'
+import { TICK_AGE_MS } from '../../options/once.js'
 import { systemClock } from '../../util/time/clock.js'
 import { formatDuration } from '../args/duration.js'
 import type { ParsedArgs } from '../args/options.js'
@@ -32,7 +32,7 @@ interface RunContext extends RunArgs {
   readonly options: LocksmithOptions
   readonly isVerbose: boolean
   readonly lease: LeaseTerms
-  readonly acquireOptions: { readonly ttlMs: number; readonly waitMs?: number }
+  readonly acquireOptions: { readonly ttlMs: number; readonly throwIfLost: boolean; readonly waitMs?: number }
   /** Undefined unless the store is SQLite. */
   readonly fileStore: FileStoreContext | undefined
 }
@@ -46,7 +46,8 @@ export async function runCommand(locksmith: Locksmith, parsed: ParsedArgs, optio
   const isVerbose = parsed.values.verbose === true
   const stopPrintingGrants = isVerbose ? printGrants() : undefined
   try {
-    const acquireOptions = { ttlMs: lease.leaseMs, ...(waitMs !== undefined && { waitMs }) }
+    // A loss has its own exit code.
+    const acquireOptions = { ttlMs: lease.leaseMs, throwIfLost: false, ...(waitMs !== undefined && { waitMs }) }
     const fileStore = getFileStoreContext(options, locksmith)
     return await runInMode(locksmith, { ...args, options, isVerbose, lease, acquireOptions, fileStore })
   } catch (error) {
@@ -87,13 +88,8 @@ async function runOnce(locksmith: Locksmith, context: RunContext): Promise<CliRe
   // `--every` waits by default, because the host that is running the command may fail midway.
   const { waitMs = everyMs === undefined ? 0 : Number.POSITIVE_INFINITY } = context
   const calledAtMs = systemClock.now()
-  let startedAtMs = calledAtMs
-  // The everyMs option would count from a retry, but the schedule counts from the first attempt.
-  const getKeepMs = () =>
-    everyMs === undefined ? keepMs : getIntervalKeepMs(everyMs, { calledAtMs, startedAtMs, finishedAtMs: systemClock.now() })
   let ownResult: CliResult | undefined
   const callback = async (lock: HeldLock) => {
-    startedAtMs = systemClock.now()
     ownResult = await runWithLock(lock, context)
     // Throwing reports the failure to the waiters, one of which then runs the command.
     if (ownResult.code !== EXIT.success) throw new Error(`the command exited with code ${ownResult.code}`)
@@ -101,35 +97,35 @@ async function runOnce(locksmith: Locksmith, context: RunContext): Promise<CliRe
   // The loop terminates, because each failure elsewhere removes one contender.
   for (;;) {
     const remainingMs = Math.max(0, Math.round(calledAtMs + waitMs - systemClock.now()))
+    // The schedule counts from the first attempt, not from a retry.
+    const period = everyMs === undefined ? { keepMs } : { everyMs, [TICK_AGE_MS]: systemClock.now() - calledAtMs }
     try {
-      if (waitMs > 0) await locksmith.once(name, { ...acquireOptions, waitMs: remainingMs, keepMs: getKeepMs }, callback)
-      else await locksmith.tryOnce(name, { ...acquireOptions, keepMs: getKeepMs }, callback)
+      if (waitMs > 0) await locksmith.once(name, { ...acquireOptions, ...period, waitMs: remainingMs }, callback)
+      else await locksmith.tryOnce(name, { ...acquireOptions, ...period }, callback)
       break
     } catch (error) {
       if (ownResult !== undefined) break
-      if ((error as { code?: string }).code !== 'LOCK_ONCE_FAILED') throw error
+      const { code, cause } = error as { code?: string; cause?: unknown }
+      if (code !== 'LOCK_ONCE_FAILED') throw error
+      // Without a cause, the other run has succeeded, and only its result is unavailable.
+      if (cause === undefined) break
     }
   }
   if (ownResult === undefined) await reportSkip(locksmith, context, waitMs > 0)
   return ownResult ?? { code: EXIT.success }
 }
 
-/** Cron mails all output of a job, so it is told only about a skip that the schedule does not explain. */
+/** Cron mails all output of a job, so only a terminal is told about a skip, unless `--verbose` is set. */
 async function reportSkip(locksmith: Locksmith, context: RunContext, hasWaited: boolean): Promise<void> {
   const { name, everyMs, keepMs, isVerbose, options } = context
-  const isQuiet = !isVerbose && !isTerminal(2)
-  if (isQuiet && everyMs === undefined) return
+  if (!isVerbose && !isTerminal(2)) return
+
   // The job was skipped correctly, so a failure of this request is no error.
   const skippedForMs = await getResultTtlMs(locksmith, name).catch(() => 0)
-  const print = (reason: string) => {
-    const details = skippedForMs > 0 ? `. ${describeSkippedJob(name, skippedForMs, options)}` : ''
-    printMessage(`skipped ${JSON.stringify(name)}: ${reason}${details}`)
-  }
+  const details = skippedForMs > 0 ? `. ${describeSkippedJob(name, skippedForMs, options)}` : ''
   const cachedMs = everyMs ?? keepMs
   const recently = cachedMs > 0 ? `, or it succeeded within the last ${formatDuration(cachedMs)}` : ''
-  if (everyMs !== undefined && outlastsInterval(skippedForMs, everyMs))
-    print(`its last run had a longer interval than ${formatDuration(everyMs)}`)
-  else if (!isQuiet) print(`another process ${hasWaited ? 'has run it' : 'is running it'}${recently}`)
+  printMessage(`skipped ${JSON.stringify(name)}: another process ${hasWaited ? 'has run it' : 'is running it'}${recently}${details}`)
 }
 
 async function runAsLeader(locksmith: Locksmith, context: RunContext): Promise<CliResult> {

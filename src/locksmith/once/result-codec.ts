@@ -1,6 +1,6 @@
 /**
  * Encodes the result of `once()` for the store. The first character is a tag: `r` is followed by the result as JSON, `u` means undefined,
- * `x` is followed by the reason why the result has no JSON form, and `e` by an error message.
+ * `x` is followed by the reason why the result has no JSON form, and `e` by an error message. A {@link RunStamp} may follow `u`.
  *
  * Trailing whitespace, which build 2 of 3.0.0 ignores, encodes the rest: type annotations for the JSON, the full value (value-codec.ts), or
  * the error's name, code and status. The format cannot change: 3.2.0 and earlier read an unknown tag as an error, and `forget(name, seen)`
@@ -15,7 +15,7 @@ import {
   collectTypeAnnotations,
   decodeValue,
   encodeValue,
-  isResourceObject,
+  isPlainJson,
   MAX_ENCODED_BYTES,
   NotSerializableError,
   pickErrorFields,
@@ -26,7 +26,6 @@ import {
 const MAX_JSON_BYTES = 1_048_576
 /** The limit of the whitespace. It fits the type information of any JSON within {@link MAX_JSON_BYTES}, at four characters per byte. */
 const MAX_WHITESPACE_BYTES = 8 * MAX_JSON_BYTES
-const ONLY_JSON = 'so they receive only its JSON form'
 /** Follows the JSON if the type information was too large to store. */
 const INCOMPLETE = ' '
 /** Matches the stored reason of an oversized result. 3.2.0 and earlier write and match the same words. */
@@ -57,8 +56,25 @@ export type DecodedResult =
 
 export interface EncodedResult {
   readonly encoded: string
-  /** Why other callers receive no result, or an incomplete one. */
+  /** Why other callers do not receive the result. */
   readonly incompleteReason?: string
+}
+
+/** Describes the run of a scheduled job that has returned nothing. A value has no stamp, because `forget(name, seen)` compares its encoding. */
+export interface RunStamp {
+  readonly everyMs: number
+  /** The time from the start of the run until its result expires. With the store's remaining time, it gives the age of the run. */
+  readonly lifetimeMs: number
+}
+
+/** @param fencingToken makes the text unique, so that forgetting it cannot remove the result of a later run */
+export function encodeRunStamp({ everyMs, lifetimeMs }: RunStamp, fencingToken: number): string {
+  return `u${everyMs} ${Math.floor(lifetimeMs)} ${fencingToken}`
+}
+
+export function decodeRunStamp(encoded: string): RunStamp | undefined {
+  const match = /^u(\d+) (\d+) /.exec(encoded)
+  return match === null ? undefined : { everyMs: Number(match[1]), lifetimeMs: Number(match[2]) }
 }
 
 export function encodeError(error: unknown): string {
@@ -81,14 +97,13 @@ export function encodeResult(value: unknown): EncodedResult {
 
 function encodeWithJson(value: unknown, json: string): EncodedResult {
   let extra: Buffer
-  let hasTable: boolean
   try {
     const leaves = collectTypeAnnotations(value)
-    hasTable = leaves === undefined
     extra = leaves === undefined ? encodeValue(value, true) : encodeAnnotations(leaves)
   } catch (error) {
+    if (error instanceof NotSerializableError) return encodeFailure(error.message)
     // Any other error means that the value is nested too deeply for this encoder, though not for JSON.
-    return { encoded: `r${json}`, ...(error instanceof NotSerializableError && { incompleteReason: `${error.message}, ${ONLY_JSON}` }) }
+    return isPlainJson(value) ? { encoded: `r${json}` } : encodeFailure('it is nested too deeply')
   }
 
   const data = compressWithin(extra, MAX_WHITESPACE_BYTES / getCharsPerByte(JSON_WHITESPACE))
@@ -97,9 +112,7 @@ function encodeWithJson(value: unknown, json: string): EncodedResult {
     return { encoded: `r${json}${INCOMPLETE}`, incompleteReason }
   }
 
-  const encoded = `r${json}${encodeAsWhitespace(data, JSON_WHITESPACE)}`
-  const isResource = !hasTable && typeof value === 'object' && value !== null && isResourceObject(value, true)
-  return isResource ? { encoded, incompleteReason: `it is a ${value.constructor?.name}, ${ONLY_JSON}` } : { encoded }
+  return { encoded: `r${json}${encodeAsWhitespace(data, JSON_WHITESPACE)}` }
 }
 
 function encodeAnnotations(leaves: readonly unknown[]): Buffer {

@@ -18,7 +18,7 @@ export const MAX_ENCODED_BYTES = 64 * 1_048_576
 export class NotSerializableError extends Error {}
 
 /**
- * @param hasJson whether `JSON.stringify` accepts the value. If so, every object that it serializes counts as data
+ * @param hasJson whether `JSON.stringify` accepts the value. If so, a nested EventEmitter that it serializes counts as data
  * @returns UTF-8 text, which is incomplete if it is longer than {@link MAX_ENCODED_BYTES}
  * @throws NotSerializableError if the value or a part of it is not data
  */
@@ -75,12 +75,32 @@ function isPlain(value: object): boolean {
   return prototype === null || Object.getPrototypeOf(prototype) === null || Array.isArray(value) || types.isMap(value) || types.isSet(value)
 }
 
-/** Whether an object is a resource, such as a socket, stream or server. At the root, opaque objects such as a Promise or Response count too. */
-export function isResourceObject(value: object, isRoot: boolean): boolean {
-  if (isPlain(value) || typeof (value as { toJSON?: unknown }).toJSON === 'function') return false
-  if (value instanceof EventEmitter) return true
-  const hasOrdinaryTag = ['[object Object]', '[object Array]'].includes(Object.prototype.toString.call(value))
-  return isRoot && !hasOrdinaryTag && !types.isBoxedPrimitive(value) && Object.keys(value).length === 0
+/**
+ * Whether a copy of an object's properties would lack its contents. That holds for a stream, a response and a promise, and for an instance
+ * with only private state. The caller has excluded the built-in types that are encoded.
+ *
+ * @param allowsEmitter whether an EventEmitter counts as data, as a job or a model among the rows of a result does
+ */
+function isOpaque(value: object, allowsEmitter: boolean): boolean {
+  if (isPlain(value) || types.isBoxedPrimitive(value)) return false
+  const { toJSON, pipe, arrayBuffer } = value as Record<string, unknown>
+  if (typeof toJSON === 'function') return false
+
+  const hasUnreadContent = typeof pipe === 'function' || typeof arrayBuffer === 'function'
+  if (hasUnreadContent) return true
+  if (value instanceof EventEmitter) return !allowsEmitter
+  return Object.keys(value).length === 0 && inheritsMembers(value)
+}
+
+/** Whether an object's classes define methods or getters. Without them, an instance has no way to show private state. */
+function inheritsMembers(value: object): boolean {
+  const prototype = Object.getPrototypeOf(value)
+  if (Object.getPrototypeOf(prototype) === null) return false
+  return Reflect.ownKeys(prototype).some((key) => key !== 'constructor') || inheritsMembers(prototype)
+}
+
+function createOpaqueError(value: object): NotSerializableError {
+  return new NotSerializableError(`it has a ${value.constructor?.name || 'hidden state'} in it`)
 }
 
 class ValueEncoder {
@@ -126,9 +146,8 @@ class ValueEncoder {
     const data = this.encodeBuiltinData(value)
     if (data !== undefined) return data
     if (isError(value)) return ['Error', pickErrorFields(value)]
-    if (isResourceObject(value, this.ancestors.length === 1) && !this.isInJson()) {
-      throw new NotSerializableError(`it has a ${value.constructor?.name} in it`)
-    }
+    const isNestedInJson = this.ancestors.length > 1 && this.isInJson()
+    if (isOpaque(value, isNestedInJson)) throw createOpaqueError(value)
     return undefined
   }
 
@@ -161,6 +180,7 @@ class ValueEncoder {
     if (Array.isArray(value)) return Array.from(value, (element) => this.addElement(element))
     const data = value === source ? undefined : this.encodeBuiltinData(value)
     if (data !== undefined) return data
+    if (value !== source && isOpaque(value, true)) throw createOpaqueError(value)
 
     const entries = Object.entries(value).filter(([, element]) => hasJsonForm(element))
     return Object.fromEntries(entries.map(([key, element]) => [key, this.add(element)]))
@@ -269,7 +289,7 @@ export function collectTypeAnnotations(value: unknown): TypeAnnotation[] | undef
 
     const { toJSON } = node as { toJSON?: unknown }
     if (!isJsonForm && typeof toJSON === 'function' && !isError(node)) return visit(toJSON.call(node, ''), true)
-    if (isLossyInJson(node)) return false
+    if (isLossyInJson(node, path.length > 0)) return false
 
     for (const key of Array.isArray(node) ? node.keys() : Object.keys(node)) {
       const child = (node as Record<string | number, unknown>)[key]
@@ -281,6 +301,21 @@ export function collectTypeAnnotations(value: unknown): TypeAnnotation[] | undef
     return true
   }
   return visit(value) ? annotations : undefined
+}
+
+/** Whether JSON alone represents a value. Unlike the encoders, this is not recursive. The value must have no cycle. */
+export function isPlainJson(value: unknown): boolean {
+  const pending = [value]
+  while (pending.length > 0) {
+    const node = pending.pop()
+    if (getAnnotationKind(node) !== undefined) return false
+    if (typeof node !== 'object' || node === null) continue
+
+    const hasToJson = typeof (node as { toJSON?: unknown }).toJSON === 'function'
+    if (hasToJson || isLossyInJson(node, true)) return false
+    for (const child of Object.values(node)) pending.push(child)
+  }
+  return true
 }
 
 /** Restores the annotated properties in a parsed JSON value. */
@@ -313,8 +348,9 @@ function getAnnotationKind(value: unknown): string | undefined {
 }
 
 /** Whether JSON loses the contents of this value. */
-function isLossyInJson(value: object): boolean {
-  return types.isMap(value) || types.isSet(value) || ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value) || isError(value)
+function isLossyInJson(value: object, isNested: boolean): boolean {
+  const isBinary = ArrayBuffer.isView(value) || types.isAnyArrayBuffer(value)
+  return types.isMap(value) || types.isSet(value) || isBinary || isError(value) || isOpaque(value, isNested)
 }
 
 function reviveProperty(kind: string, json: unknown): unknown {
