@@ -46,14 +46,12 @@ export async function run(bench) {
 export async function createWorker({ url }) {
   const locksmith = createLocksmith({ url })
   const delays = monitorEventLoopDelay({ resolution: 1 })
-  // Keep references, because a garbage-collected lock is not renewed.
-  const held = []
   return {
     /** @param {{ locks: number, results: number }} counts */
     async fill({ locks, results }) {
       await inBatches(results, (i) => locksmith.once(`result:${i}`, { keepMs: HOUR_MS }, () => ({ some: 'result' })))
       await inBatches(locks, async (i) => {
-        held.push(await locksmith.acquire(`order:${i}`, { ttlMs: HOUR_MS, metadata: { customer: `order:${i}` } }))
+        await locksmith.acquire(`order:${i}`, { ttlMs: HOUR_MS, metadata: { customer: `order:${i}` } })
       })
     },
     /** @param {number} locks */

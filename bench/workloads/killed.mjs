@@ -60,11 +60,9 @@ export async function createWorker(contender) {
   const locker = await connect(contender)
   // Connect and create the table now, to keep that out of the first sample.
   await (await locker.acquire(`warm-up of ${process.pid}`)).release()
-  // Keep references, because a garbage-collected lock is not renewed.
-  const held = []
   return {
     async acquire() {
-      held.push(await locker.acquire(contender.id, { ttlMs: TTL_MS }))
+      await locker.acquire(contender.id, { ttlMs: TTL_MS })
       return sharedNowMs()
     },
   }

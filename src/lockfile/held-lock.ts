@@ -65,13 +65,13 @@ export class HeldLock {
 
   async release(fs = this.settings.fs): Promise<void> {
     this.#end()
-    await this.#run(this.#removeFiles(), fs)
+    await this.#run(this.#release(), fs)
   }
 
   releaseSync(fs = this.settings.fs): void {
     this.#end()
-    if (!this.#pending) runSync(this.#removeFiles(), fs)
-    else this.#run(this.#removeFiles(), fs).catch((error) => process.emitWarning(error))
+    if (!this.#pending) runSync(this.#release(), fs)
+    else this.#run(this.#release(), fs).catch((error) => process.emitWarning(error))
   }
 
   async setMetadata(metadata: unknown): Promise<void> {
@@ -110,13 +110,30 @@ export class HeldLock {
     return running
   }
 
-  *#removeFiles(): Steps<void> {
-    if (!this.#hasFiles) return
+  /** A holder that was blocked until its release learns of a loss only here. Without `onCompromised`, the release fails. */
+  *#release(): Steps<void> {
+    const loss = yield* this.#removeFiles()
+    if (!loss) return
+
+    // Applications delete the directory around a locked file before they release it. While the lease is fresh, no successor has done that.
+    const isFresh = Date.now() - this.#renewedAtMs <= this.settings.staleMs
+    const isHarmless = isFresh && hasCode(loss, 'ENOENT')
+    const error = this.#abort(loss)
+    if (isHarmless) return
+
+    const { onCompromised } = this.settings
+    if (!onCompromised) throw error
+    queueMicrotask(() => onCompromised(error))
+  }
+
+  /** Returns why the lock was lost, if it was. */
+  *#removeFiles(): Steps<Error | undefined> {
+    if (!this.#hasFiles) return undefined
     this.#hasFiles = false
     try {
       const loss = yield* this.#directory.findLoss()
       if (!loss) yield* this.#directory.remove()
-      else this.#abort(loss)
+      return loss
     } finally {
       yield* this.#claim.withdraw()
     }

@@ -54,7 +54,7 @@ export interface LockOptions extends CheckOptions {
   update?: number | undefined
   /** How to retry after any error: a count, backoff options, or a list of delays in milliseconds. Not for `lockSync()`. @default 0 */
   retries?: number | RetryOptions | readonly number[] | undefined
-  /** Called with an `ECOMPROMISED` error when the lock is lost. By default, the error is thrown as an uncaught exception. */
+  /** Called with an `ECOMPROMISED` error when the lock is lost. By default, the release fails with it, or a renewal throws it uncaught. */
   onCompromised?: ((error: Error) => unknown) | undefined
   /** How long to wait for a held lock, in milliseconds, or `Infinity`. By default, `retries` applies instead. */
   waitMs?: number | undefined
@@ -64,9 +64,12 @@ export interface LockOptions extends CheckOptions {
   metadata?: unknown
 }
 
-/** Releases a lock. Disposing of it does the same, but never fails because the lock was already released or lost. */
+/** Releases a lock. Disposing of it does the same, but never fails with `ERELEASED`. */
 export interface Release extends AsyncDisposable {
-  /** @throws `ERELEASED` if the lock was already released or lost */
+  /**
+   * @throws `ERELEASED` if the lock was already released or lost
+   * @throws `ECOMPROMISED` if the release finds that the lock was lost, and there is no `onCompromised`
+   */
   (): Promise<void>
   /** Replaces the metadata. @throws `ERELEASED` if the lock was already released or lost */
   setMetadata(metadata: unknown): Promise<void>
@@ -76,7 +79,10 @@ export interface Release extends AsyncDisposable {
 
 /** The synchronous form of {@link Release}. */
 export interface ReleaseSync extends Disposable {
-  /** @throws `ERELEASED` if the lock was already released or lost */
+  /**
+   * @throws `ERELEASED` if the lock was already released or lost
+   * @throws `ECOMPROMISED` if the release finds that the lock was lost, and there is no `onCompromised`
+   */
   (): void
   /** Replaces the metadata. @throws `ERELEASED` if the lock was already released or lost */
   setMetadata(metadata: unknown): void

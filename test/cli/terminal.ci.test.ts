@@ -3,7 +3,6 @@ import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { hasTerminal, Terminal } from '../../scripts/terminal.mjs'
-import type { HeldLock } from '../../src/index.js'
 import { createRateLimiter } from '../../src/rate-limit/index.js'
 import { useLocksmiths } from '../support/locksmiths.js'
 import { useCli } from '../support/processes/cli.js'
@@ -16,8 +15,6 @@ const redis = useRedis()
 const { start, call } = useCli(redis)
 const createTestLocksmith = useLocksmiths(redis)
 const terminals: Terminal[] = []
-/** Keeps the locks referenced: a garbage-collected lock is no longer renewed. */
-const held: HeldLock[] = []
 
 beforeEach(({ skip }) => hasTerminal() || skip('tmux is not installed'))
 afterEach(() => terminals.splice(0).forEach((terminal) => terminal.close()))
@@ -30,7 +27,7 @@ function openTerminal(...size: [number, number] | []): Terminal {
 
 async function hold(...names: string[]): Promise<void> {
   const locksmith = createTestLocksmith()
-  held.push(...(await Promise.all(names.map((name) => locksmith.acquire(name)))))
+  await Promise.all(names.map((name) => locksmith.acquire(name)))
 }
 
 describe('run', () => {
@@ -196,7 +193,7 @@ describe('top', () => {
     const prefix = 'shop:production:eu-west-1:invoicing:'
     const names = Array.from({ length: 6 }, (_, i) => `tenant:${'0198c5f2-'.repeat(4)}${i}${'-7b1e7c3a'.repeat(3)}`)
     const locksmith = createTestLocksmith({ prefix })
-    held.push(...(await Promise.all(names.map((name) => locksmith.acquire(name)))))
+    await Promise.all(names.map((name) => locksmith.acquire(name)))
     const screen = openTerminal(80, 10)
     screen.type(`halocksmith top --prefix ${prefix}`, 'Enter')
     expect(await screen.shows(/6 locks, 6 held[\s\S]*q quit/)).toContain(`prefix "${prefix}"`)

@@ -198,6 +198,12 @@ test('currentLock() exposes the signal, and throws outside a locked method', asy
   expect(() => currentLock()).toThrow('@Locked')
 })
 
+test('rejects if the method has not noticed that its lock was lost', async () => {
+  const { service, store } = await start(Invoices)
+  service.whileLocked = async () => void (await store.loseLock('invoice:1'))
+  expect(await getRejection(service.pay(1))).toMatchObject({ code: 'LOCK_LOST', key: 'invoice:1' })
+})
+
 test('the method keeps its name, its length and the metadata of other decorators', () => {
   const { noted, pay } = Invoices.prototype
   expect([noted.name, noted.length, pay.name, pay.length]).toEqual(['noted', 2, 'pay', 1])

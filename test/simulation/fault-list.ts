@@ -68,6 +68,7 @@ export const FAULTS: Record<string, Fault> = {
     'lease.confirm(Math.min(this.clock.now() + leaseMs,',
   ],
   'leases expire by the latest possible time': [DATABASES, 'const nowMs = interval.earliestMs', 'const nowMs = interval.latestMs'],
+  'using() resolves after a loss': [DATABASES, '(lock.throwIfLost ?? !isHandled)', 'lock.throwIfLost'],
   'a system suspend is not counted': [DATABASES, 'this.totalSuspendedMs += suspendedMs', ''],
   'a holder starts with any lease': [DATABASES, '>= minStartingLeaseMs(ttlMs)', '> 0'],
   'a release does not report the tokens of handoffs': [DATABASES, 'if (holder) this.recordToken(fencingToken)', ''],

@@ -71,6 +71,8 @@ export interface Hold {
   /** When the package reported the lock as lost, and why. */
   lostAtMs: number
   lossReason?: string
+  /** The callback has examined its aborted signal, or called `guard()`. */
+  hasHandledLoss?: boolean
   downgradedAtMs: number
   /** The latest time until which its calls of `extend()` can keep the lock. */
   extendedUntilMs?: number

@@ -13,7 +13,7 @@ process.setMaxListeners(EventEmitter.defaultMaxListeners + process.listenerCount
 
 let hasFileEnded = false
 
-// A lock that this file leaves behind may be garbage-collected during a later one, which must not get the warning about it.
+// A lock that this file leaves behind may be garbage-collected during a later one, which must not get the event about it.
 vi.stubGlobal(
   'FinalizationRegistry',
   class<T> extends FinalizationRegistry<T> {

@@ -98,7 +98,7 @@ describeEachStore((store) => {
       const { worker, earlier, signal, later } = await restoreTwice()
       const serialized = later.serialize()
       expect([signal.aborted, later.state]).toEqual([true, 'held'])
-      await earlier[Symbol.asyncDispose]()
+      await expect(earlier[Symbol.asyncDispose]()).rejects.toMatchObject({ code: 'LOCK_LOST' })
       await worker.close()
       expect(await (await create().restore(serialized)).release()).toEqual({ released: true })
     })

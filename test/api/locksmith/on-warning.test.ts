@@ -50,7 +50,7 @@ test.each<[string, string, (locksmith: Locksmith) => Promise<unknown>]>([
   ['NO_EFFECT', 'a longer nested ttlMs', (locksmith) => nest(locksmith, { ttlMs: 60_000 })],
   ['ONCE_RESULT', 'once()', (locksmith) => locksmith.once('k', { keepMs: () => Number.NaN }, noop)],
   ['ONCE_RESULT', 'a result that the store rejects', refuseResult],
-  ['LOCK_LOST', 'a callback', (locksmith) => locksmith.using(['k', 'l'], () => store.loseLock('k'))],
+  ['LOCK_LOST', 'a callback', (locksmith) => locksmith.using(['k', 'l'], { throwIfLost: false }, () => store.loseLock('k'))],
   ['NESTED', 'a wait for its own lock', (locksmith) => locksmith.using('k', () => waitInVain(locksmith))],
   ['UNREACHABLE', 'an outage', (locksmith) => store.disconnect().then(() => waitInVain(locksmith))],
 ])('only its own locksmith receives %s from %s, and the event is still published', async (code, _, provoke) => {

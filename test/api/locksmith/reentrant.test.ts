@@ -206,7 +206,7 @@ describeEachStore((store) => {
     test('reacquires a lost name inside its callback, and still shares the other names', async () => {
       const [locksmith, other] = [create(), create()]
       const [a, b] = [uniqueName(), uniqueName()]
-      await locksmith.using([a, b], REENTRANT, async (outer) => {
+      await locksmith.using([a, b], { ...REENTRANT, throwIfLost: false }, async (outer) => {
         const inner = await locksmith.acquire(a, REENTRANT)
         await other.forceRelease(a)
         await waitForAbort(outer.signal)

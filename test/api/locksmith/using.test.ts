@@ -2,8 +2,9 @@ import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
 import { type HeldLock, type Locksmith, onLockEvent } from '../../../src/index.js'
 import { collectEvents, getRejection, waitUntilFree } from '../../support/locksmiths.js'
 import { describeEachStore } from '../../support/stores.js'
+import { until } from '../../support/util/until.js'
 
-/** `using` settles with the callback's result or error, regardless of what happens to the lock meanwhile. */
+/** `using` rejects with the callback's error, whatever happens to the lock meanwhile. Only a loss replaces the callback's result. */
 
 const NAME = 'k'
 const THROWN: [string, () => unknown][] = [
@@ -25,8 +26,7 @@ describeEachStore((store) => {
     'force-released': { happen: (_lock, other) => other.forceRelease(NAME), code: 'LOCK_LOST' },
     'key deleted': { happen: () => store.loseLocks(), code: 'LOCK_LOST' },
     'lease expired': {
-      // The lease may expire before the listener is added.
-      happen: ({ signal }) => signal.aborted || new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true })),
+      happen: (lock) => until(() => lock.state === 'lost'),
       code: 'LOCK_LOST',
       ttlMs: 150,
     },
@@ -72,12 +72,27 @@ describeEachStore((store) => {
       else expect(releaseError).toMatchObject({ code, key: NAME })
     })
 
-    test('resolves to the result, and publishes a release failure as a warning', async () => {
+    test('by default, rejects exactly if the lock was lost during the callback', async () => {
+      const [locksmith, other] = [create(), create()]
+      await other.using('warm-up', () => {})
+      let hasExpired = false
+      const running = locksmith.using(NAME, options, async (lock) => {
+        await happen(lock, other)
+        hasExpired = lock.state === 'lost'
+        return 'result'
+      })
+      const outcome = await running.catch((error) => error.code)
+      // The release to a killed server gets no reply. The result then stands, unless the lease had expired before.
+      const isLost = incident === 'server killed' ? hasExpired : code === 'LOCK_LOST'
+      expect(outcome).toBe(isLost ? 'LOCK_LOST' : 'result')
+    })
+
+    test('with throwIfLost: false, resolves to the result, and publishes a release failure as a warning', async () => {
       const [locksmith, other] = [create(), create()]
       await other.using('warm-up', () => {})
       const result = { some: 'result' }
       const warnings = await collectEvents('halocksmith:warning', async () => {
-        const settled = await locksmith.using(NAME, options, async (lock) => {
+        const settled = await locksmith.using(NAME, { ...options, throwIfLost: false }, async (lock) => {
           await happen(lock, other)
           return result
         })
@@ -85,6 +100,19 @@ describeEachStore((store) => {
       })
       expect(warnings.map((warning) => [warning.name, warning.code])).toEqual(code === undefined ? [] : [[NAME, code]])
     })
+  })
+
+  test.each<[string, (first: Locksmith, second: Locksmith) => Promise<HeldLock>]>([
+    ['an acquired lock', (first) => first.acquire(NAME)],
+    ['a restored lock', async (first, second) => second.restore((await first.acquire(NAME)).serialize())],
+    ['the lock of an owner', (first) => first.acquire(NAME, { owner: 'run' })],
+  ])('await using throws the loss of %s at the end of its block', async (_, obtain) => {
+    const runBlock = async () => {
+      await using lock = await obtain(create(), create())
+      await create().forceRelease(NAME)
+      await until(() => lock.state === 'lost')
+    }
+    expect(await getRejection(runBlock())).toMatchObject({ code: 'LOCK_LOST', key: NAME })
   })
 
   test('tryUsing skips its callback while the lock is busy, whatever the default of waitMs', async () => {

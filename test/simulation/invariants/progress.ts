@@ -58,6 +58,21 @@ export const PROGRESS: Record<string, Invariant> = {
     }
   },
 
+  *'a lost lock is no success'(history, tally) {
+    for (const hold of history.holds) {
+      const { request, lostAtMs, lossReason } = hold
+      const hasCallback = /using|once/i.test(request.method)
+      // Without a reply to the release, the lease was still valid when the work ended.
+      const isLost = lostAtMs <= request.settledAtMs && lossReason?.includes('did not respond to the release') === false
+      if (!hasCallback || !isLost || request.settledAtMs === NEVER || !rejectsAfterLoss(request)) continue
+
+      const hasCaughtLoss = request.options.throwIfLost === undefined && mayHaveCaughtLoss(history, hold)
+      if (tally.checks({ 'caught from a method': hasCaughtLoss }) && request.error === undefined) {
+        yield [request.settledAtMs, `${request.label} resolves after its loss: ${lossReason}`]
+      }
+    }
+  },
+
   *'a healthy holder keeps its lock'(history, tally) {
     const afterMinorityFault = tally.getPart("after a fault of a quorum's minority")
     for (const hold of history.holds) {
@@ -212,6 +227,21 @@ function getErrorExceptions(history: History, call: Call & Partial<LockRequest &
   }
 }
 
+/** Whether a request with a callback rejects with `LOCK_LOST` if it has lost its lock. */
+function rejectsAfterLoss({ method, options, holds }: LockRequest): boolean {
+  const isUsing = method === 'using' || method === 'tryUsing'
+  return options.throwIfLost ?? (isUsing && !holds.some(({ hasHandledLoss }) => hasHandledLoss))
+}
+
+/** Whether a method of the lock may have thrown the loss to the holder. The history does not tell the holders of a process apart. */
+function mayHaveCaughtLoss({ calls }: History, { request, startMs, releasedAtMs }: Hold): boolean {
+  const isDuringHold = ({ calledAtMs }: Call) => calledAtMs >= startMs && calledAtMs <= releasedAtMs
+  const isMethodOfLock = (call: Call) => ['extend', 'downgrade', 'serialize'].includes(call.method) && sharesName(call, request)
+  return calls.some(
+    (call) => call.error?.code === 'LOCK_LOST' && call.caller === request.caller && isMethodOfLock(call) && isDuringHold(call),
+  )
+}
+
 function isErrorExpected(history: History, call: Call & Partial<LockRequest & LimitedCall>): boolean {
   const { error, caller, settledAtMs, method, options, holds = [] } = call
   const isClosed = caller.closedAtMs <= settledAtMs
@@ -219,7 +249,7 @@ function isErrorExpected(history: History, call: Call & Partial<LockRequest & Li
   // guard() passes on the errors of the transaction, and has an invariant of its own.
   if (error === APPLICATION_ERROR || (method === 'guard' && !(error instanceof TypeError))) return true
   if (holds.length > 0 && method !== 'lead') {
-    const isLoss = options?.throwIfLost ? error?.code === 'LOCK_LOST' : error?.name === 'AbortError'
+    const isLoss = rejectsAfterLoss(call as LockRequest) ? error?.code === 'LOCK_LOST' : error?.name === 'AbortError'
     return isLoss && (isClosed || holds.some(({ lostAtMs }) => lostAtMs < NEVER))
   }
   switch (error?.code) {

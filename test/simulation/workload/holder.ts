@@ -38,6 +38,7 @@ export class Holder {
       longestLeaseMs: request.run?.longestLeaseMs ?? request.options.ttlMs,
       ...times,
     }
+    if (signal.aborted) this.hold.hasHandledLoss = true
     request.holds.push(this.hold)
     deployment.history.holds.push(this.hold)
     application.log(request, `STARTS with the token ${token} and ${remainingMs?.toFixed(0) ?? 'unknown'} ms`)

@@ -169,6 +169,8 @@ export function runSection(
       if (lock === null) return undefined
       holder = new Holder(application, request, lock)
       await doWork(holder)
+      const examinesLoss = holder.hold.lostAtMs < NEVER && application.dice.chance(0.3)
+      if (examinesLoss && lock.signal.aborted) holder.hold.hasHandledLoss = true
       holder.finish()
       holder.hold.hasFailed = application.uses('throw', 0.15)
       if (holder.hold.hasFailed) throw APPLICATION_ERROR

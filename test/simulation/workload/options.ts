@@ -16,7 +16,7 @@ export function createOptions(application: Application, isTry = false): Options 
   if (application.uses('maxHoldMs')) options.maxHoldMs = Math.ceil(ttlMs * dice.between(1, 3))
   if (application.uses('minHoldMs')) options.minHoldMs = Math.ceil(dice.between(0, Math.min(ttlMs, 3_000)))
   if (application.uses('reentrant')) options.reentrant = true
-  if (application.uses('throwIfLost')) options.throwIfLost = true
+  if (application.uses('throwIfLost')) options.throwIfLost = dice.chance(0.6)
   if (application.uses('metadata')) options.metadata = { note: dice.pick(['"],["', '{"held"', '"guard":\n']) }
   if (application.uses('signal')) {
     const controller = new AbortController()

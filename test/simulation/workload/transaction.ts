@@ -49,6 +49,7 @@ export class ApplicationTransaction {
     if (transaction === undefined || !database.transactions.has(transaction)) return
     const record = { hold, beganAtMs: this.beganAtMs, calledAtMs: application.process.nowMs, guardedAtMs: NEVER, endMs: NEVER }
     this.record = record
+    if (hold.releasedAtMs === NEVER) hold.hasHandledLoss = true
     history.transactions.push(record)
     const execute = <T>(steps: Steps<T>) => this.connection.request('a statement of guard()', steps)
     await application.call('guard', lock.names, async () => {

@@ -163,11 +163,6 @@ export class LockWorker {
     return this.call('suspendLongTimers', { suspended })
   }
 
-  /** Drops the reference to the lock without releasing it, so that it can be garbage-collected. */
-  dropReference(handle: string): Promise<void> {
-    return this.call('forget', { handle })
-  }
-
   /** Closes the locksmith. The process keeps running. */
   close(): Promise<void> {
     return this.call('close')

@@ -2,8 +2,9 @@
 
 import { beforeEach, expect, test } from 'vitest'
 import type { guard as guardFunction } from '../../../src/fence/index.js'
-import type { Locksmith } from '../../../src/index.js'
+import type { HeldLock, Locksmith } from '../../../src/index.js'
 import { getRejection, waitForWaiters } from '../locksmiths.js'
+import { until } from '../util/until.js'
 
 /** A transaction on a database that has one counter. */
 export interface CounterTransaction {
@@ -102,6 +103,25 @@ export function testGuard(getSubject: () => GuardSubject): void {
     await b.forceRelease(name)
     await b.acquire(name)
     expect(await getRejection(subject.transact(({ handle }) => subject.guard(lock, handle)))).toMatchObject({ code: 'LOCK_LOST' })
+  })
+
+  const commitAndLose = async (lock: HeldLock) => {
+    await subject.transact(({ handle }) => subject.guard(lock, handle))
+    await b.forceRelease(name)
+    await until(() => lock.state === 'lost')
+    return 'committed'
+  }
+
+  test('lets using() resolve if the lock is lost after a guarded commit', async () => {
+    expect(await a.using([name, `${name}b`], commitAndLose)).toBe('committed')
+  })
+
+  test.each([1, 2])('lets only the nested call resolve that has guarded, under an enclosing call for %i names', async (count) => {
+    const names = [name, `${name}b`].slice(0, count)
+    const outer = a.using(names, { reentrant: true }, async () => {
+      expect(await a.using(name, { reentrant: true }, commitAndLose)).toBe('committed')
+    })
+    expect(await getRejection(outer)).toMatchObject({ code: 'LOCK_LOST', key: names.join(', ') })
   })
 
   test('rejects a holder that has lost only one of its names', async () => {

@@ -10,7 +10,7 @@ const MAX_UNANSWERED = 128
 /** Polls that many leases. As in `LeaseManager`, each has at most one verification in flight. */
 function startPolling(leaseCount: number, isHoldingBackWaiters = true) {
   const clock = new FakeClock()
-  const leases = Array.from({ length: leaseCount }, (_, index) => ({ id: String(index), registerFinalizer: () => {} }) as Lease)
+  const leases = Array.from({ length: leaseCount }, (_, index) => ({ id: String(index) }) as Lease)
   const answers: (() => void)[] = []
   const poller = new LeasePoller({ clock, store: Object.assign(new FakeStore(), { isHoldingBackWaiters }) }, (id) => {
     const lease = leases[Number(id)] as Lease

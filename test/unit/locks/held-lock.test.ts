@@ -224,9 +224,9 @@ describe('release()', () => {
 
   test('is called by Symbol.asyncDispose', async () => {
     const lock = hold()
-    const disposing = lock[Symbol.asyncDispose]()
+    const disposing = Promise.allSettled([lock[Symbol.asyncDispose]()])
     await store.take('release').reply({ status: 'absent' })
-    await expect(disposing).resolves.toBeUndefined()
+    expect(await disposing).toMatchObject([{ status: 'rejected', reason: { code: 'LOCK_LOST' } }])
   })
 })
 

@@ -12,7 +12,9 @@ class FakeLock implements ManagedLock {
   readonly throwIfLost = false
   isRevoked = false
   isReleaseUnconfirmed = false
+  readonly isGuarded = false
   isLossKnown = false
+  hasSeenLoss = false
   readonly controller = new AbortController()
   readonly names: readonly string[]
   state: LeaseState = 'held'
@@ -29,6 +31,10 @@ class FakeLock implements ManagedLock {
   }
 
   get signal(): AbortSignal {
+    return this.controller.signal
+  }
+
+  get unwatchedSignal(): AbortSignal {
     return this.controller.signal
   }
 

@@ -68,7 +68,7 @@ test.each<[string, (run: (lock: any) => Promise<unknown>) => [Promise<unknown>, 
   await closed
 })
 
-test('releases the lock of a running callback after two seconds, and still returns its result', async () => {
+test('releases the lock of a running callback after two seconds, and rejects the call when it ends', async () => {
   const job = createJob()
   const result = locksmith.using('a', job.run)
   await clock.advance(1)
@@ -80,7 +80,7 @@ test('releases the lock of a running callback after two seconds, and still retur
   expect(nextHolder).toEqual({ hasAcquired: true, signalHadFired: true })
   await closed
   job.drain()
-  expect(await result).toBe('done')
+  await expect(result).rejects.toMatchObject({ code: 'LOCK_LOST' })
 })
 
 test('aborts the signal of a lock from acquire(), then releases the lock immediately', async () => {

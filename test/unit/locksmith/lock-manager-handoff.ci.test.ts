@@ -146,53 +146,6 @@ describe('release()', () => {
   })
 })
 
-test('garbage collection of a released handle does not affect the next holder', async () => {
-  const registered: { held: unknown; target: object }[] = []
-  let collect = (_: unknown) => {}
-  vi.stubGlobal(
-    'FinalizationRegistry',
-    class {
-      constructor(callback: (held: unknown) => void) {
-        collect = callback
-      }
-      register(target: object, heldValue: unknown) {
-        registered.push({ target, held: heldValue })
-      }
-    },
-  )
-  vi.resetModules()
-  const emitted = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
-  const reloaded = await import('../../support/store/lock-manager.js')
-  replaceFixture(reloaded.createLockManagerFixture())
-  const ttlMs = 12_000
-  const { first, entry } = await acquireWithWaiter({ ttlMs })
-  // The handle is registered for finalization only once the lock has been held for a while.
-  await clock.advance(ttlMs / 3)
-  store.autoReply('renew', () => heldReply(ttlMs))
-  while (store.pending.length > 0) {
-    if (store.pending[0] === 'acquire') await store.take('acquire').reply(waitingReply())
-    else await store.take('renew').reply(heldReply(ttlMs))
-  }
-  expect(registered.map(({ target }) => target)).toEqual([first])
-  void first.release()
-  await flushPromises()
-  // Handles from other tests may have been collected in the meantime.
-  emitted.mockClear()
-  collect(registered[0]?.held)
-  expect(emitted).not.toHaveBeenCalled()
-  store.autoReply('acquire', waitingReply)
-  store.autoReply('release', () => ({ status: 'released' }))
-  await clock.advance(10 * TTL_MS)
-  expect(entry.lock?.state).toBe('held')
-  // Collecting the current holder's handle does let the lease expire.
-  expect(registered.map(({ target }) => target)).toEqual([first, entry.lock])
-  emitted.mockClear()
-  collect(registered[1]?.held)
-  expect(emitted).toHaveBeenCalledTimes(1)
-  await clock.advance(TTL_MS)
-  expect(entry.lock?.state).toBe('lost')
-})
-
 describe('close()', () => {
   test('rejects waiters and releases held locks instead of handing them off', async () => {
     const { first, entry } = await acquireWithWaiter()

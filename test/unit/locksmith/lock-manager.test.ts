@@ -158,12 +158,12 @@ describe('using()', () => {
     expect(thrown).not.toHaveProperty('releaseError')
   })
 
-  test('returns the result and emits a warning if the release finds the lock lost', async () => {
+  test('with throwIfLost: false, returns the result and emits a warning if the release finds the lock lost', async () => {
     const warnings: unknown[] = []
     const listener = (message: unknown) => warnings.push(message)
     subscribe('halocksmith:warning', listener)
     store.autoReply('release', () => ({ status: 'absent' }))
-    await expect(claims.run(['a'], EXCLUSIVE, undefined, () => 5)).resolves.toEqual({ ran: true, value: 5 })
+    await expect(claims.run(['a'], EXCLUSIVE, { throwIfLost: false }, () => 5)).resolves.toEqual({ ran: true, value: 5 })
     unsubscribe('halocksmith:warning', listener)
     expect(warnings).toEqual([
       { name: 'a', code: 'LOCK_LOST', message: expect.stringContaining('Lock "a" was lost: the store no longer had it') },

@@ -178,7 +178,7 @@ describe('resolveAcquireOptions()', () => {
       minHoldMs: 0,
       minReplicas: 0,
       reentrant: false,
-      throwIfLost: false,
+      throwIfLost: undefined,
       idempotent: false,
       metadata: undefined,
     })

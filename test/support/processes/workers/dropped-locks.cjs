@@ -1,55 +1,50 @@
 // @ts-check
 /**
- * Acquires locks and drops the references without releasing them. Run with --expose-gc and REDIS_URL. Once the dropped locks have expired
- * on the server, reports the process's warnings and the locks that remain.
+ * Acquires locks, and keeps no reference to them or to their locksmiths. Run with --expose-gc. Reports when the lock objects and the
+ * locksmiths have been garbage-collected. Answers any message with its warnings and losses,
+ * and the locks that were renewed since the collection.
  */
-const halocksmith = require('halocksmith')
+const { createLocksmith, onLockEvent } = require('halocksmith')
 
-/** @type {object[]} */
-const warnings = []
-process.on('warning', ({ name, message, ...rest }) => warnings.push({ name, message, code: /** @type {any} */ (rest).code }))
+const options = { url: process.env.LOCKS, ttlMs: 6_000 }
 
 /** @type {string[]} */
-const dropped = []
-halocksmith.onLockEvent('halocksmith:dropped', ({ name }) => dropped.push(name))
+const incidents = []
+process.on('warning', ({ message }) => incidents.push(message))
+onLockEvent('halocksmith:dropped', ({ name }) => incidents.push(`dropped ${name}`))
+onLockEvent('halocksmith:lost', ({ name }) => incidents.push(`lost ${name}`))
+
+/** A separate function, so that the caller's stack frame holds no reference to the locks. */
+async function acquireAndDrop() {
+  const locksmiths = [createLocksmith(options), createLocksmith(options)]
+  const [first, second] = locksmiths
+  const locks = [
+    await first.acquire('single'),
+    await first.acquire(['one', 'two']),
+    await first.semaphore('permit', 1).acquire(),
+    await second.restore((await first.acquire('restored')).serialize()),
+  ]
+  // Nothing references this callback's promise, as when it works on a timer.
+  await new Promise((resolve) => void second.using('running', () => new Promise(() => resolve(undefined))))
+  return [...locksmiths, ...locks].map((target) => new WeakRef(target))
+}
 
 async function main() {
-  const locksmith = halocksmith.createLocksmith({ url: process.env.REDIS_URL })
-  const kept = await locksmith.acquire('kept', { ttlMs: 2_000 })
-  await startEndlessCallback(locksmith)
-  const signal = await acquireAndDrop(locksmith)
-  // A lock is watched for garbage collection only after its first renewal. Keep collecting until the leases have expired.
-  const deadline = performance.now() + 8_000
-  while (performance.now() < deadline) {
-    await new Promise((resolve) => setTimeout(resolve, 20))
+  let isCollected = false
+  /** @type {string[]} */
+  const renewed = []
+  onLockEvent('halocksmith:renewed', ({ name }) => isCollected && renewed.push(name))
+  /** @type {WeakRef<object>[] | undefined} */
+  let references
+  const collector = setInterval(() => {
     globalThis.gc?.()
-    const { held } = await locksmith.query({ prefix: 'forgotten/' })
-    if (held.length === 0) break
-  }
-  const { held } = await locksmith.query()
-  process.send?.({ type: 'done', held: held.map(({ name }) => name), warnings, dropped, kept: kept.state, reason: signal.reason?.message })
-  await locksmith.close()
-  process.disconnect()
-}
-
-/**
- * A separate function, so that the caller's stack frame holds no reference to the locks.
- *
- * @param {import('halocksmith').Locksmith} locksmith
- */
-async function acquireAndDrop(locksmith) {
-  for (let i = 0; i < 2; i++) await locksmith.acquire(`forgotten/${i}`, { ttlMs: 2_000 })
-  await locksmith.acquire(['forgotten/x', 'forgotten/y'], { ttlMs: 2_000 })
-  return (await locksmith.acquire('forgotten/2', { ttlMs: 2_000 })).signal
-}
-
-/**
- * Resolves when the callback has started. Nothing references its lock or its promise, as when it works on a timer.
- *
- * @param {import('halocksmith').Locksmith} locksmith
- */
-function startEndlessCallback(locksmith) {
-  return new Promise((resolve) => void locksmith.using('running', { ttlMs: 2_000 }, () => new Promise(() => resolve(undefined))))
+    if (isCollected || references === undefined || references.some((reference) => reference.deref())) return
+    isCollected = true
+    process.send?.({ type: 'collected' })
+  }, 50)
+  process.on('message', () => process.send?.({ type: 'report', incidents, renewed }))
+  process.once('disconnect', () => clearInterval(collector))
+  references = await acquireAndDrop()
 }
 
 void main()

@@ -87,7 +87,6 @@ const keepAlive = setInterval(() => {}, 1_000)
 
 async function main() {
   const { count, once: operation } = scenarios[scenario] ?? { count: 0, once: async () => {} }
-  // Keep a reference: dropping a held lock emits a warning.
   const taken = await holder.acquire('taken', { ttlMs: 300_000 })
   await repeat(operation, WARM_UP_COUNT)
   const listenersBefore = countListeners()

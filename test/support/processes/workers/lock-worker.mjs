@@ -110,7 +110,6 @@ const methods = {
   query: ({ filter }) => locksmith.query(filter),
   forceRelease: ({ name }) => locksmith.forceRelease(name),
   close: () => locksmith.close(),
-  forget: ({ handle }) => void held.delete(handle),
   leave: disconnect,
   exit: () => process.exit(),
 

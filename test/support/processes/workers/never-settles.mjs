@@ -16,22 +16,15 @@ void locksmith.using('using', neverSettle)
 void locksmith.lead('lead', neverSettle)
 void locksmith.locks.request('request', neverSettle)
 
-/**
- * Acquires a lock and drops the reference. Resolves when the lock has been garbage-collected and its lease has expired.
- *
- * @param {string} name
- */
-async function acquireAndDrop(name) {
-  await (async () => void (await locksmith.acquire(name)))()
-  for (;;) {
+// Each lock expires a full lease after its grant. The second is acquired after a garbage collection.
+for (const name of ['first', 'second']) {
+  const lock = await locksmith.acquire(name, { autoExtend: false })
+  while ((await locksmith.query({ name })).held.length > 0) {
     await delay(20)
     globalThis.gc?.()
-    if ((await locksmith.query({ name })).held.length === 0) return
   }
+  await lock.release()
 }
-
-// The second lock is acquired after a garbage collection, so waiting for it adds one more full lease.
-for (const name of ['first', 'second']) await acquireAndDrop(name)
 const { held } = await locksmith.query()
 send({ type: 'done', held: held.map(({ name }) => name).sort() })
 await locksmith.close()

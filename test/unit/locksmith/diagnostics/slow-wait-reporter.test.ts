@@ -17,7 +17,6 @@ function delayQueries(store: TestStore, clock: FakeClock) {
   return vi.spyOn(store, 'query').mockImplementation((filter) => sleep(clock, 500).then(() => query(filter)))
 }
 
-/** A lock that is garbage-collected while held causes a FORGOTTEN warning, which a later test would collect. */
 const releaseAll = (locks: readonly (HeldLock | Promise<HeldLock>)[]) => Promise.all(locks.map(async (lock) => (await lock).release()))
 
 test('warns once per outage, after two seconds', async () => {

@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
 import { type AcquireOptions, createLocksmith, type HeldLock, type Locksmith } from '../../../../src/index.js'
 import { FakeClock, TestStore } from '../../../../src/testing/index.js'
 
-/** A lock that is lost inside a callback or block causes one process warning, or an error with `throwIfLost`. */
+/** A lock that is lost inside a callback or block causes an error, or else one process warning. */
 
 type Work = (lock: HeldLock) => Promise<unknown>
 
@@ -34,7 +34,7 @@ async function runBlock(names: string[], options: AcquireOptions, work: Work): P
   }
 }
 
-const nested = (run: () => Promise<unknown>) => locksmith.using('a', { reentrant: true }, run)
+const nested = (run: () => Promise<unknown>) => locksmith.using('a', { reentrant: true, throwIfLost: false }, run)
 
 const CALLBACKS: Record<string, (options: AcquireOptions, work: Work) => Promise<unknown>> = {
   'using()': (options, work) => locksmith.using('a', options, work),
@@ -59,8 +59,8 @@ describe.each(Object.entries({ ...CALLBACKS, ...BLOCKS }))('%s', (_, run) => {
     expect(emitted).not.toHaveBeenCalled()
   })
 
-  test('resolves and warns once, even if the signal was read before the loss', async () => {
-    await expect(run({}, ({ signal }) => delay(0, undefined, { signal }).then(lose))).resolves.toBe('result')
+  test('with throwIfLost: false, resolves and warns once, even if the signal was read before the loss', async () => {
+    await expect(run({ throwIfLost: false }, ({ signal }) => delay(0, undefined, { signal }).then(lose))).resolves.toBe('result')
     expect(emitted.mock.calls).toEqual([LOSS_WARNING])
   })
 
@@ -79,6 +79,81 @@ describe.each(Object.entries({ ...CALLBACKS, ...BLOCKS }))('%s', (_, run) => {
     const error = await run({ throwIfLost: true }, (lock) => lose().then(() => lock.assertHeld())).catch((thrown) => thrown)
     expect(error).toMatchObject({ message: 'Lock "a" was lost: the store no longer has it' })
     expect(emitted).not.toHaveBeenCalled()
+  })
+})
+
+const ignore = () => {}
+const { 'once()': runOnce, 'tryOnce()': runTryOnce, ...REJECTING } = { ...CALLBACKS, ...BLOCKS }
+
+const UNAWARE: Record<string, Work> = {
+  'ignores the lock': lose,
+  'has passed the signal on before': ({ signal }) => delay(0, undefined, { signal }).then(lose),
+  'has checked the lock before': (lock) => Promise.resolve([lock.state, lock.signal.aborted, lock.assertHeld()]).then(lose),
+  'passes the signal to code that only listens': (lock) => lose().then(() => lock.signal.addEventListener('abort', ignore)),
+  'has a background task that polls the signal': ({ signal }) => lose().then(() => signal.aborted),
+  'logs the reason in a listener': (lock) => {
+    lock.signal.addEventListener('abort', () => String(lock.signal.reason))
+    return lose()
+  },
+  'logs the lock': (lock) => lose().then(() => JSON.stringify(lock)),
+}
+const AWARE: Record<string, (lock: HeldLock) => unknown> = {
+  'lock.signal.aborted': (lock) => lock.signal.aborted,
+  'lock.signal.throwIfAborted()': (lock) => lock.signal.throwIfAborted(),
+  'an operation with lock.signal': (lock) => delay(0, undefined, { signal: lock.signal }),
+  'assertHeld()': (lock) => lock.assertHeld(),
+  'extend()': (lock) => lock.extend(),
+  'serialize()': (lock) => lock.serialize(),
+}
+
+/** Loses the lock, and then ignores what `check` finds. */
+function loseAndCheck(check: (lock: HeldLock) => unknown): Work {
+  return (lock) =>
+    lose()
+      .then(() => check(lock))
+      .catch(ignore)
+      .then(() => 'result')
+}
+
+describe.each(Object.entries(REJECTING))('by default, %s', (_, run) => {
+  test.each(Object.entries(UNAWARE))('rejects if the work %s', async (_, work) => {
+    await expect(run({}, work)).rejects.toMatchObject(LOSS_ERROR)
+    expect(emitted).not.toHaveBeenCalled()
+  })
+
+  test.each(Object.entries(AWARE))('resolves if %s has told the work', async (_, check) => {
+    await expect(run({}, loseAndCheck(check))).resolves.toBe('result')
+    expect(emitted).not.toHaveBeenCalled()
+  })
+})
+
+test.each([runOnce, runTryOnce])('by default, once() and tryOnce() keep the only result, and warn', async (run) => {
+  await expect(run?.({}, lose)).resolves.toBe('result')
+  expect(emitted.mock.calls).toEqual([LOSS_WARNING])
+})
+
+test.each([true, false])('throwIfLost: %s of a call overrides that of its mutex', async (throwIfLost) => {
+  const running = locksmith.mutex('a', { throwIfLost: !throwIfLost }).using({ throwIfLost }, lose)
+  expect(await running.catch((error) => error.code)).toBe(throwIfLost ? 'LOCK_LOST' : 'result')
+})
+
+describe('an enclosing reentrant callback rejects', () => {
+  const using = (work: Work) => locksmith.using('a', { reentrant: true }, work)
+
+  test.each(Object.entries(AWARE))('if %s has told only the nested one', async (_, check) => {
+    await expect(using(async () => expect(await using(loseAndCheck(check))).toBe('result'))).rejects.toMatchObject(LOSS_ERROR)
+  })
+
+  test('if it has swallowed the error of the nested one', async () => {
+    await expect(using(() => using(lose).catch(ignore))).rejects.toMatchObject(LOSS_ERROR)
+  })
+
+  test('unless it checks its own lock afterward', async () => {
+    const work: Work = async (lock) => {
+      await using(lose).catch(ignore)
+      return lock.signal.aborted
+    }
+    await expect(using(work)).resolves.toBe(true)
   })
 })
 
@@ -108,7 +183,7 @@ describe.each(Object.entries(CALLBACKS))('%s', (_, run) => {
 
 test('reports a callback that outlasts close()', async () => {
   const work = () => Promise.all([locksmith.close(), clock.advance(5_000)])
-  await expect(locksmith.using('a', { throwIfLost: true }, work)).rejects.toMatchObject(LOSS_ERROR)
+  await expect(locksmith.using('a', work)).rejects.toMatchObject(LOSS_ERROR)
 })
 
 test('warns about a reentrant call that outlasts the enclosing callback', async () => {
@@ -123,8 +198,8 @@ test('warns about a reentrant call that outlasts the enclosing callback', async 
   expect(emitted.mock.calls).toEqual([LOSS_WARNING])
 })
 
-test('only warns if the store did not respond to the release, because the work finished under the lock', async () => {
-  const running = locksmith.using('a', { throwIfLost: true }, () => store.disconnect().then(() => 'result'))
+test.each([undefined, true])('with throwIfLost: %s, only warns if the release got no reply after the work', async (throwIfLost) => {
+  const running = locksmith.using('a', { throwIfLost }, () => store.disconnect().then(() => 'result'))
   await vi.waitFor(() => clock.advance(1_000).then(() => expect(emitted.mock.calls).toContainEqual(LOSS_WARNING)), {
     interval: 1,
     timeout: 50_000,
