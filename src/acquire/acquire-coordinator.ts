@@ -402,7 +402,7 @@ export class AcquireCoordinator {
 
   /** Without notifications, the first claim would learn only at its next regular poll that this process has released the lock. */
   private pollAfterRelease(queue: WaitQueue): void {
-    // With `protocol: 'setnx'`, the first request gets the lock, so this one would overtake the other processes.
+    // In a store without a queue, the first request gets the lock, so this one would overtake the other processes.
     const hasRemoteWaiters = typeof queue.contention === 'number'
     if (hasRemoteWaiters) return
 

@@ -118,6 +118,8 @@ describe('a server that has CONFIG disabled', () => {
 test('warns about halocksmith 2 keys, but not about keys of this version', async () => {
   await call('run', '--once', '--keep', '1h', 'report', '--', 'true')
   await call('run', 'x', '--', 'true')
+  // What a holder of the v2 API writes.
+  await redis.command('SET', '__halocksmith:e', '1700000000.1700000000000000', 'PX', '60000')
   expect(await doctor()).toEqual({ code: 0, findings: [] })
   for (const name of ['a', 'b', 'c', 'd']) await redis.command('SET', `__halocksmith:${name}`, '1700000000000', 'PX', '60000')
   expect(await doctor()).toEqual(warning(/has 4 lock keys from halocksmith 2: .*, …/))

@@ -15,7 +15,7 @@ const CORE_MODULES = ['/acquire/', '/lease/', '/locks/', '/options/', '/store/',
 const LAZY_MODULES = [
   ...['@redis/client', '/dashboard/', '/fence/', '/nestjs/', '/opentelemetry/', '/rate-limit/', '@opentelemetry', '/cli/', '/testing/'],
   ...['/clients/glide/', '/clients/ioredis/', '/clients/legacy/', 'cluster.ts', 'sentinel.ts', '/redis/quorum/'],
-  ...['promoter.ts', 'setnx-store.ts', 'sqlite-backend.ts', 'postgres-backend.ts', 'lease/renewal-worker-client.ts'],
+  ...['promoter.ts', 'sqlite-backend.ts', 'postgres-backend.ts', 'lease/renewal-worker-client.ts'],
   'path-names.ts',
 ]
 /** Node's modules that are slow to load. */

@@ -42,7 +42,7 @@ describe('a lock', () => {
     expect(release.length).toBe(1)
     expect(Number.isSafeInteger(release.fencingToken)).toBe(true)
     expect(release.signal.aborted).toBe(false)
-    expect(await redis.keys()).toEqual(['__halocksmith:{k}'])
+    expect(await redis.keys()).toEqual(['__halocksmith:k', '__halocksmith:{k}'])
     expect(await releaseWith(release)).toEqual([null])
     await redis.expectOnlyTokens()
   })

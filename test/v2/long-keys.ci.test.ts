@@ -17,7 +17,7 @@ afterEach(() => {
   for (const v2Lock of v2Locks.splice(0)) v2Lock.close()
 })
 
-describe.each([{ protocol: 'queue' as const }, { protocol: 'setnx' as const, retryTimeout: 10 }])('with %j', (options) => {
+describe.each([{ protocol: 'queue' as const }, { retryTimeout: 10 }])('with %j', (options) => {
   test('locks the key, but not another key with the same prefix', async () => {
     const [a, b] = [createLock(options), createLock(options)]
     const release = await a(KEY)
@@ -29,7 +29,7 @@ describe.each([{ protocol: 'queue' as const }, { protocol: 'setnx' as const, ret
     })
     await (await b(`${KEY}b`))()
     const waiting = b(KEY)
-    if (options.protocol === 'queue') await waitForWaiters(a.locksmith, (await a.locksmith.query()).held[0]!.name)
+    if ('protocol' in options) await waitForWaiters(a.locksmith, (await a.locksmith.query()).held[0]!.name)
     await release()
     await (await waiting)()
     await redis.expectOnlyTokens()
@@ -52,26 +52,26 @@ describe.each([{ protocol: 'queue' as const }, { protocol: 'setnx' as const, ret
 })
 
 test('the Redis key contains a digest of the long key', async () => {
-  await createLock()(KEY)
+  await createLock({ protocol: 'queue' })(KEY)
   const keys: string[] = await redis.keys()
   // All later versions must derive the same Redis key.
   expect(keys).toEqual([`__halocksmith:{${TRUNCATED_KEY}ee65e5ac4b54cddb666c8eff7cbb186c8ac9b8512d4d5be8921545d25491f64e}`])
 })
 
-test('the setnx protocol excludes halocksmith 2 by the full key, and both protocols exclude each other', async () => {
+test('the default protocol excludes halocksmith 2 by the full key, and both protocols exclude each other', async () => {
   const v2Lock = await V2Lock.connect(redis.port, `__halocksmith:${KEY}`)
   v2Locks.push(v2Lock)
-  const [shared, queued] = [createLock({ protocol: 'setnx', retryTimeout: 10 }), createLock()]
+  const [shared, queued] = [createLock({ retryTimeout: 10 }), createLock({ protocol: 'queue' })]
   const release = await shared(KEY)
   expect(await v2Lock.tryAcquire()).toBe(false)
   const next = queued(KEY)
   await waitForWaiters(queued.locksmith, (await queued.locksmith.query()).held.find(({ name }) => name !== KEY)!.name)
   await release()
   const releaseNext = await next
-  expect((await getRejection(createLock({ protocol: 'setnx', retries: 0 })(KEY))).message).toContain('maximum retries hit')
+  expect((await getRejection(createLock({ retries: 0 })(KEY))).message).toContain('maximum retries hit')
   await releaseNext()
   await v2Lock.acquire()
-  expect((await getRejection(createLock({ protocol: 'setnx', retries: 0 })(KEY))).message).toContain('maximum retries hit')
+  expect((await getRejection(createLock({ retries: 0 })(KEY))).message).toContain('maximum retries hit')
   expect(await v2Lock.release()).toBe(true)
   await (await shared(KEY))()
   await redis.expectOnlyTokens()

@@ -45,7 +45,7 @@ describe('the form', () => {
   test.each(Object.keys(FORMS))('%s keeps the default prefix and timeout, and excludes other holders', async (form) => {
     const lock = halocksmith(FORMS[form]!())
     const release = await lock('k')
-    expect(await redis.keys()).toEqual(['__halocksmith:{k}'])
+    expect(await redis.keys()).toEqual(['__halocksmith:k', '__halocksmith:{k}'])
     const { held } = await lock.locksmith.query({ name: 'k' })
     expect(held[0]?.expiresInMs).toBeGreaterThan(110_000)
     expect(held[0]?.expiresInMs).toBeLessThanOrEqual(120_000)
@@ -127,7 +127,7 @@ describe('an options object', () => {
     const lock = createLock(options)
     Object.assign(options, { prefix: 'yours:', nodes: [1] })
     await lock('k')
-    expect(await redis.keys()).toEqual(['mine:{k}'])
+    expect(await redis.keys()).toEqual(['mine:k', 'mine:{k}'])
   })
 })
 

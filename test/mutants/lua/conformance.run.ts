@@ -11,7 +11,7 @@ import { TestRedis } from '../../support/servers/redis.js'
  * the case that killed the mutant.
  */
 
-type Scripts = Readonly<Record<'batch' | 'markVoter' | 'setnx', string>>
+type Scripts = Readonly<Record<'batch' | 'markVoter', string>>
 
 declare module 'vitest' {
   interface TaskMeta {
@@ -23,16 +23,13 @@ declare module 'vitest' {
 const CONCURRENCY = 5
 
 /** The scripts that newly created stores use. */
-const current = vi.hoisted(() => ({ scripts: { batch: '', markVoter: '', setnx: '' } as Scripts }))
+const current = vi.hoisted(() => ({ scripts: { batch: '', markVoter: '' } as Scripts }))
 vi.mock('../../../src/store/redis/scripts.generated.js', () => ({
   get batch() {
     return current.scripts.batch
   },
   get markVoter() {
     return current.scripts.markVoter
-  },
-  get setnx() {
-    return current.scripts.setnx
   },
 }))
 

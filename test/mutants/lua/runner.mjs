@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { createVitest } from 'vitest/node'
 import { requireAsImport } from '../../../scripts/require-as-import.mjs'
 
-/** @typedef {Record<'batch' | 'markVoter' | 'setnx', string>} Scripts the exports of the generated module */
+/** @typedef {Record<'batch' | 'markVoter', string>} Scripts the exports of the generated module */
 /** @typedef {import('vitest/node').TestCase} TestCase */
 
 const PROJECT = fileURLToPath(new URL('../../..', import.meta.url))
@@ -18,7 +18,7 @@ const CONFORMANCE_RUN = 'test/mutants/lua/conformance.run.ts'
 /** Replaces the generated module. Each test file runs in a new process and therefore reads the current scripts. */
 const SUBSTITUTE = `
 import { readFileSync } from 'node:fs'
-export const { batch, markVoter, setnx } = JSON.parse(readFileSync(process.env.HALOCKSMITH_SCRIPTS, 'utf8'))
+export const { batch, markVoter } = JSON.parse(readFileSync(process.env.HALOCKSMITH_SCRIPTS, 'utf8'))
 `
 
 /** @param {Scripts} original the unmodified scripts */

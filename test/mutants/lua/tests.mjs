@@ -32,13 +32,13 @@ const GENERAL_TESTS = [
 
 /** @type {readonly (readonly [string, readonly string[]])[]} path prefixes relative to lua/; the first match wins */
 const TESTS = [
-  ['setnx', ['test/stores/redis/setnx.ci.test.ts']],
   ['ops/pool', [POOLS, SCRIPTS, FULL_MEMORY]],
   ['mark-voter', [VOTER, FULL_MEMORY]],
   ['includes/voter', [VOTER, DATES]],
   ['includes/claim', CLAIM_TESTS],
   ['includes/period', CLAIM_TESTS],
   ['includes/v2-check', CLAIM_TESTS],
+  ['includes/v2-', ['test/stores/redis/setnx.ci.test.ts', 'test/v2/setups.ci.test.ts']],
   ['fast-path/acquire', [...CLAIM_TESTS, FAST_PATH]],
   ['fast-path/', [...GENERAL_TESTS, FAST_PATH]],
   ['', GENERAL_TESTS],

@@ -224,7 +224,7 @@ describe('additional permissions', () => {
     }
   })
 
-  test('for the halocksmith 2 protocol: SET and DEL', async () => {
+  test('for the halocksmith 2 protocol: SET', async () => {
     const run = async (options: LocksmithOptions) => {
       const locksmith = createLocksmith(withModeOptions({ ...options, protocol: 'setnx' as const }))
       try {
@@ -237,14 +237,8 @@ describe('additional permissions', () => {
     }
     await run(await addUser('old', [...COMMAND_PERMISSIONS, ...getExtraPermissions('`protocol')]))
     expect(await listDenials('old')).toEqual([])
-    expect(getExtraPermissions('`protocol')).toEqual(['+set', '+del'])
-    for (const permission of ['+set', '+del']) {
-      const options = await addUser(`old-without-${permission}`, [
-        ...COMMAND_PERMISSIONS,
-        ...['+set', '+del'].filter((candidate) => candidate !== permission),
-      ])
-      expect(await getRejection(run(options))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
-    }
+    expect(getExtraPermissions('`protocol')).toEqual(['+set'])
+    expect(await getRejection(run(await addUser('old-without-set', COMMAND_PERMISSIONS)))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   })
 })
 

@@ -5,7 +5,6 @@ import { createBuiltinClient } from '../../../src/store/redis/clients/builtin/cl
 import { voterKey } from '../../../src/store/redis/protocol/keys.js'
 import { QuorumStore } from '../../../src/store/redis/quorum/quorum-store.js'
 import { RedisStore } from '../../../src/store/redis/redis-store.js'
-import { SetnxStore } from '../../../src/store/redis/setnx-store.js'
 import type { ClaimRequest, LockStore } from '../../../src/store/store.js'
 import { type RedisProxy, startProxy } from '../../support/servers/proxy.js'
 import { startQuorumServers } from '../../support/servers/quorum.js'
@@ -60,9 +59,9 @@ async function setUp(proxies: RedisProxy[], open: (prefix: string) => LockStore,
   return { store, claim, received: proxies.map((proxy) => recordOperations(proxy, prefix)) }
 }
 
-async function setUpSingle(Store: typeof RedisStore | typeof SetnxStore = RedisStore): Promise<Setup> {
+async function setUpSingle(protocol?: 'setnx'): Promise<Setup> {
   const proxy = await startProxy(redis)
-  return setUp([proxy], (prefix) => new Store({ client: connect(proxy), prefix }))
+  return setUp([proxy], (prefix) => new RedisStore({ client: connect(proxy), prefix, protocol }))
 }
 
 /** @param isSharded each call then has one name, as on a Cluster */
@@ -93,7 +92,7 @@ async function countBefore({ received }: Setup, operation: string): Promise<numb
 
 describe.each([
   { topology: 'a single server', open: () => setUpSingle(), inFlightCount: MAX_IN_FLIGHT },
-  { topology: 'the setnx protocol', open: () => setUpSingle(SetnxStore), inFlightCount: MAX_IN_FLIGHT },
+  { topology: 'the setnx protocol', open: () => setUpSingle('setnx'), inFlightCount: MAX_IN_FLIGHT },
   { topology: 'a quorum', open: setUpQuorum, inFlightCount: MAX_IN_FLIGHT },
   { topology: 'minReplicas', open: () => setUpReplicated(), inFlightCount: BATCH_LIMIT, minReplicas: 1 },
   { topology: 'minReplicas and one name per call', open: () => setUpReplicated(true), inFlightCount: 1, minReplicas: 1 },

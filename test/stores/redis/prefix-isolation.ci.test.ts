@@ -73,11 +73,11 @@ test.each([
   expect((await waiting).fencingToken).toBeGreaterThan(held.fencingToken)
 })
 
-test('with the halocksmith 2 protocol, keys collide if one prefix starts with another', async () => {
+test('with the halocksmith 2 protocol, locks stay separate if one prefix starts with another', async () => {
   const [a, b] = ['a', 'ab'].map((prefix) => makeLocksmith({ prefix, protocol: 'setnx' })) as [Locksmith, Locksmith]
   const lock = await a.acquire('bx')
-  expect(await b.tryAcquire('x')).toBeNull()
-  await lock.release()
+  expect(await b.tryUsing('x', () => 'acquired')).toMatchObject({ value: 'acquired' })
+  expect(await lock.release()).toEqual({ released: true })
 })
 
 describe('ACL users restricted to their own prefix', () => {

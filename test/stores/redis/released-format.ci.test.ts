@@ -40,8 +40,10 @@ const getCurrentLocks = memoize(async () => {
 const getCurrentV2Locks = memoize(async () => recordV2Locks(halocksmith, await connectServer()))
 
 describe.each(RELEASES)('compared with $commit, the scripts', ({ operations }) => {
-  const effects = (steps: readonly Step[]) =>
-    steps.map((step) => ({ reply: withoutRenewedToken(step), messages: step.messages, keys: roundTtls(step.keys) }))
+  const getEffect = (step: Step) => ({ reply: withoutRenewedToken(step), messages: step.messages, keys: roundTtls(step.keys) })
+  // The released versions have no queue with `setnx`, so only the key that halocksmith 2 reads is comparable.
+  const getV2Value = ({ keys }: Step) => ({ v2Value: keys[`${PREFIX}k`]?.value })
+  const effects = ({ script }: Scenario, steps: readonly Step[]) => (script === 'setnx' ? steps.map(getV2Value) : steps.map(getEffect))
   const scenarios = Object.entries(operations).map(
     ([key, steps]) => [SCENARIOS[key]?.title ?? key, SCENARIOS[key] as Scenario, steps] as const,
   )
@@ -54,12 +56,14 @@ describe.each(RELEASES)('compared with $commit, the scripts', ({ operations }) =
 
   test.for(scenarios)('produce the same keys, replies and messages: %s', async ([, scenario, recorded], { skip }) => {
     await skipIfUnsupported(scenario, skip)
-    expect(effects(await runScenario(await connectServer(), scriptFor, scenario))).toMatchObject(effects(recorded))
+    expect(effects(scenario, await runScenario(await connectServer(), scriptFor, scenario))).toMatchObject(effects(scenario, recorded))
   })
 
   test.for(scenarios)('continue from every state that the released version wrote: %s', async ([, scenario, recorded], { skip }) => {
     await skipIfUnsupported(scenario, skip)
-    expect(effects(await runScenario(await connectServer(), scriptFor, scenario, recorded))).toMatchObject(effects(recorded))
+    expect(effects(scenario, await runScenario(await connectServer(), scriptFor, scenario, recorded))).toMatchObject(
+      effects(scenario, recorded),
+    )
   })
 })
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { readVoterRecord, writeVoterRecord } from '../../../src/store/redis/quorum/voter-record.js'
-import { batch, setnx } from '../../../src/store/redis/scripts.generated.js'
+import { batch } from '../../../src/store/redis/scripts.generated.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { acquireOperation, createScriptRunner, STATE_KEY } from '../../support/store/scripts.js'
 
@@ -128,11 +128,8 @@ const CASES: Record<string, [before: string[], then: string[], replies: RegExp[]
 const getOpcodes = (source: string) => /operations = \{(.*?)\}/s.exec(source)?.[1]?.match(/\b[A-Z](?= =)/g) ?? []
 
 describe.each(Object.keys(scripts) as Kind[])('while memory is full, %s', (kind) => {
-  const supported = new Set(getOpcodes(kind === 'with halocksmith 2' ? setnx : batch))
-  // The halocksmith 2 protocol has only exclusive locks and no queue.
-  const isSupported = (operation: string) =>
-    supported.has(operation[0] as string) && (kind !== 'with halocksmith 2' || !/^A w|^A \S+ c/.test(operation))
-  const cases = Object.entries(CASES).filter(([, [before, then]]) => [...before, ...then].every(isSupported))
+  const supported = new Set(getOpcodes(batch))
+  const cases = Object.entries(CASES)
 
   test.each(cases)('executes %s', async (_, [before, then, expected]) => {
     if (kind === 'one of several servers') await admitVoter()

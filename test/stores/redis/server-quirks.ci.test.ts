@@ -55,6 +55,11 @@ async function expectWaiterWoken(holder: Locksmith, waiter: Locksmith, name: str
   await (await settles(next)).release()
 }
 
+test('the setnx protocol, which the v2 API uses, works without the key of halocksmith 2 if all keys must be declared', async () => {
+  const options = { ...(await optionsFor(REJECTS_UNDECLARED_KEYS)), protocol: 'setnx' as const }
+  await expectWaiterWoken(makeLocksmith(options), makeLocksmith(options), 'k')
+})
+
 describe.each([
   ['undeclared keys', REJECTS_UNDECLARED_KEYS],
   ['several names in one call', REJECTS_SEVERAL_NAMES],

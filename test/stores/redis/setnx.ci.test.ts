@@ -56,7 +56,7 @@ describe('with a halocksmith 2 process', () => {
     const lock = await waiting
     expect(lock.state).toBe('held')
     await lock.release()
-    await redis.expectOnlyTokens()
+    expect(await getV2Value()).toBeNull()
   })
 
   test('makes halocksmith 2 wait until the lock is released', async () => {
@@ -71,7 +71,7 @@ describe('with a halocksmith 2 process', () => {
     await redis.expectOnlyTokens()
   })
 
-  test('writes a v2 key that holds the lease expiry plus one to two seconds, and expires at that time', async () => {
+  test('writes a v2 key that holds the lease expiry plus one to two seconds, and expires with the lease', async () => {
     const ttlMs = 60_000
     const requestedAtMs = await serverMs()
     const lock = await createSetnxLocksmith().acquire('a', { ttlMs })
@@ -82,7 +82,7 @@ describe('with a halocksmith 2 process', () => {
     expect(Number(v2Value) * 1_000).toBeLessThan(grantedMs + ttlMs + 2_200)
     const beforeMs = await serverMs()
     const remainingMs: number = await redis.command('PTTL', KEY)
-    const checkedAtMs = Math.floor(Number(v2Value)) * 1_000 - remainingMs
+    const checkedAtMs = Number(await redis.command('HGET', '__halocksmith:{a}', 'ends')) - remainingMs
     expect(checkedAtMs).toBeGreaterThanOrEqual(beforeMs - 100)
     expect(checkedAtMs).toBeLessThanOrEqual((await serverMs()) + 100)
     await lock.release()
@@ -155,7 +155,7 @@ describe('after a crash', () => {
 
   test('of the current version, another locksmith takes over as soon as the lease expires', async () => {
     const lock = await createSetnxLocksmith().acquire('a', { ttlMs: 200, autoExtend: false })
-    // The v2 key outlives the lease. Make it last an hour, so that waiting for it would time out.
+    // Make the v2 key last an hour, so that waiting for it would time out.
     await redis.command('SET', KEY, `${Math.floor(Date.now() / 1_000) + 3_600}.${lock.fencingToken}`)
     const next = await createSetnxLocksmith({ pollMs: 60_000 }).acquire('a', { waitMs: 30_000 })
     expect((next.fencingToken - lock.fencingToken) / 1_000).toBeGreaterThanOrEqual(200)
@@ -218,12 +218,24 @@ describe('when halocksmith 2 changes the v2 key', () => {
     expect(await createSetnxLocksmith().tryAcquire('a')).toBeNull()
   })
 
-  test.each([
-    [['SET', KEY, 'someone'], 'holds a non-numeric string, which is not a halocksmith 2 lock'],
-    [['SET', KEY, 'NaN'], 'holds a non-numeric string, which is not a halocksmith 2 lock'],
-    [['HSET', KEY, 'a', 'b'], 'holds a non-string value'],
-  ])('reports foreign data as a conflict and leaves it unchanged: %j', async (command, detail) => {
-    await redis.command(...command)
+  test('locks a name whose key has another type, which halocksmith 2 cannot lock, and leaves that key unchanged', async () => {
+    await redis.command('HSET', KEY, 'a', 'b')
+    await createSetnxLocksmith().using('a', (lock) => lock.extend())
+    await createSetnxLocksmith().forceRelease('a')
+    expect(await redis.command('HGET', KEY, 'a')).toBe('b')
+  })
+
+  test('leaves data unchanged that the application has written while the lock was held', async () => {
+    const lock = await createSetnxLocksmith().acquire('a')
+    await redis.command('SET', KEY, 'mine')
+    await lock.extend()
+    await lock.release()
+    expect(await getV2Value()).toBe('mine')
+  })
+
+  test.each(['someone', 'NaN', '42'])('reports the string %j as a conflict and leaves it unchanged', async (value) => {
+    const detail = 'holds a string that is not a halocksmith 2 lock'
+    await redis.command('SET', KEY, value)
     const before = await redis.command('DUMP', KEY)
     const error = await getRejection(createSetnxLocksmith().acquire('a'))
     expect(error).toMatchObject({ code: 'LOCK_CONFLICT', key: 'a', message: expect.stringContaining(`${KEY} ${detail}`) })
@@ -278,9 +290,9 @@ describe('the script', () => {
   const V2_KEY = 'p:k'
   const call = createScriptRunner(redis, { protocol: 'setnx', oldPrefix: 'p:' })
 
-  test('repeats the grant if the holder resends its request, and reports that there may be waiters', async () => {
+  test('repeats the grant if the holder resends its request', async () => {
     const replies = await call(acquireOperation('h.1'))
-    expect(replies).toEqual([expect.stringMatching(/^1 \d+ 60000 1$/)])
+    expect(replies).toEqual([expect.stringMatching(/^1 \d+ 60000 0$/)])
     expect(await call(acquireOperation('h.1'))).toEqual(replies)
   })
 
@@ -288,13 +300,36 @@ describe('the script', () => {
     expect(await call('L w.1 0 1 0', acquireOperation('w.1'))).toEqual(['0', '4'])
   })
 
-  test('grants an expired lock to a queued waiter, and writes the v2 key for it', async () => {
-    await createScriptRunner(redis)(acquireOperation('h.1'), acquireOperation('w.1'))
-    await redis.command('HSET', STATE_KEY, 'ends', Date.now() - 1_000)
-    expect(await call(acquireOperation('o.1', { queue: '0' }))).toEqual(['2'])
-    const [holder, token] = await redis.command('HMGET', STATE_KEY, 'w.1', 'token')
-    expect(holder).toBe('xinfo')
-    expect(await redis.command('GET', V2_KEY)).toMatch(new RegExp(`^\\d{10}\\.${token}$`))
+  /** The lock is pushed to the waiter `w.1`, and halocksmith 2 takes its key before the waiter has asked for that grant. */
+  async function loseRaceAfterHandoff(): Promise<string> {
+    await call(acquireOperation('h.1'), acquireOperation('w.1'), 'L h.1 0 0 0')
+    expect(await redis.command('HGET', STATE_KEY, 'w.1')).toBe('xinfo')
+    const v2Value = `${Math.floor(Date.now() / 1_000) + 100}`
+    expect(await redis.command('SETNX', V2_KEY, v2Value)).toBe(1)
+    return v2Value
+  }
+
+  test('withholds a pushed grant while halocksmith 2 has the key, and queues later claims behind it', async () => {
+    await loseRaceAfterHandoff()
+    const replies = await call(acquireOperation('w.1', { ticket: 7 }), acquireOperation('n.1'))
+    expect(replies).toEqual(['0 7 1000 2', expect.stringMatching(/^0 \d{16} /)])
+
+    await redis.command('DEL', V2_KEY)
+    expect(await call(acquireOperation('w.1', { ticket: 7 }))).toEqual([expect.stringMatching(/^1 /)])
+    expect(await redis.command('GET', V2_KEY)).toMatch(new RegExp(`^\\d{10}\\.${await redis.command('HGET', STATE_KEY, 'token')}$`))
+  })
+
+  test.each(['L w.1 0 1 0', 'F w.1'])('leaves the key of halocksmith 2 when "%s" removes a withheld grant', async (operation) => {
+    const v2Value = await loseRaceAfterHandoff()
+    expect(await call(operation)).toEqual(['1'])
+    expect(await redis.command('GET', V2_KEY)).toBe(v2Value)
+  })
+
+  test.each(['L h.1 0 0 0', 'L h.1 0 1 5', 'D 0 9 h.1 0 0 0u', 'W h.1 0'])('deletes an overwritten key for "%s"', async (operation) => {
+    await call(acquireOperation('h.1'))
+    await redis.command('GETSET', V2_KEY, Math.floor(Date.now() / 1_000) + 100)
+    expect(await call(operation)).toEqual(['1'])
+    expect(await redis.command('EXISTS', V2_KEY)).toBe(0)
   })
 
   test('deletes the v2 key when it force-releases the holder by its id', async () => {
@@ -306,18 +341,55 @@ describe('the script', () => {
   })
 })
 
-describe('unsupported features', () => {
-  test('rejects semaphores, readers and priorities', async () => {
-    const locksmith = createSetnxLocksmith()
-    for (const claim of [
-      () => locksmith.semaphore('a', 3).acquire(),
-      () => locksmith.readWriteLock('a').read.acquire(),
-      () => locksmith.acquire('a', { priority: 1 }),
-    ]) {
-      const error = await getRejection(claim())
-      expect(error).toMatchObject({ code: 'LOCK_OPTION', option: 'protocol' })
-    }
-    await (await locksmith.readWriteLock('a').write.acquire()).release()
+describe('other kinds of claim', () => {
+  test.each<[string, (locksmith: Locksmith, work: () => Promise<boolean>) => Promise<boolean>]>([
+    ['once()', (locksmith, work) => locksmith.once('a', work)],
+    ['a priority', (locksmith, work) => locksmith.using('a', { priority: 1 }, work)],
+  ])('%s waits for halocksmith 2, and then excludes it', async (_, run) => {
+    const [v2Lock, locksmith] = [await connectV2Lock(), createSetnxLocksmith()]
+    await v2Lock.acquire()
+    let hasRun = false
+    const running = run(locksmith, () => {
+      hasRun = true
+      return v2Lock.tryAcquire()
+    })
+    expect(await getRejection(createSetnxLocksmith().acquire('a', { waitMs: 50 }))).toMatchObject({ code: 'LOCK_TIMEOUT' })
+    expect(hasRun).toBe(false)
+
+    await v2Lock.release()
+    expect(await running).toBe(false)
+    await until(async () => (await getV2Value()) === null)
+  })
+
+  test('steal takes the key from a current holder, but not from halocksmith 2', async () => {
+    const [v2Lock, { locks }] = [await connectV2Lock(), createSetnxLocksmith()]
+    await createSetnxLocksmith().acquire('a')
+    expect(await locks.request('a', { steal: true }, () => v2Lock.tryAcquire())).toBe(false)
+
+    await v2Lock.acquire()
+    const error = await getRejection(locks.request('a', { steal: true }, () => {}))
+    expect(error).toMatchObject({ code: 'LOCK_CONFLICT', message: expect.stringContaining('cannot be stolen') })
+  })
+
+  test('a reader waits for halocksmith 2, and never deletes its key', async () => {
+    const [v2Lock, { read }] = [await connectV2Lock(), createSetnxLocksmith().readWriteLock('a')]
+    const reader = await read.acquire()
+    await v2Lock.acquire()
+    await reader.release()
+    expect(await read.tryAcquire()).toBeNull()
+  })
+
+  test('the key follows a local handoff, and a renewal in a thread', async () => {
+    const locksmith = createSetnxLocksmith({ renewInThread: true, ttlMs: 3_000 })
+    const first = await locksmith.acquire('a')
+    const waiting = locksmith.acquire('a')
+    await first.release()
+    const second = await waiting
+    const before = Number(await getV2Value())
+    await until(async () => Number(await getV2Value()) >= before + 1)
+    expect(await (await connectV2Lock()).tryAcquire()).toBe(false)
+    await second.release()
+    expect(await getV2Value()).toBeNull()
   })
 })
 
@@ -346,6 +418,12 @@ describe('supported features', () => {
     await (await locksmith.acquire('b')).release()
   })
 
+  test('a force release with the default protocol, as from the command line, frees the lock for halocksmith 2', async () => {
+    await createSetnxLocksmith().acquire('a')
+    expect(await makeLocksmith().forceRelease('a')).toBe(1)
+    expect(await (await connectV2Lock()).tryAcquire()).toBe(true)
+  })
+
   test('force-releases a lock that halocksmith 2 holds', async () => {
     const v2Lock = await connectV2Lock()
     await v2Lock.acquire()
@@ -370,7 +448,7 @@ describe('supported features', () => {
   })
 
   test('supports the halocksmith 2 lock function', async () => {
-    const lock = createLegacyLock({ protocol: 'setnx', retryTimeout: 10, retries: 20, timeout: 60 })
+    const lock = createLegacyLock({ retryTimeout: 10, retries: 20, timeout: 60 })
     const v2Lock = await connectV2Lock()
     await v2Lock.acquire()
     expect(await getRejection(lock('a'))).toMatchObject({ message: 'maximum retries hit while aquiring lock for: a' })
@@ -380,19 +458,4 @@ describe('supported features', () => {
     await release()
     expect(await v2Lock.tryAcquire()).toBe(true)
   })
-})
-
-test('rejects downgrade, once, steal and shared mode without affecting held locks', async () => {
-  const locksmith = createSetnxLocksmith()
-  const lock = await locksmith.acquire('a')
-  for (const call of [
-    () => lock.downgrade(),
-    () => locksmith.once('b', () => 1),
-    () => locksmith.locks.request('a', { steal: true }, () => 1),
-    () => locksmith.locks.request('b', { mode: 'shared' }, () => 1),
-  ]) {
-    expect(await getRejection(call())).toMatchObject({ code: 'LOCK_OPTION', option: 'protocol' })
-  }
-  expect(await locksmith.forget('b')).toBe(false)
-  expect(await lock.release()).toEqual({ released: true })
 })

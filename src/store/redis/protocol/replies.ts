@@ -198,6 +198,8 @@ function v2KeyFailure(key: string, reason: unknown, serverError: unknown): Store
       const cause = replyToString(serverError).replace(SCRIPT_LOCATION, '')
       return new StoreFailure('refused', `cannot take ${key}, which excludes halocksmith 2 (${cause}). ${remedy}`)
     }
+    case 'steal':
+      return new StoreFailure('conflict', `${key} holds a halocksmith 2 lock, which cannot be stolen: its holder would not be notified`)
     case 'text':
       return new StoreFailure('conflict', `${key} holds a string that is not a halocksmith 2 lock. Use another prefix or lock name`)
     default: {

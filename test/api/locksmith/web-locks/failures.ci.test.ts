@@ -62,14 +62,14 @@ describeEachStore((store) => {
   })
 
   if (redis)
-    test('with the halocksmith 2 protocol, steal is rejected with the reason and other requests work', async () => {
+    test('with the halocksmith 2 protocol, steal takes the lock from its holder', async () => {
       const { locks } = create({ protocol: 'setnx', pollMs: 10 })
       const holder = startRequest(locks, 'a')
       await holder.granted
-      expect(await getRejection(locks.request('a', { steal: true }, unreached))).toMatchObject(optionError(/steal: a halocksmith 2 holder/))
-      expect(await locks.request('a', { ifAvailable: true }, (lock) => lock)).toBeNull()
-      holder.end('kept')
-      expect(await holder.done).toBe('kept')
+      const ended = getRejection(holder.done)
+      expect(await locks.request('a', { steal: true }, () => 'stolen')).toBe('stolen')
+      expect(await ended).toMatchObject({ name: 'AbortError' })
+      holder.end('late')
     })
 
   if (redis)

@@ -18,7 +18,9 @@ const PROXY_OUTAGE_REMEDY = 'Check that the proxy reaches each of its servers, a
 /** Bounds the scan for halocksmith 2 locks, because the database may contain very many other keys. */
 const SCAN_ROUNDS = 100
 const SCAN_KEYS = 1_000
-const V2_RISK = 'Processes that use halocksmith 2 and processes that use later versions do not exclude each other.'
+const V2_RISK = "Only the v2 API and protocol: 'setnx' share locks with halocksmith 2. Other processes fail on these keys, or ignore them."
+/** What a holder with the `setnx` protocol writes to the key of halocksmith 2: its expiry and its token. */
+const V2_COPY = /^\d+\.\d{16}$/
 
 export async function checkRedis(locksmith: Locksmith, settings: RedisSettings, options: LocksmithOptions): Promise<Finding[]> {
   const { servers, findings, canLock, isProxy = false } = await discoverServers(settings)
@@ -131,7 +133,10 @@ async function checkV2Keys({ client, label, info }: DiscoveredServer, prefix: st
       return [
         unchecked(`whether ${label} has halocksmith 2 locks`, V2_RISK, 'If halocksmith 2 was used with this server, grant the user +scan.'),
       ]
-    keys.push(...reply[1].map(String))
+    const found = reply[1].map(String)
+    // A key that cannot be read is reported.
+    const values = await Promise.all(found.map((key) => client.command(['GETRANGE', key, '0', '63']).then(String, () => 'unknown')))
+    keys.push(...found.filter((_, i) => values[i] !== '' && !V2_COPY.test(values[i] as string)))
     cursor = String(reply[0])
     if (cursor === '0') break
   }
@@ -143,7 +148,7 @@ async function checkV2Keys({ client, label, info }: DiscoveredServer, prefix: st
     warning(
       `${label} has ${keys.length} lock keys from halocksmith 2: ${keys.slice(0, 3).join(', ')}${keys.length > 3 ? ', …' : ''}`,
       V2_RISK,
-      "Use protocol: 'setnx' while halocksmith 2 processes are running. Delete these keys once they have all stopped.",
+      "While halocksmith 2 is running, pass protocol: 'setnx' to createLocksmith(). Afterward, delete the keys that are left.",
     ),
   ]
 }

@@ -1,6 +1,7 @@
 -- Defines `reply` for an operation that must not run, because of what the key of halocksmith 2 contains, and `v2_step`: what includes/v2-after
 -- does with that key. It modifies nothing.
 -- Reply: same as acquire | 5 key text: the key contains foreign data | 5 key denied message: the user lacks a permission
+--        | 5 key steal: a process of halocksmith 2 would not learn that its lock was stolen
 --
 -- Only a holder's own request writes the copy, because a waiter may use a protocol that would never delete it. A waiter therefore requests
 -- each pushed grant again. If halocksmith 2 has taken the key in between, the waiter keeps its grant, but cannot use it yet.
@@ -21,9 +22,11 @@
         local id, ticket, queue = string.match(operation, '^%a (%S+) %a %d+ %d+ %d+ %S+ (%d+) (%d)')
         local held_mode, held_until, own_record = unpack(redis.pcall('HMGET', key, 'mode', 'ends', id))
         -- Behind another exclusive holder, the claim cannot be granted, so it may take its place in the queue.
-        local is_behind_holder = held_mode == 'x' and (tonumber(held_until) or 0) > now and not own_record and opcode ~= OP_STEAL
+        local is_behind_holder = held_mode == 'x' and (tonumber(held_until) or 0) > now and not own_record
 
-        if remaining_ms > 0 and not is_behind_holder then
+        if remaining_ms > 0 and opcode == OP_STEAL then
+          reply = { REPLY_V2_LOCK, v2_key, 'steal' }
+        elseif remaining_ms > 0 and not is_behind_holder then
           local will_wait = queue == '1' or queue == '2'
           -- The number of waiters is unknown. More than one keeps the process from handing the lock off locally without a limit.
           local WAITER_COUNT = 2

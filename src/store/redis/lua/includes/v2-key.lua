@@ -29,8 +29,8 @@
     elseif type(v2_value) == 'table' then
       v2_kind = 'error'
       -- The key is never declared, and on a Cluster it has another slot than the state key.
-      for _, word in ipairs({ 'WRONGTYPE', 'undeclared', 'cluster', 'slot' }) do
-        if string.find(v2_value.err, word, 1, true) then v2_kind = 'unreachable' end
+      for _, phrase in ipairs({ 'WRONGTYPE ', 'undeclared key', 'cluster node', 'same slot', 'CROSSSLOT ' }) do
+        if string.find(v2_value.err, phrase, 1, true) then v2_kind = 'unreachable' end
       end
     elseif #(string.match(v2_value, V2_COPY) or '') == TOKEN_DIGITS then
       v2_kind = 'copy'

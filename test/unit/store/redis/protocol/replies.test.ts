@@ -83,8 +83,7 @@ describe('the reply to a claim', () => {
 
   test.each([
     [[5, 'p:a'], "p:a holds a halocksmith 2 lock: a process of that version holds it or crashed while holding it. Use protocol: 'setnx'"],
-    [['5', 'p:a', 'text'], 'p:a holds a non-numeric string, which is not a halocksmith 2 lock'],
-    [['5', 'p:a', 'type'], 'p:a holds a non-string value'],
+    [['5', 'p:a', 'text'], 'p:a holds a string that is not a halocksmith 2 lock'],
   ])('%j is a conflict', (fields, description) => {
     expect(() => parseClaimReply(createReply(...fields))).toThrow(
       expect.objectContaining({ kind: 'conflict', message: expect.stringContaining(description) }),
