@@ -13,7 +13,7 @@ const MAX_EXAMPLE_COLUMNS = 92
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const pages = projectFiles().filter((file) => file.endsWith('.md'))
 
-/** The error and warning codes of released versions. `doctor` links a code to its heading in errors.md. */
+/** The error and warning codes of released versions that still exist. `doctor` links a code to its heading in errors.md. */
 const RELEASED_CODES = [
   'BACKUP',
   'CAPACITY',
@@ -22,8 +22,6 @@ const RELEASED_CODES = [
   'EVICTION',
   'FAILOVER',
   'FAILOVER_DETECTOR',
-  'FORGOTTEN',
-  'JOB_SKIPPED',
   'KEY_PREFIX',
   'LOCK_CLOSED',
   'LOCK_CONFLICT',
@@ -34,7 +32,6 @@ const RELEASED_CODES = [
   'LOCK_TIMEOUT',
   'LOCK_UNAVAILABLE',
   'MISSING_SCHEME',
-  'NAMESPACE',
   'NESTED',
   'NODES',
   'NO_CHANNEL_RIGHT',
@@ -42,7 +39,6 @@ const RELEASED_CODES = [
   'NO_THREAD',
   'NO_WAKE_UP',
   'ONCE_RESULT',
-  'OTHER_DATABASE',
   'TWO_TABLES',
   'UNIT',
   'UNLOGGED',
