@@ -18,7 +18,7 @@ groups:
         annotations:
           summary: Lock {{ $labels.halocksmith_lock_name }} has been held for {{ humanizeDuration $value }}{{ with $labels.instance }} by {{ . }}{{ end }}
           description: >-
-            This is more than twice the longest hold of the past week. Run `npx halocksmith ls` to see the holder and its waiters. If the holder is
+            This is more than twice the longest hold of the past week. Run `npx halocksmith ls --url URL` to see the holder and its waiters. If the holder is
             stuck, restart its process: the next waiter acquires the lock when the lease expires. Set `maxHoldMs` to limit the hold time.
             Locks that are listed with an owner do not cause this alert.
 
@@ -39,7 +39,7 @@ groups:
           description: >-
             The queue would take more than a minute to drain, and is more than twice as long as it was a day ago. If the hold time has increased,
             find the cause. Otherwise the load exceeds what one holder can handle: use finer-grained locks. The hold time of a lock with an
-            owner is not recorded: run `npx halocksmith ls` to see which workflow holds it.
+            owner is not recorded: run `npx halocksmith ls --url URL` to see which workflow holds it.
 
       - alert: LockLost
         expr: |
@@ -64,7 +64,7 @@ groups:
         annotations:
           summary: Lock requests are failing because the store is unreachable or rejects them
           description: >-
-            Run `npx halocksmith doctor` to check connectivity and configuration. The LOCK_UNAVAILABLE errors in the application logs include the
+            Run `npx halocksmith doctor --url URL` to check connectivity and configuration. The LOCK_UNAVAILABLE errors in the application logs include the
             cause.
 
       - alert: LockServerSlow
