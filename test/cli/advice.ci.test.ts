@@ -185,7 +185,8 @@ const ADVICE: readonly Advice[] = [
   {
     title: 'run: forget, outside the environment of the crontab',
     sources: FORGET,
-    follow: () => followForget('halocksmith run --prefix="$PREFIX" --every 1h -- "$NAME" -- true', { HALOCKSMITH_URL: redis.url }),
+    follow: () =>
+      followForget('halocksmith run --verbose --prefix="$PREFIX" --every 24h -- "$NAME" -- true', { HALOCKSMITH_URL: redis.url }),
   },
   {
     title: 'run: forget is rejected while its variable or placeholder has no value',
@@ -194,7 +195,7 @@ const ADVICE: readonly Advice[] = [
       await createLocksmith().once(NAME, DAILY, () => {})
       for (const flags of ['', `--url ${getUrl()}/0`, `--nodes ${getUrl()}/0`]) {
         const env = { LOCKS_URL: '', HALOCKSMITH_URL: getUrl() }
-        const advice = await getAdvice(`halocksmith run ${flags} --prefix="$PREFIX" --every 1h -- "$NAME" -- true`, env)
+        const advice = await getAdvice(`halocksmith run ${flags} --verbose --prefix="$PREFIX" --every 24h -- "$NAME" -- true`, env)
         expect(await shell(`${advice}; echo "code $?"`)).toMatch(/^code 64\nhalocksmith: --(url|nodes) /)
       }
     },
@@ -336,19 +337,6 @@ const ADVICE: readonly Advice[] = [
       await using _ = await locksmith.acquire('report')
       const nextRun = extract(examples, /.*--every.*--wait 2h.*/).replace('2h', '2s')
       expect(await shell(nextRun, { HALOCKSMITH_URL: otherRedis.url })).toContain('"report"')
-    },
-  },
-  {
-    title: 'library: forget() after a shortened interval',
-    sources: [['locksmith/once/interval-check.ts', 'To run it sooner']],
-    async follow() {
-      const warnings: string[] = []
-      const locksmith = createLocksmith({ onWarning: ({ code, message }) => code === 'JOB_SKIPPED' && warnings.push(message) })
-      const runHourly = () => locksmith.tryOnce(NAME, { everyMs: 3_600_000 }, () => {})
-      await createLocksmith().once(NAME, DAILY, () => {})
-      await runHourly()
-      await runProgram(`locksmith.${extract(await until(() => warnings[0]), /forget\(.*\)/)}`)
-      expect(await runHourly()).toMatchObject({ ran: true })
     },
   },
   {

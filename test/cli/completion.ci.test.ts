@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { hasTerminal, Terminal } from '../../scripts/terminal.mjs'
-import type { HeldLock } from '../../src/index.js'
 import { escapeControls } from '../../src/util/quote.js'
 import { useLocksmiths } from '../support/locksmiths.js'
 import { CLI_MAIN } from '../support/processes/cli.js'
@@ -16,13 +15,10 @@ import { eventually } from '../support/util/until.js'
 const redis = useRedis()
 const createTestLocksmith = useLocksmiths(redis)
 const terminals: Terminal[] = []
-/** Keeps the locks referenced: a garbage-collected lock is no longer renewed. */
-const held: HeldLock[] = []
 
 beforeEach(({ skip }) => hasTerminal() || skip('tmux is not installed'))
 afterEach(() => {
   for (const terminal of terminals.splice(0)) terminal.close()
-  held.splice(0)
 })
 
 const SHELLS = {
@@ -83,7 +79,7 @@ describe.each(Object.keys(SHELLS) as Shell[])('%s', (shell) => {
       '-- --d': '--dash',
     }
     const locksmith = createTestLocksmith()
-    held.push(...(await Promise.all([...new Set(Object.values(names))].map((name) => locksmith.acquire(name)))))
+    await Promise.all([...new Set(Object.values(names))].map((name) => locksmith.acquire(name)))
     const screen = await startShell(shell, skip)
     for (const [typed, name] of Object.entries(names)) {
       screen.type('clear', 'Enter')

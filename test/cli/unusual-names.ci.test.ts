@@ -87,3 +87,19 @@ describe.each([
     await eventually(async () => expect((await locksmith.query()).held).toEqual([]), { timeoutMs: 30_000 })
   })
 })
+
+describe('an option that only causes a warning', () => {
+  // A path without a scheme names the socket of a Redis server.
+  const getUrl = () => join(dir, 'locks')
+
+  test('is reported once by a command', async () => {
+    const { err } = await call('run', '-n', '--url', getUrl(), 'x', '--', 'true')
+    expect(err.match(/has no scheme/g)).toHaveLength(1)
+  })
+
+  test('is a finding of doctor', async () => {
+    const { out, err } = await call('doctor', '--json', '--url', getUrl())
+    expect(err).toBe('')
+    expect(JSON.parse(out)[0]).toMatchObject({ level: 'warning', remedy: 'See docs/errors.md#missing_scheme.' })
+  })
+})

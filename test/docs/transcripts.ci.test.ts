@@ -22,7 +22,7 @@ function createInstance(url: string): Locksmith {
   return locksmith
 }
 
-const createRedisShell = () => createShell(startProgram, { cwd: createTempDir(), env: { HALOCKSMITH_URL: redis.url } })
+const createRedisShell = () => createShell(startProgram, { cwd: createTempDir(), env: { REDIS_URL: redis.url } })
 
 const untilOneWaits = (locksmith: Locksmith, name: string) => until(async () => (await locksmith.query({ name })).pending.length === 1)
 

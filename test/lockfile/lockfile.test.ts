@@ -172,7 +172,7 @@ describe.each(['', 'Sync'] as const)('lock%s', (style) => {
   })
 
   test('does not replace a blocked holder whose claim it fails to read', async () => {
-    using _ = lockfile.lockSync(file)
+    using _ = lockfile.lockSync(file, { onCompromised() {} })
     setAge(`${file}.lock`, 60)
     await expect(lock({ fs: replace('readFile', fail('EMFILE')) })).rejects.toMatchObject({ code: 'EMFILE' })
   })
@@ -198,7 +198,7 @@ describe.each(['', 'Sync'] as const)('lock%s', (style) => {
     const restoreClaim = killClaim()
     fs.readdirSync(`${file}.lock`)
     const second = await lock()
-    await first()
+    await expect(async () => first()).rejects.toMatchObject({ code: 'ECOMPROMISED' })
     expect([first.signal.aborted, list()]).toEqual([true, ['data', 'data.lock', 'data.lock.owner']])
     fs.rmSync(getClaimPath())
     restoreClaim()
@@ -312,7 +312,7 @@ describe.each(['', 'Sync'] as const)('lock%s', (style) => {
   test("does not remove a successor's directory at the release", async () => {
     const release = await lock()
     setAge(`${file}.lock`, 1)
-    await release()
+    await expect(async () => release()).rejects.toMatchObject({ code: 'ECOMPROMISED' })
     expect([release.signal.reason?.code, list()]).toEqual(['ECOMPROMISED', ['data', 'data.lock']])
   })
 })

@@ -11,7 +11,7 @@ import { UsageError } from '../../args/usage.js'
 import { type CliResult, EXIT } from '../../output/cli-result.js'
 import { toSafeJson } from '../../output/table.js'
 import { getTerminalInfo } from '../../output/terminal.js'
-import { type Finding, unchecked, warning } from './finding.js'
+import { type Finding, warning } from './finding.js'
 import { formatFinding } from './format-finding.js'
 import { checkMongodb } from './mongodb/checks.js'
 import { checkMysql } from './mysql/checks.js'
@@ -40,7 +40,7 @@ export function validateDoctorArgs({ positionals }: ParsedArgs): void {
 export async function doctorCommand(locksmith: Locksmith, { values }: ParsedArgs, options: LocksmithOptions): Promise<CliResult> {
   const findings: Finding[] = []
   // A new destination receives the warnings that the first validation of the options has already emitted.
-  const warnings = new WarningsAsFindings(findings)
+  const warnings = new Warnings((emitted) => findings.push(toFinding(emitted)))
   const { provider, settings } = resolveStoreOptions(ALL_STORES, options, warnings)
   findings.push(...(await withProcessAlive(() => CHECKS[provider.name as keyof typeof CHECKS](locksmith, settings as never, options))))
   const code = Math.max(...findings.map(({ level }) => EXIT_CODES[level]))
@@ -50,14 +50,6 @@ export async function doctorCommand(locksmith: Locksmith, { values }: ParsedArgs
   return { code, output: findings.map((finding) => formatFinding(finding, terminal)).join('\n') }
 }
 
-class WarningsAsFindings extends Warnings {
-  constructor(private readonly findings: Finding[]) {
-    super(({ code, message }) => findings.push(warning(message, 'The store may not be configured as you intended.', getRemedy(code))))
-  }
-
-  override adviseOnce(code: string, message: string): void {
-    this.findings.push(unchecked('whether a setting is intended', `${message}.`, getRemedy(code)))
-  }
+function toFinding({ code, message }: { code: string; message: string }): Finding {
+  return warning(message, 'The store may not be configured as you intended.', `See docs/errors.md#${code.toLowerCase()}.`)
 }
-
-const getRemedy = (warningCode: string): string => `See docs/errors.md#${warningCode.toLowerCase()}.`
