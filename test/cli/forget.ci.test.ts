@@ -4,6 +4,7 @@ import { useLocksmiths } from '../support/locksmiths.js'
 import { useCli } from '../support/processes/cli.js'
 import { usePostgres } from '../support/servers/postgres.js'
 import { useRedis } from '../support/servers/redis.js'
+import { until } from '../support/util/until.js'
 
 const SKIPPED = /The job is skipped until .*\d\d:\d\d:\d\d \(in 21h 3\dm\)\. To run it sooner: halocksmith forget --url \S+ report\n$/
 
@@ -38,12 +39,23 @@ describe.each([
     expect(await runJob()).toMatchObject({ code: 0, out: 'ran\n', err: '' })
   })
 
-  test('reports a skipped job without a terminal only if its interval was shortened', async () => {
-    await createLocksmith().once('sync', { everyMs: 86_400_000 }, () => {})
+  test('runs a job at its shortened interval, and skips it silently before that', async () => {
     const runEvery = (interval: string) => call('run', '--every', interval, 'sync', '--', 'echo', 'ran')
-    expect(await Promise.all(['24h', '1h'].map(runEvery))).toMatchObject([
-      { code: 0, out: '', err: '' },
-      { code: 0, out: '', err: expect.stringMatching(/longer interval than 1h.*halocksmith forget --url \S+ sync\n$/) },
-    ])
+    expect(await runEvery('24h')).toMatchObject({ code: 0, out: 'ran\n', err: '' })
+    expect(await runEvery('1h')).toMatchObject({ code: 0, out: '', err: '' })
+    await until(async () => (await runEvery('1s')).out === 'ran\n')
+  })
+
+  test('reports that it skips a job once, if the last run had a longer interval and returned a value', async () => {
+    await createLocksmith().once('import', { everyMs: 86_400_000 }, () => 'done')
+    const runHourly = () => call('run', '--every', '1h', 'import', '--', 'echo', 'ran')
+    expect(await runHourly()).toMatchObject({ code: 0, out: '', err: expect.stringContaining('it runs every 3600000 ms') })
+    expect(JSON.parse((await call('show', '--json', 'import')).out).skippedForMs).toBeLessThan(3_600_000)
+    expect(await runHourly()).toMatchObject({ code: 0, out: '', err: '' })
+  })
+
+  test('skips a job whose last run has succeeded, but could not share its result', async () => {
+    await createLocksmith({ onWarning() {} }).once('ping', { everyMs: 86_400_000 }, () => new Response())
+    expect(await call('run', '--every', '24h', 'ping', '--', 'echo', 'ran')).toMatchObject({ code: 0, out: '', err: '' })
   })
 })

@@ -36,3 +36,21 @@ test.concurrent('the worker script keeps a lock of halocksmith/redis while the e
     await locksmith.close()`
   expect(await buildAndRun(application, BUILD + getGuideBlock('bundlers', WORKER, 'sh'), 'app.mjs')).toBe('held\n')
 })
+
+test.concurrent('a lock is refused if the application finds its driver, but the thread does not', async ({ expect }) => {
+  const project = await createProject(inject('appWithTools'))
+  const application = `import { createLocksmith } from 'halocksmith/postgres'
+    const locksmith = createLocksmith({ url: process.env.DATABASE_URL, renewInThread: true })
+    // The bundle has no directory of its own, so it finds the driver from the working directory, as the thread would.
+    await locksmith.query()
+    process.chdir('/')
+    await locksmith.using('driver', () => console.log('ran')).catch(({ code, message }) => console.log(code, message))
+    await locksmith.close()`
+  writeFileSync(join(project, 'app.mjs'), application)
+  await runWithEnv({ npm_config_offline: 'true' }, project, 'sh', '-ec', BUILD + getGuideBlock('bundlers', WORKER, 'sh'))
+  const deployed = mkdtempSync(`${inject('app')}-deployed-`)
+  cpSync(join(project, 'dist'), deployed, { recursive: true })
+
+  const output = await runWithEnv({ DATABASE_URL: postgres.url }, project, process.execPath, join(deployed, 'app.mjs'))
+  expect(output).toMatch(/^LOCK_OPTION .*cannot find the package pg/)
+})

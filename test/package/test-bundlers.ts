@@ -46,16 +46,21 @@ export function testBundlers(rows: [tool: string, format: 'cjs' | 'esm'][]): voi
 
     // The documented command for bundling the renewal worker uses esbuild.
     if (tool !== 'esbuild') return
+    test('refuses renewInThread without the renewal worker', async () => {
+      const { file } = await bundle(inject('app'), 'stale-worker.mjs', 'missing')
+      expect(await runNode(dir, file)).toMatch(/^LOCK_OPTION .*needs its script.*halocksmith-thread\.js/)
+    })
+
     test('keeps the lock while the event loop is blocked if the renewal worker is bundled too', async () => {
       await bundle(inject('app'), 'node_modules/halocksmith/dist/lease/halocksmith-thread.js', 'halocksmith-thread')
       const { file } = await bundle(inject('app'), 'busy.mjs', 'busy')
       expect(await runNode(dir, file)).toBe('held\n')
     })
 
-    test.each([THIRD_RELEASE])('warns if the renewal worker was bundled from $commit', async (release) => {
+    test.each([THIRD_RELEASE])('refuses locks if the renewal worker was bundled from $commit', async (release) => {
       await bundle(inject('app'), join(unpackRelease(release), '../lease/halocksmith-thread.js'), 'halocksmith-thread')
       const { file } = await bundle(inject('app'), 'stale-worker.mjs', 'stale')
-      expect(await runNode(dir, file)).toMatch(/HALOCKSMITH_NO_THREAD.*bundle it again/)
+      expect(await runNode(dir, file)).toMatch(/^LOCK_OPTION .*bundle it again/)
     })
   })
 }

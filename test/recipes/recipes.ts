@@ -1,7 +1,7 @@
 /** The recipes of the manual: how each example becomes a program of a fleet, and what its page promises. */
 
 import { read } from '../tidy/project-files.js'
-import { type Checks, getEndMs } from './checks.js'
+import type { Checks } from './checks.js'
 import type { Fleet } from './fleet.js'
 import type { Entry } from './journal.js'
 import { sendRequests } from './load-balancer.js'
@@ -54,13 +54,6 @@ function checkExclusive(checks: Checks): void {
 }
 
 const isOversizedResult = ({ code, text }: Entry) => code === 'ONCE_RESULT' || (code === 'LOCK_ONCE_FAILED' && /its result/.test(`${text}`))
-
-/** The manual run has a longer interval than the crontab. A tick that receives its result before `forget` reports that, and nothing else. */
-function reportsManualRun({ id, text }: Entry, checks: Checks): boolean {
-  const tickAtMs = checks.select('tick').find((tick) => tick.id === id)?.atMs ?? 0
-  const isDuringRun = checks.select('manual').some((run) => run.atMs < tickAtMs && tickAtMs < getEndMs(run))
-  return isDuringRun && /^halocksmith: skipped "nightly": its last run had a longer interval.*\n$/.test(`${text}`)
-}
 
 /** BullMQ fails a job whose worker was killed twice. It reports that when a worker next takes the job from the queue. */
 function hasStalledTwice({ atMs, text }: Entry, checks: Checks): boolean {
@@ -150,7 +143,7 @@ export const RECIPES: readonly Recipe[] = [
       const manualIds = checks.select('manual').map(({ id }) => id)
       // A process that waits through an outage reports it.
       for (const exit of checks.select('exit').filter(({ id }) => !manualIds.includes(id))) {
-        const hasReason = checks.wasDisturbedSince(exit, 70_000) || reportsManualRun(exit, checks)
+        const hasReason = checks.wasDisturbedSince(exit, 70_000)
         if (exit.code === 0 && exit.text !== '' && !hasReason) checks.fail('cron would send mail', exit)
       }
     },

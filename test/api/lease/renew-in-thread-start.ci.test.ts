@@ -23,8 +23,8 @@ describeEachStore(
       })
 
     if (store.redis)
-      test('keeps the order and the context of delayed holders, and delays neither a default nor a fixed lease', async () => {
-        expect(await run('order')).toEqual(['default lease', 'fixed lease', 'loaded', 'with a signal', 'plain'])
+      test('keeps the order and the context of delayed holders, and does not delay a fixed lease', async () => {
+        expect(await run('order')).toEqual(['fixed lease', 'loaded', 'with a signal', 'plain', 'default lease'])
       })
 
     if (store.redis)

@@ -3,7 +3,7 @@ import { EventEmitter } from 'node:events'
 import { createRequire } from 'node:module'
 import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, test, vi } from 'vitest'
 import type { HeldLock, Locksmith } from '../../../src/index.js'
 import { collectEvents, getRejection, waitForWaiters } from '../../support/locksmiths.js'
 import { limitInCi, ON_ALL_STORES, type ReleasedVersion, unpackRelease, WITH_PLAIN_RESULTS } from '../../support/released.js'
@@ -54,7 +54,7 @@ const RESULTS: [string, unknown, unknown?][] = [
   ['settled promises', [{ status: 'rejected', reason: new TypeError('no') }]],
   ['a class instance', { price: new Money(1), at: new Date(2) }, { price: { cents: 1 }, at: new Date(2) }],
   ['an object with toJSON()', { url: new URL('http://a/'), at: new Date(3) }, { url: 'http://a/', at: new Date(3) }],
-  ['an opaque object next to data', { seen: new WeakSet(), all: new Set([5]) }, { seen: {}, all: new Set([5]) }],
+  ['an empty Uint8Array', new Uint8Array()],
   ['functions next to data', { at: new Date(4), again: () => 1, list: [() => 1] }, { at: new Date(4), list: [null] }],
 ]
 
@@ -78,6 +78,17 @@ describeEachStore((store) => {
         expect(result).toStrictEqual(expected)
         expect(Object.prototype.toString.call(result)).toBe(Object.prototype.toString.call(expected))
       }
+    })
+
+    test.each([
+      ['a Response', new Response('text')],
+      ['a nested Response', { id: 1, response: new Response('text') }],
+    ])('other callers reject %s, and are told what to return', async (_what, value) => {
+      const [name, onWarning] = [uniqueName(), vi.fn()]
+      expect(await create({ onWarning }).once(name, { keepMs: 60_000 }, () => value)).toBe(value)
+      const message = expect.stringMatching(/it has a Response in it.*await response\.json\(\)/)
+      expect(onWarning.mock.calls).toEqual([[{ code: 'ONCE_RESULT', message }]])
+      expect(await getRejection(create().once(name, () => 'never'))).toMatchObject({ code: 'LOCK_ONCE_FAILED', message })
     })
 
     test("other callers get an error's name, message, code and status, and no other properties", async () => {
@@ -162,21 +173,18 @@ describeEachStore((store) => {
       // Hashes do not compress, and the Set causes the whole value to be stored a second time.
       const hashes = Array.from({ length: 22_000 }, (_, i) => createHash('sha256').update(`${i}`).digest('base64'))
 
-      test.each<[string, unknown, unknown?, string?]>([
+      test.each<[string, unknown, unknown?]>([
         ['20,000 rows with a date', rows],
         ['1 MB of JSON next to a Set', { hashes, tags: new Set(['a']) }],
         ['an EventEmitter next to a date', { job: new Job() }, { job }],
         ['an EventEmitter next to a Set', { job: new Job(), tags: new Set([1]) }, { job, tags: new Set([1]) }],
-        ['a Response, with a warning', new Response('text'), {}, 'Response'],
-        ['a Map of EventEmitters, with a warning', { id: 1, jobs: new Map([[1, new Job()]]) }, { id: 1, jobs: {} }, 'Job'],
-      ])('%s', async (_what, value, expected = value, warningText = undefined) => {
+        ['an empty Uint8Array', new Uint8Array()],
+      ])('%s', async (_what, value, expected = value) => {
         const name = uniqueName()
         const warnings = await collectEvents('halocksmith:warning', async () => {
           await create().once(name, { keepMs: 60_000 }, () => value)
         })
-        expect(warnings).toMatchObject(
-          warningText === undefined ? [] : [{ code: 'ONCE_RESULT', message: expect.stringContaining(warningText) }],
-        )
+        expect(warnings).toEqual([])
         const expectResult = async (reader: Locksmith, result: unknown, version: string) => {
           // A diff of such large values would take minutes.
           expect(isDeepStrictEqual(await reader.once(name, () => 'never'), result), version).toBe(true)

@@ -1,18 +1,10 @@
-// Holds a lock until the first warning, and prints that warning. Bundled next to a renewal worker from another build.
+// Prints why a lock with `renewInThread` is refused. Bundled without a usable renewal worker.
 
-import { once } from 'node:events'
 import { createLocksmith } from 'halocksmith'
 
 // CommonJS has no top-level `await`.
 async function main() {
-  const deadline = setTimeout(() => process.exit(1), 15_000)
-  const warned = once(process, 'warning')
-  const locksmith = createLocksmith({ url: process.env.REDIS_URL, ttlMs: 3_000, renewInThread: true })
-  await locksmith.using('stale', async () => {
-    const [{ code, message }] = await warned
-    console.log(code, message)
-  })
-  clearTimeout(deadline)
-  await locksmith.close()
+  const locksmith = createLocksmith({ url: process.env.REDIS_URL, renewInThread: true })
+  await locksmith.using('stale', () => console.log('ran')).finally(() => locksmith.close())
 }
-void main()
+main().catch(({ code, message }) => console.log(code, message))

@@ -68,6 +68,13 @@ function readMessages(): unknown[] {
   return received === undefined ? [] : [received.message, ...readMessages()]
 }
 
+/** Lets the first worker load its driver, and replaces it. */
+async function proveWorker(): Promise<void> {
+  workers[0]!.emit('message', 'loaded')
+  await clock.advance(60_001)
+  crashWorker(1)
+}
+
 function crashWorker(times: number): void {
   for (let i = 0; i < times; i++) workers.at(-1)?.emit('exit', 1)
 }
@@ -92,7 +99,6 @@ test.each([
 })
 
 test.each([
-  ['has the default length', { ttlMs: 30_000 }],
   ['has a fixed length', { autoExtend: false }],
   ['lasts until maxHoldMs', { maxHoldMs: 5_000 }],
   ['protects no work', { role: { events: 'wait' } }],
@@ -103,11 +109,12 @@ test.each([
 })
 
 test.each([
-  ['the worker has loaded its driver', () => workers[0]!.emit('message', 'loaded'), undefined],
+  ['the worker has loaded its driver', () => workers.at(-1)!.emit('message', 'loaded'), undefined],
   ['the client is closed', () => client.close(), undefined],
-  ['the last restart has failed', () => crashWorker(4), 'it exited unexpectedly'],
+  ['the last restart has failed', () => crashWorker(3), 'it exited unexpectedly'],
   ['30 seconds have passed', () => clock.advance(1), 'it has not loaded its driver within 30000 ms'],
-])('a holder with a shorter lease waits until %s', async (_, end, reason) => {
+])('a holder with a shorter lease waits for a replaced worker until %s', async (_, end, reason) => {
+  await proveWorker()
   const onReady = vi.fn()
   const ready = client.whenReady(track({ ttlMs: 29_999 }))?.then(onReady)
   await clock.advance(29_999)
@@ -118,6 +125,27 @@ test.each([
   expect(client.whenReady(track())).toBeUndefined()
   await clock.advance(60_000)
   expect(onWarning.mock.calls).toMatchObject(reason ? [[{ message: expect.stringContaining(reason) }]] : [])
+})
+
+test('a holder with the default lease waits only for the first worker', async () => {
+  expect(client.whenReady(track({ ttlMs: 30_000 }))).toBeInstanceOf(Promise)
+  await proveWorker()
+  expect(client.whenReady(track({ ttlMs: 30_000 }))).toBeUndefined()
+})
+
+test.each([
+  ['it exited unexpectedly', () => crashWorker(4)],
+  ['it has not loaded its driver within 30000 ms', () => clock.advance(31_000)],
+])('holders are refused until a worker has run: %s', async (reason, fail) => {
+  const refused = client.whenReady(track({ ttlMs: 30_000 }))?.catch((error) => error)
+  await fail()
+  expect(await refused).toMatchObject({ code: 'LOCK_OPTION', message: expect.stringContaining(reason) })
+
+  const ready = client.whenReady(track())
+  expect(readMessages()).toContain('load')
+  workers.at(-1)!.emit('message', 'loaded')
+  await ready
+  expect(onWarning).not.toHaveBeenCalled()
 })
 
 test('holders keep waiting through a restart, and each worker is asked once to load its driver', async () => {

@@ -31,8 +31,6 @@ describe('warnings', () => {
     ['waitMs option has no effect in tryUsing()', () => locksmith.semaphore('a', 2, { ttlMs: 5_000 }).tryUsing({ waitMs: 100 }, work)],
     ['waitMs option has no effect in tryOnce()', () => locksmith.tryOnce('a', { waitMs: 100 }, work)],
     ['ttlMs option has no effect in locks.request()', () => untyped.locks.request('a', { ttlMs: 5_000 }, work)],
-    ['Pass { signal }', () => untyped.mutex('a', { ttlMs: 5_000 }).using(new AbortController().signal, work)],
-    ['A promise has no effect', () => untyped.using('a', Promise.resolve({}), work)],
     ['renewInThread option has no effect', () => resolve({ url: 'file:locks', renewInThread: true })],
     ['handOverMs option has no effect', () => resolve({ store, handOverLimit: 0, handOverMs: 10 })],
     ['with the store option: postgres', () => resolve({ store, postgres: { table: 'locks' } })],
@@ -66,6 +64,9 @@ describe('errors', () => {
   test.each<[string, () => Promise<unknown>]>([
     ['Pass () => work()', () => untyped.using('a', Promise.resolve())],
     ['Pass () => work()', () => untyped.once('a', {}, Promise.resolve())],
+    ['Pass { signal }', () => untyped.mutex('a', { ttlMs: 5_000 }).using(new AbortController().signal, work)],
+    ['Pass { signal }', () => untyped.acquire('a', new AbortController().signal)],
+    ['is a promise. Await it', () => untyped.using('a', Promise.resolve({}), work)],
     ['{ ttlMs: 5000 }', () => untyped.acquire(['a'], 5_000)],
     ['{ ttlMs: 5000 }', () => untyped.using(['a'], 5_000, {}, work)],
     ['{ permits: 2 }', () => untyped.semaphore('a', 3).acquire(2)],

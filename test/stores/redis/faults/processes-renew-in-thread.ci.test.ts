@@ -142,16 +142,26 @@ test('loses the lock when its lease expires while the server is down', async () 
   await redis.server.start()
 })
 
-/** Spawn options that terminate the first `count` worker threads as soon as they start. */
-const terminateThreads = (count: number) => {
-  const code = `let left = ${count}; process.on('worker', (worker) => left-- > 0 && worker.on('online', () => worker.terminate()))`
+/** Spawn options that terminate the first `count` worker threads as soon as they start. With `'message'`, the first one loads its driver before. */
+const terminateThreads = (count: number, firstEvent = 'online') => {
+  const code = `let index = 0
+    process.on('worker', (worker) => {
+      const event = index === 0 ? '${firstEvent}' : 'online'
+      if (index++ < ${count}) worker.on(event, (message) => message !== 'started' && worker.terminate())
+    })`
   return { execArgv: ['--import', `data:text/javascript,${encodeURIComponent(code)}`] }
 }
 
-test('replaces a thread that exits, and warns once if no thread can run', async () => {
+test('refuses the lock, and releases it, if no thread has ever run', async () => {
+  const [never, other] = await Promise.all([spawn({ url: redis.url }, terminateThreads(1_000)), spawn({ url: redis.url })])
+  await expect(never.acquire({ name: 'refused', ttlMs: 600_000 })).rejects.toMatchObject({ code: 'LOCK_OPTION' })
+  await other.acquire({ name: 'refused' })
+})
+
+test('replaces a thread that exits, and warns once if its successors cannot run', async () => {
   const [once, always] = await Promise.all([
     spawn({ url: redis.url }, terminateThreads(1)),
-    spawn({ url: redis.url }, terminateThreads(1_000)),
+    spawn({ url: redis.url }, terminateThreads(1_000, 'message')),
   ])
   for (const worker of [once, always]) await worker.acquire({ name: `of ${worker.process.pid}`, handle: 'first' })
   await until(() => always.process.output.includes('HALOCKSMITH_NO_THREAD'), { description: 'the warning is printed', timeoutMs: 20_000 })

@@ -99,7 +99,8 @@ const SCENARIOS = {
     await Promise.all([
       request('with a signal', { signal: new AbortController().signal }),
       request('plain', {}),
-      request('default lease', { ttlMs: 30_000 }).then(() => request('fixed lease', { autoExtend: false })),
+      request('default lease', { ttlMs: 30_000 }),
+      request('fixed lease', { autoExtend: false }),
     ])
     return order
   },
@@ -117,7 +118,7 @@ const SCENARIOS = {
 
   /** The callback would outlast the grace period if its requests waited for the thread. */
   close: () =>
-    locksmith.using('slow-outer', { ttlMs: 600_000 }, async (lock) => {
+    locksmith.using('slow-outer', { ttlMs: 600_000, autoExtend: false }, async (lock) => {
       const request = () => locksmith.acquire('slow-inner').catch((error) => error.code)
       const before = request()
       while ((await locksmith.query({ name: 'slow-inner' })).held.length === 0);

@@ -1,3 +1,5 @@
+import { EventEmitter } from 'node:events'
+import { Readable } from 'node:stream'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { createLocksmith } from '../../../../src/index.js'
@@ -93,4 +95,45 @@ test.each([
 test('reads the Buffer from a toJSON() as 3.5.2 has stored it', () => {
   const stored = withTypes({ id: { 0: 1, 1: 2 } }, { leaves: [['Buffer', 'id']] })
   expect(decodeResult(stored)).toStrictEqual({ value: { id: Buffer.from([1, 2]) } })
+})
+
+class Secret {
+  readonly #value = 1
+  get value(): number {
+    return this.#value
+  }
+}
+
+test.each<[string, object]>([
+  ['Response', new Response('text')],
+  ['Response', Object.assign(new Response('text'), { size: 0 })],
+  ['Headers', new Headers({ a: '1' })],
+  ['Blob', new Blob(['text'])],
+  ['ReadableStream', new ReadableStream()],
+  ['Readable', Readable.from(['text'])],
+  ['Promise', Promise.resolve(1)],
+  ['RegExp', /a/],
+  ['WeakSet', new WeakSet()],
+  ['Secret', new Secret()],
+  ['Derived', new (class Derived extends Secret {})()],
+])('a %s is not shared, wherever it is in the result', (name, part) => {
+  for (const value of [part, { part }, [{ part }], { part, id: 1n }, new Map([[1, part]]), { toJSON: () => part }]) {
+    expect(decodeResult(encodeResult(value).encoded)).toEqual({ reason: `it has a ${name} in it` })
+  }
+})
+
+test('an EventEmitter is not shared as the result, or in a Map', () => {
+  for (const value of [new EventEmitter(), { jobs: new Map([[1, new EventEmitter()]]) }]) {
+    expect(decodeResult(encodeResult(value).encoded)).toEqual({ reason: 'it has a EventEmitter in it' })
+  }
+})
+
+test('an instance without any state is shared', () => {
+  expect(encodeResult(new (class Empty {})())).toEqual({ encoded: 'r{}' })
+})
+
+test('a value that is too deep for its types is shared only if JSON loses nothing', () => {
+  const nest = (leaf: unknown) => Array.from({ length: 2_500 }).reduce((child) => ({ child }), leaf)
+  expect(decodeResult(encodeResult(nest(1)).encoded)).toHaveProperty('value')
+  expect(decodeResult(encodeResult(nest(new Map([[1, 2]]))).encoded)).toEqual({ reason: 'it is nested too deeply' })
 })
