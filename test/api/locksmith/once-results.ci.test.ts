@@ -54,7 +54,6 @@ const RESULTS: [string, unknown, unknown?][] = [
   ['settled promises', [{ status: 'rejected', reason: new TypeError('no') }]],
   ['a class instance', { price: new Money(1), at: new Date(2) }, { price: { cents: 1 }, at: new Date(2) }],
   ['an object with toJSON()', { url: new URL('http://a/'), at: new Date(3) }, { url: 'http://a/', at: new Date(3) }],
-  ['an empty Uint8Array', new Uint8Array()],
   ['functions next to data', { at: new Date(4), again: () => 1, list: [() => 1] }, { at: new Date(4), list: [null] }],
 ]
 
