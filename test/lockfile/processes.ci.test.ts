@@ -80,7 +80,8 @@ test('npm packs nothing of a held lock', () => {
 
 test.runIf(IS_LINUX_ROOT)('a blocked holder keeps its lock against another user', () => {
   chmodSync(dir, 0o777)
-  using _ = lockSync(join(dir, 'a'), OPTIONS)
+  // The release finds the times that this test has changed.
+  using _ = lockSync(join(dir, 'a'), { ...OPTIONS, onCompromised() {} })
   for (const path of readdirSync(dir, { recursive: true })) utimesSync(join(dir, `${path}`), 1, 1)
   expect(run('process.setuid(40001); lockSync(file, options)').stderr).toContain('ELOCKED')
 })

@@ -188,11 +188,13 @@ describeEachStore((store) => {
     test('acquires from the store like any other claim once the enclosing callback has returned', async () => {
       const [locksmith, other, name] = [create(), create(), `wait${count++}`]
       let dangling: Promise<unknown> | undefined
+      let sibling: Promise<unknown> | undefined
       await locksmith.using(name, REENTRANT, async () => {
-        await occupy(locksmith, name)
+        // It ends as the enclosing callback releases the lock.
+        sibling = (await occupy(locksmith, name)).finished.catch((error) => error.code)
         dangling = locksmith.using(name, REENTRANT, async () => (await other.query({ name })).held.length)
       })
-      expect(await dangling).toBe(1)
+      expect([await dangling, await sibling]).toEqual([1, 'LOCK_LOST'])
     })
 
     test('still runs while the locksmith drains', async () => {

@@ -107,5 +107,5 @@ test.each(['own connection', 'node-redis', 'ioredis'])('the library retains no r
   expect(kept).toEqual([])
   const inOtherContext = events.filter((line: string) => !/^\w+ (\w+) in (?:\1|none)$/.test(line))
   expect(inOtherContext).toEqual(['section in b', 'section in b'])
-  expect(events).toEqual(expect.arrayContaining(['released long in long', 'waiting b in b', 'granted b in b', 'warning forgotten in none']))
+  expect(events).toEqual(expect.arrayContaining(['released long in long', 'waiting b in b', 'granted b in b', 'dropped forgotten in none']))
 })

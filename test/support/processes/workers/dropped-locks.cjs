@@ -11,7 +11,6 @@ const options = { url: process.env.LOCKS, ttlMs: 6_000 }
 /** @type {string[]} */
 const incidents = []
 process.on('warning', ({ message }) => incidents.push(message))
-onLockEvent('halocksmith:dropped', ({ name }) => incidents.push(`dropped ${name}`))
 onLockEvent('halocksmith:lost', ({ name }) => incidents.push(`lost ${name}`))
 
 /** A separate function, so that the caller's stack frame holds no reference to the locks. */

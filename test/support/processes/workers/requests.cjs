@@ -13,7 +13,7 @@ const requests = new Map()
 /** @type {string[]} */
 const received = []
 
-const EVENTS = ['waiting', 'granted', 'released', 'unknown', 'held', 'lost', 'warning']
+const EVENTS = ['waiting', 'granted', 'released', 'unknown', 'held', 'lost', 'dropped', 'warning']
 for (const event of EVENTS) {
   channels.subscribe(`halocksmith:${event}`, (message) => {
     const { name } = /** @type {{ name: string }} */ (message)
@@ -63,14 +63,14 @@ async function main() {
     void releaseWhenAwaited(lock)
     await serve('b', (name) => locksmith.using(name, async () => received.push(`section in ${request.getStore()?.name}`)))
   }
-  // The lock is stored in its own request context, which forms a reference cycle, and is never released.
+  // The lock of an owner is stored in its own request context, which forms a reference cycle, and is never released.
   await serve('forgotten', async (name) =>
-    Object.assign(request.getStore() ?? {}, { lock: await locksmith.acquire(name, { ttlMs: 3_000 }) }),
+    Object.assign(request.getStore() ?? {}, { lock: await locksmith.acquire(name, { owner: 'run', ttlMs: 60_000 }) }),
   )
   const retained = () => Array.from(requests).flatMap(([name, ref]) => (ref.deref() ? [name] : []))
   for (
     let attemptsLeft = 50;
-    attemptsLeft > 0 && (retained().length > 0 || !received.some((line) => line.startsWith('warning forgotten')));
+    attemptsLeft > 0 && (retained().length > 0 || !received.some((line) => line.startsWith('dropped forgotten')));
     attemptsLeft--
   ) {
     await sleep(200)
