@@ -108,7 +108,7 @@ describe('doctor', () => {
 
   /** Shadows a server function or view for the role of these tests. */
   const createFake = (definition: string) =>
-    postgres.run(`CREATE ${definition}`, 'ALTER ROLE app SET search_path = fake, pg_catalog, public')
+    postgres.run(`CREATE ${definition}`, 'ALTER ROLE app SET search_path = public, fake, pg_catalog')
 
   test('reports no problems on a healthy server', async () => {
     expect(await doctor()).toEqual({ code: 0, findings: [SERVER_NOTE, ...SUCCESS_NOTES] })
