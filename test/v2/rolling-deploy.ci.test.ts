@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import fc from 'fast-check'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import halocksmith, { type HalocksmithOptions, type LockFunction } from '../../src/index.js'
+import halocksmith, { type HalocksmithOptions, type LockFunction, subscribe, unsubscribe } from '../../src/index.js'
 import { getRejection, waitForWaiters } from '../support/locksmiths.js'
 import { requireRelease, V3_5_3 } from '../support/released.js'
 import { startQuorumServers } from '../support/servers/quorum.js'
@@ -116,11 +116,36 @@ describe.each([2, 3])('with %i nodes', (count) => {
     const waiting = second('a')
     await waitForWaiters(first.locksmith, 'a')
     await release()
-    await waiting
+    const releaseNext = await waiting
     await until(async () => (await Promise.all(servers.map((server) => server.command('EXISTS', V2_KEY)))).every(Boolean))
 
     const v2Lock = await closeAfterTest(V2Lock.connectToNodes(nodes, V2_KEY))
     expect(await v2Lock.tryAcquire()).toBe(false)
+    // The release may fail while the lock function moves from the quorum to the primary.
+    await releaseNext().catch(() => {})
+  })
+
+  test('stops counting the votes of replicas that halocksmith 2 has made writable, and moves to the primary', async ({ skip }) => {
+    if (NO_HAREDIS) skip(NO_HAREDIS)
+    const { nodes } = await startQuorumServers(count, skip)
+    const lock = open({ nodes })
+    await (await lock('warm-up'))()
+    const warnings: string[] = []
+    const onWarning = ({ message }: { message: string }) => void warnings.push(message)
+    subscribe('warning', onWarning)
+    onTestFinished(() => void unsubscribe('warning', onWarning))
+
+    const v2Lock = await closeAfterTest(V2Lock.connectToNodes(nodes, V2_KEY))
+    await v2Lock.acquire()
+    let isGranted = false
+    const waiting = lock('a').finally(() => (isGranted = true))
+    await until(() => isGranted || warnings.some((message) => message.includes('from quorum to replicas')))
+    expect(isGranted).toBe(false)
+
+    await v2Lock.release()
+    const release = await waiting
+    expect(await v2Lock.tryAcquire()).toBe(false)
+    await release()
   })
 })
 

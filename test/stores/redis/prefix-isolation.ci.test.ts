@@ -24,7 +24,7 @@ const names = fc.uniqueArray(pieces, { minLength: 1, maxLength: 4 })
 
 test("neither application blocks, lists or releases the other's locks, for any pair of prefixes", async () => {
   const property = fc.asyncProperty(prefixes, names, async (pair, lockNames) => {
-    const [a, b] = pair.map((prefix) => makeLocksmith({ prefix })) as [Locksmith, Locksmith]
+    const [a, b] = pair.map((prefix) => makeLocksmith({ prefix, allowUnusualNames: true })) as [Locksmith, Locksmith]
     const locks = await Promise.all(lockNames.map((name) => a.tryAcquire(name)))
     const others = await Promise.all(lockNames.map((name) => b.tryAcquire(name)))
     expect([...locks, ...others].map((lock) => lock?.name)).toEqual([...lockNames, ...lockNames])

@@ -10,6 +10,11 @@
 -- `saved` once the second that it names has passed. As long as LASTSAVE returns that value, the node has not restarted.
 if VOTER then
 --- @include "includes/voter-expiry"
+  -- When halocksmith 2 starts, it makes the nodes one replica set, and lets the replicas accept writes. No write would reveal that.
+  local replication = V2_POLL_MS and redis.pcall('INFO', 'replication')
+  local has_become_replica = type(replication) == 'string' and string.find(replication, 'role:slave', 1, true)
+  if has_become_replica then return redis.error_reply('READONLY the node has become a replica') end
+
   local record = redis.call('HMGET', VOTER, 'until', 'run', 'saved', 'blank', 'longest', 'day')
   if not record[1] or record[4] then return redis.error_reply('NOVOTE no memory of what was granted') end
   -- HSET comes first because it fails while memory is full. After another write, the server would accept new claims.
