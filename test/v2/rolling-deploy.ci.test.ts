@@ -1,7 +1,8 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { setTimeout as delay } from 'node:timers/promises'
 import fc from 'fast-check'
 import { describe, expect, onTestFinished, test } from 'vitest'
-import halocksmith, { type HalocksmithOptions, type LockFunction, subscribe, unsubscribe } from '../../src/index.js'
+import halocksmith, { type HalocksmithOptions, type LockFunction } from '../../src/index.js'
 import { getRejection, waitForWaiters } from '../support/locksmiths.js'
 import { requireRelease, V3_5_3 } from '../support/released.js'
 import { startQuorumServers } from '../support/servers/quorum.js'
@@ -131,9 +132,9 @@ describe.each([2, 3])('with %i nodes', (count) => {
     const lock = open({ nodes })
     await (await lock('warm-up'))()
     const warnings: string[] = []
-    const onWarning = ({ message }: { message: string }) => void warnings.push(message)
-    subscribe('warning', onWarning)
-    onTestFinished(() => void unsubscribe('warning', onWarning))
+    const onWarning = (event: unknown) => void warnings.push((event as Error).message)
+    subscribe('halocksmith:warning', onWarning)
+    onTestFinished(() => void unsubscribe('halocksmith:warning', onWarning))
 
     const v2Lock = await closeAfterTest(V2Lock.connectToNodes(nodes, V2_KEY))
     await v2Lock.acquire()
