@@ -4,8 +4,9 @@
  * locksmiths have been garbage-collected. Answers any message with its warnings and losses,
  * and the locks that were renewed since the collection.
  */
-const { createLocksmith, onLockEvent } = require('halocksmith')
+const halocksmith = require('halocksmith')
 
+const { createLocksmith, onLockEvent } = halocksmith
 const options = { url: process.env.LOCKS, ttlMs: 6_000 }
 
 /** @type {string[]} */
@@ -15,8 +16,8 @@ onLockEvent('halocksmith:lost', ({ name }) => incidents.push(`lost ${name}`))
 
 /** A separate function, so that the caller's stack frame holds no reference to the locks. */
 async function acquireAndDrop() {
-  const locksmiths = [createLocksmith(options), createLocksmith(options)]
-  const [first, second] = locksmiths
+  const first = createLocksmith(options)
+  const second = createLocksmith(options)
   const locks = [
     await first.acquire('single'),
     await first.acquire(['one', 'two']),
@@ -25,7 +26,7 @@ async function acquireAndDrop() {
   ]
   // Nothing references this callback's promise, as when it works on a timer.
   await new Promise((resolve) => void second.using('running', () => new Promise(() => resolve(undefined))))
-  return [...locksmiths, ...locks].map((target) => new WeakRef(target))
+  return [first, second, ...locks].map((target) => new WeakRef(target))
 }
 
 async function main() {
