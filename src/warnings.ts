@@ -32,11 +32,6 @@ export class Warnings {
     this.warn(code, message, name)
   }
 
-  /** Warns once about a setting that may be intended. Deploy scripts run `doctor`, so it reports this without changing its exit code. */
-  adviseOnce(code: string, message: string): void {
-    this.warnOnce(code, message)
-  }
-
   /** Reports a warning that is never printed. */
   publish(code: string, message: string, name: string): void {
     publish('halocksmith:warning', { name, code, message })

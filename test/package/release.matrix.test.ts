@@ -64,8 +64,8 @@ beforeAll(async () => {
   registry = await startRegistry(createDir())
   await createRepository(clone)
   symlinkSync(fileURLToPath(new URL('../../node_modules', import.meta.url)), join(clone, 'node_modules'), 'junction')
-  // Between releases, the changelog begins with a section that has no version yet.
-  await commit('CHANGELOG.md', (text) => text.replace(/^## Unreleased\n.*?(?=^## )/ms, ''))
+  // Between releases, the changelog begins with the section of the next version.
+  await commit('CHANGELOG.md', (text) => text.replace(RegExp(`^## .*?(?=^## ${version}\n)`, 'ms'), ''))
   // No test may publish anywhere else.
   expect(await runWithEnv(registry.env, clone, 'npm', 'config', 'get', 'registry')).toBe(`${registry.url}/\n`)
 })

@@ -13,6 +13,9 @@ const PROGRAMS = fileURLToPath(new URL('../released/programs', import.meta.url))
 const PACKAGES = ['@photostructure/sqlite', '@redis/client', '@types/node', '@types/pg', 'ioredis-mock', 'mongodb', 'mysql2', 'pg']
 const compilerOptions = { strict: true, module: 'nodenext', target: 'es2022', types: ['node'], skipLibCheck: true, rootDir: '.' }
 
+/** These expect a warning that 4.0.0 has removed with its cause. test/docs/upgrade-steps.ci.test.ts runs their upgrade steps. */
+const BROKEN_BY_4_0 = ['2b22b0f/job-skipped.mts', 'e212d09/namespace-warning.mts']
+
 interface Target {
   readonly target: string
   /** The version to install. Default: the packed package. */
@@ -53,7 +56,9 @@ export function testReleasedPrograms(targets: readonly Target[]): void {
 
     test('the programs compile in strict mode', () => expect(typeErrors).toBe(''))
 
-    test.each(programs.filter((program) => !program.endsWith('database.mts')))('%s runs', async (program) => {
+    const isRunnable = (program: string) => !program.endsWith('database.mts') && (release !== undefined || !BROKEN_BY_4_0.includes(program))
+
+    test.each(programs.filter(isRunnable))('%s runs', async (program) => {
       expect(await runWithEnv(await getEnv(program), project, process.execPath, program.replace(/ts$/, 'js'))).toBe('ok\n')
     })
   })

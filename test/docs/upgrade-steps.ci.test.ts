@@ -1,0 +1,401 @@
+/**
+ * The breaks in the changelog of 4.0.0. For each row, a program works on 3.5.3 and breaks on this build. It then gets the row's step as
+ * printed. If the step promises to keep the locks, it must find the lock that 3.5.3 holds.
+ */
+
+import { execFileSync } from 'node:child_process'
+import { once } from 'node:events'
+import fs from 'node:fs'
+import { createServer, get } from 'node:http'
+import { createRequire } from 'node:module'
+import type { AddressInfo } from 'node:net'
+import { uptime } from 'node:os'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import pg from 'pg'
+import { describe, expect, onTestFinished, test } from 'vitest'
+import type { HalocksmithOptions, HeldLock, LockFunction, Locksmith, LocksmithOptions } from '../../src/index.js'
+import { createTempDir } from '../support/file/temp-dir.js'
+import { CliProcess, useCli } from '../support/processes/cli.js'
+import { unpackRelease, V3_5_3 } from '../support/released.js'
+import { COMMAND_PERMISSIONS } from '../support/servers/acl-rules.js'
+import { usePostgres } from '../support/servers/postgres.js'
+import { useRecordServer } from '../support/servers/record-servers.js'
+import { useRedis } from '../support/servers/redis.js'
+import { useReplicaSet } from '../support/servers/replicas.js'
+import { tlsFile } from '../support/servers/tls.js'
+import { until } from '../support/util/until.js'
+import { read } from '../tidy/project-files.js'
+
+type Env = Record<string, string>
+
+const REFUSED = { code: 'LOCK_OPTION' }
+const BUSY = { code: 1, err: expect.stringContaining('is busy') }
+
+const redis = useRedis()
+const postgres = usePostgres({ tls: true })
+const cli = useCli(redis)
+
+/** An installed version of the package. Everything that it opens is closed after the test. */
+class Version {
+  /** @param entry a file in the package's `dist` */
+  constructor(readonly entry: string) {}
+
+  load(subpath = '') {
+    return createRequire(this.entry)(`halocksmith${subpath}`)
+  }
+
+  open(options: LocksmithOptions): Locksmith {
+    const locksmith: Locksmith = this.load().createLocksmith(options)
+    onTestFinished(() => locksmith.close())
+    return locksmith
+  }
+
+  openV2(options: HalocksmithOptions): LockFunction {
+    const lock: LockFunction = this.load()({ retries: 0, ...options })
+    onTestFinished(() => lock.close())
+    return lock
+  }
+
+  /** Resolves to whether the lock `job` is busy. Rejects if the options are refused. */
+  async isBusy(options: LocksmithOptions): Promise<boolean> {
+    return !(await this.open(options).tryUsing('job', () => {})).ran
+  }
+
+  /** Starts a line of bash in which `$CLI` is the command. */
+  shell(line: string, env: Env = {}): CliProcess {
+    const reset = env.HALOCKSMITH_URL === undefined ? 'unset HALOCKSMITH_URL' : ''
+    return cli.shell(`${reset}\nCLI=("${process.execPath}" "${join(this.entry, '../cli/main.js')}")\n${line.replaceAll('$CLI', CLI_WORDS)}`, { env })
+  }
+
+  /** Runs a program that has the variable `halocksmith`, and resolves to its output. */
+  async run(program: string, flags: readonly string[]): Promise<string> {
+    const source = `const halocksmith = require(${JSON.stringify(join(this.entry, '../main.cjs'))})
+      void (async () => { ${program} })().catch((error) => console.log(error.code))`
+    return (await new CliProcess(process.execPath, [...flags, '-e', source], {}).exited).out.trim()
+  }
+}
+
+const CLI_WORDS = `"\${CLI[@]}"`
+const before = new Version(unpackRelease(V3_5_3))
+const after = new Version(fileURLToPath(new URL('../../dist/index.js', import.meta.url)))
+
+const section = read('CHANGELOG.md').split(/^## /m).find((text) => text.startsWith('4.0.0')) as string
+const rows = Array.from(section.matchAll(/^\| (.+?) \| .+ \| (.+) \|$/gm), ([, who = '', step = '']) => ({ who, step })).slice(1)
+const testedRows = new Set<string>()
+
+/** Defines a test for the row that begins with `who`. It receives the code in the row's step. */
+function testRow(who: string, run: (...code: string[]) => Promise<void>): void {
+  const row = rows.find((candidate) => candidate.who.startsWith(who))
+  if (row === undefined) throw new Error(`CHANGELOG.md has no row that begins with "${who}"`)
+  testedRows.add(row.who)
+  const code = Array.from(row.step.matchAll(/`(.+?)`/g), ([, text = '']) => text.replaceAll('\\|', '|'))
+  test(who, () => run(...code))
+}
+
+const toOptions = (code: string): object => new Function(`return { ${code} }`)()
+/** The default port may belong to a server of the developer. */
+const onTestPort = (code: string) => code.replace('6379', String(redis.port))
+const createDatabaseUrl = async () => (await postgres.createDatabase()).url()
+
+/** While 3.5.3 holds a lock with the options, this build refuses them, and finds that lock with the changed ones. */
+async function expectSameLocks(options: LocksmithOptions, changed: LocksmithOptions): Promise<void> {
+  await before.open(options).acquire('job')
+  await expect(after.isBusy(options)).rejects.toMatchObject(REFUSED)
+  expect(await after.isBusy(changed)).toBe(true)
+}
+
+/** The same for the command line. `changed` is the beginning of the changed command. */
+async function expectSameLocksInCommand(flags: string, env: Env, changed: string): Promise<void> {
+  await before.shell(`exec $CLI run ${flags} job -c 'echo ready; exec sleep 100'`, env).waitForOutput(/ready/)
+  expect(await after.shell(`$CLI run -n ${flags} job -- true`, env).exited).toMatchObject({ code: 64 })
+  expect(await after.shell(`${changed} -n ${flags} job -- true`, env).exited).toMatchObject(BUSY)
+}
+
+describe('the store', () => {
+  testRow('Call `createLocksmith()` without a store', async (url) => {
+    expect(() => after.open({})).toThrow(url)
+    const options = { url: undefined, redis: { port: redis.port } }
+    await expectSameLocks(options, { ...options, ...toOptions(onTestPort(url)) })
+  })
+
+  testRow('Have a prefix, table or path that', async (option, flag) => {
+    const options = { url: redis.url, prefix: 'shop:\r' }
+    await expectSameLocks(options, { ...options, ...toOptions(option) })
+    await expectSameLocksInCommand(`--url ${redis.url} --prefix '$APP:'`, {}, `$CLI run ${flag}`)
+  })
+
+  testRow('Pass an address beside an inherited getter', async () => {
+    const address = { host: '127.0.0.1', port: redis.port }
+    await expectSameLocks({ redis: Object.assign(Object.create({ db: 3 }), address) }, { redis: address })
+  })
+})
+
+describe('callbacks', () => {
+  testRow('Let a callback or', async (option) => {
+    const lose = (locksmith: Locksmith, options = {}) => locksmith.using('job', options, () => locksmith.forceRelease('job'))
+    expect(await lose(before.open({ url: redis.url }))).toBe(1)
+    const locksmith = after.open({ url: redis.url })
+    await expect(lose(locksmith)).rejects.toMatchObject({ code: 'LOCK_LOST' })
+    expect(await lose(locksmith, toOptions(option))).toBe(1)
+  })
+
+  testRow('Leave a lock without a reference', async (_, limit) => {
+    const waitForForgotten = (version: Version, prefix: string, options = '') => {
+      const program = `const open = () => halocksmith.createLocksmith({ url: '${redis.url}', prefix: '${prefix}', ttlMs: 1_500 })
+        await open().acquire('job', { ${options} }).then(() => {})
+        setInterval(gc, 100).unref()
+        await open().acquire('job', { waitMs: 6_000 })
+        console.log('granted')`
+      return version.run(program, ['--expose-gc'])
+    }
+    const results = [waitForForgotten(before, 'a:'), waitForForgotten(after, 'b:'), waitForForgotten(after, 'c:', limit)]
+    expect(await Promise.all(results)).toEqual(['granted', 'LOCK_TIMEOUT', 'granted'])
+  })
+
+  testRow('Return a `Response`', async (code) => {
+    const share = async (version: Version, name: string, job: () => unknown) => {
+      await version.open({ url: redis.url }).once(name, { keepMs: 60_000 }, job)
+      return version.open({ url: redis.url }).once(name, () => 'ran again')
+    }
+    const fetchPrice = () => Response.json({ price: 42 })
+    expect(await share(before, 'a', fetchPrice)).toEqual({})
+    await expect(share(after, 'b', fetchPrice)).rejects.toMatchObject({ code: 'LOCK_ONCE_FAILED' })
+    const readData = new Function(`return async (response) => ${code}`)()
+    expect(await share(after, 'c', () => readData(fetchPrice()))).toEqual({ price: 42 })
+  })
+
+  testRow('Pass a generator as a callback', async (code) => {
+    async function* pages() {
+      yield await after.isBusy({ url: redis.url })
+    }
+    expect((await (await before.open({ url: redis.url }).using('job', pages)).next()).value).toBe(false)
+    const locksmith = after.open({ url: redis.url })
+    await expect(locksmith.using('job', pages)).rejects.toMatchObject(REFUSED)
+
+    const source = `return async function* (locksmith, name, pages) { const lock = ${code}; try { yield* pages() } finally { await lock.release() } }`
+    const results: boolean[] = []
+    for await (const isBusy of new Function(source)()(locksmith, 'job', pages)) results.push(isBusy)
+    expect([...results, await after.isBusy({ url: redis.url })]).toEqual([true, false])
+  })
+
+  testRow('Pass a signal or a promise', async (code) => {
+    const signal = AbortSignal.abort(new Error('stopped'))
+    expect(await before.open({ url: redis.url }).using('job', signal as object, () => 'ran')).toBe('ran')
+    const locksmith = after.open({ url: redis.url })
+    await expect(locksmith.using('job', signal as object, () => 'ran')).rejects.toMatchObject(REFUSED)
+    await expect(locksmith.using('job', new Function('signal', `return ${code}`)(signal), () => 'ran')).rejects.toThrow('stopped')
+  })
+
+  testRow('Shorten the `everyMs` of a job', async () => {
+    const codes: string[] = []
+    const options = { url: redis.url, onWarning: ({ code }: { code: string }) => void codes.push(code) }
+    const runOften = async (locksmith: Locksmith) => (await locksmith.tryOnce('job', { everyMs: 500 }, () => {})).ran
+    const released = before.open(options)
+    await released.once('job', { everyMs: 86_400_000 }, () => {})
+    expect(await runOften(released)).toBe(false)
+    await until(() => codes.includes('JOB_SKIPPED'))
+
+    const locksmith = after.open({ url: redis.url })
+    await until(() => runOften(locksmith), { timeoutMs: 20_000 })
+  })
+
+  testRow('Set `renewInThread` although', async (flag) => {
+    const permission = process.allowedNodeEnvironmentFlags.has('--permission') ? '--permission' : '--experimental-permission'
+    const flags = [permission, '--allow-fs-read=*', ...(process.allowedNodeEnvironmentFlags.has('--allow-net') ? ['--allow-net'] : [])]
+    const program = `const locksmith = halocksmith.createLocksmith({ url: '${redis.url}', renewInThread: true })
+      await locksmith.using('job', () => console.log('ran'))
+      await locksmith.close()`
+    expect(await before.run(program, flags)).toBe('ran')
+    expect(await after.run(program, flags)).toBe('LOCK_OPTION')
+    expect(await after.run(program, [...flags, flag])).toBe('ran')
+  })
+})
+
+describe('the command line', () => {
+  const servers = useReplicaSet({ replicas: 1, sentinels: 1 })
+
+  testRow('Run a command without `--url`', async (fromVariable, local) => {
+    await expectSameLocksInCommand('', { REDIS_URL: `${redis.url}/3` }, `$CLI run ${fromVariable}`)
+    await before.open({ url: redis.url }).acquire('job')
+    expect(await after.shell(`$CLI run -n ${onTestPort(local)} job -- true`).exited).toMatchObject(BUSY)
+  })
+
+  testRow('Set `HALOCKSMITH_PREFIX` or', async (prefix, table) => {
+    await expectSameLocksInCommand('', { HALOCKSMITH_URL: redis.url, HALOCKSMITH_PREFIX: 'shop:' }, `$CLI run ${prefix}`)
+    await expectSameLocksInCommand('', { HALOCKSMITH_URL: await createDatabaseUrl(), HALOCKSMITH_TABLE: 'locks' }, `$CLI run ${table}`)
+  })
+
+  testRow('Pass `--sentinels` while', async (assignment) => {
+    const { sentinelAddresses, addresses } = servers.set
+    const env = { REDIS_URL: `redis://${addresses[0]}/3` }
+    await expectSameLocksInCommand(`--sentinels ${sentinelAddresses.join()}`, env, `${assignment} $CLI run`)
+  })
+
+  testRow('Rely on the exit code of `run`', async (suffix) => {
+    // The holder is not notified of a deleted key.
+    const line = `$CLI run --url ${redis.url} job -- "${process.execPath}" -e "require('net').connect(${redis.port}).end('FLUSHALL\\r\\n').resume()"`
+    expect(await before.shell(line).exited).toMatchObject({ code: 0 })
+    expect(await after.shell(line).exited).toMatchObject({ code: 75, err: expect.stringContaining('was lost') })
+    expect(await after.shell(`${line} ${suffix}`).exited).toMatchObject({ code: 0 })
+  })
+})
+
+describe('the dashboard', () => {
+  async function getStatus(version: Version, options: object, host = 'localhost'): Promise<number | undefined> {
+    const server = createServer(version.load('/dashboard').createDashboard(version.open({ url: redis.url }), options))
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    onTestFinished(() => void server.close())
+    const { port } = server.address() as AddressInfo
+    const [response] = await once(get({ host: '127.0.0.1', port, path: '/locks.json', headers: { host }, agent: false }), 'response')
+    return response.resume().statusCode
+  }
+
+  testRow('Give the dashboard `token: undefined`', async (_, unset) => {
+    expect(await getStatus(before, { token: undefined })).toBe(200)
+    await expect(getStatus(after, { token: undefined })).rejects.toMatchObject(REFUSED)
+    expect([await getStatus(after, { token: 'a secret' }), await getStatus(after, {})]).toEqual([401, 200])
+
+    const env = { HALOCKSMITH_URL: redis.url, HALOCKSMITH_DASHBOARD_TOKEN: '' }
+    await before.shell('exec $CLI dashboard --port 0', env).waitForOutput(/http:/)
+    expect(await after.shell('$CLI dashboard --port 0', env).exited).toMatchObject({ code: 64 })
+    await after.shell(`${unset}; exec $CLI dashboard --port 0`, env).waitForOutput(/http:/)
+  })
+
+  testRow('Reach a dashboard by hostname', async (option) => {
+    expect(await getStatus(before, {}, 'locks.example.com')).toBe(200)
+    expect(await getStatus(after, {}, 'locks.example.com')).toBe(421)
+    expect(await getStatus(after, toOptions(option), 'locks.example.com')).toBe(200)
+  })
+})
+
+describe('databases', () => {
+  const mongodb = useRecordServer('mongodb-standalone')
+
+  testRow('Select a PostgreSQL schema', async (option) => {
+    const url = `${await createDatabaseUrl()}?schema=acme`
+    await expectSameLocks({ url }, { url, ...toOptions(option) })
+  })
+
+  testRow('Have a TLS parameter in a URL', async (verified, plain, _, plainOnMongodb, profile) => {
+    const url = `${await createDatabaseUrl()}?sslaccept=strict`
+    await expectSameLocks({ url }, { url: `${url}&${plain}` })
+    expect(await after.isBusy({ url: `${url}&${verified}&sslrootcert=${tlsFile('authority.pem')}` })).toBe(true)
+
+    const mongodbUrl = `${mongodb.url}${mongodb.url.includes('?') ? '&' : '?'}tlsCAFile=${tlsFile('authority.pem')}`
+    await expectSameLocks({ url: mongodbUrl }, { url: `${mongodbUrl}&${plainOnMongodb}` })
+
+    // Only Amazon's servers have a certificate of this profile, so these locksmiths do not connect.
+    const mysqlUrl = `mysql://localhost/shop?${profile}`
+    before.open({ url: `${mysqlUrl}&ssl-mode=VERIFY_IDENTITY` })
+    expect(() => after.open({ url: `${mysqlUrl}&ssl-mode=VERIFY_IDENTITY` })).toThrow('ignores the other TLS parameters')
+    after.open({ url: mysqlUrl })
+  })
+
+  testRow('Have a parameter for the server in a URL', async () => {
+    const url = await createDatabaseUrl()
+    await expectSameLocks({ url: `${url}?hostaddr=127.0.0.2` }, { url })
+  })
+
+  testRow('Name the table `halocksmith.halocksmith`', async (option) => {
+    const url = await createDatabaseUrl()
+    await before.open({ url, postgres: { table: 'halocksmith' } }).acquire('job')
+    await expect(after.isBusy({ url, postgres: { table: 'halocksmith.halocksmith' } })).rejects.toMatchObject(REFUSED)
+    expect(await after.isBusy({ url, ...toOptions(option) })).toBe(true)
+  })
+
+  testRow('Call `guard()` in a copy', async () => {
+    const original = await postgres.createDatabase()
+    const first = before.open({ url: original.url() })
+    await first.using('job', () => {})
+    await first.close()
+    await postgres.server.query(`CREATE DATABASE "${original.name}_copy" TEMPLATE "${original.name}"`)
+    const copyUrl = original.url().replace(original.name, '$&_copy')
+
+    const commitInCopy = async (version: Version, url: string) => {
+      const client = new pg.Client(copyUrl)
+      await client.connect()
+      onTestFinished(() => client.end())
+      await version.open({ url }).using('job', async (lock: HeldLock) => {
+        await client.query('BEGIN')
+        await version.load('/fence').guard(lock, client).finally(() => client.query('COMMIT'))
+      })
+    }
+    await commitInCopy(before, original.url())
+    await expect(commitInCopy(after, original.url())).rejects.toMatchObject(REFUSED)
+    await commitInCopy(after, copyUrl)
+  })
+})
+
+describe('the v2 API', () => {
+  const GIVES_UP = /^(maximum retries|failed to acquire)/
+
+  testRow('Use the v2 API with a Redis user', async (rules, option) => {
+    await redis.command('ACL', 'SETUSER', 'locks', 'reset', 'on', '>secret', '~__halocksmith:*', '&__halocksmith:*', ...COMMAND_PERMISSIONS)
+    const options = { port: redis.port, username: 'locks', password: 'secret' }
+    const release = await before.openV2(options)('job')
+    await expect(after.openV2(options)('other')).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+
+    const queued = after.openV2({ ...options, ...toOptions(option) })
+    await expect(queued('job')).rejects.toThrow(GIVES_UP)
+    await (await queued('a'))()
+
+    await redis.command('ACL', 'SETUSER', 'locks', ...rules.split(' '))
+    await expect(after.openV2(options)('job')).rejects.toThrow(GIVES_UP)
+    await release()
+    await (await after.openV2(options)('job'))()
+  })
+
+  testRow('Give the v2 API `url: undefined`', async (_, option) => {
+    const socket = { port: redis.port }
+    const release = await before.openV2({ socket, url: undefined, prefix: '' })('job')
+    expect(() => after.openV2({ socket, url: undefined })).toThrow('url is required')
+    expect(() => after.openV2({ socket, prefix: '' })).toThrow(option)
+    await expect(after.openV2({ socket, prefix: '', ...toOptions(option) })('job')).rejects.toThrow(GIVES_UP)
+    await release()
+  })
+})
+
+describe('lock files', () => {
+  function createFile(): string {
+    const file = join(fs.realpathSync(createTempDir()), 'data')
+    fs.writeFileSync(file, '')
+    return file
+  }
+
+  testRow('Release a lock file after', async (option) => {
+    const releaseLost = async (version: Version, options = {}) => {
+      const file = createFile()
+      const release = await version.load('/lockfile').lock(file, options)
+      fs.utimesSync(`${file}.lock`, 1, 1)
+      await release()
+    }
+    await releaseLost(before)
+    await expect(releaseLost(after)).rejects.toMatchObject({ code: 'ECOMPROMISED' })
+    await releaseLost(after, toOptions(option))
+  })
+
+  testRow("Set a lock file's `stale`", async (_, command) => {
+    const file = createFile()
+    const options = { stale: 1e12, fs: { ...fs, statfsSync: () => ({ type: 0xef53 }) } }
+    const [released, current] = [before.load('/lockfile'), after.load('/lockfile')]
+
+    // Leaves the claim of a holder with another boot ID, from before this boot.
+    const release = released.lockSync(file, options)
+    const claimPath = join(`${file}.lock.owner`, fs.readdirSync(`${file}.lock.owner`)[0] as string)
+    const claim = JSON.parse(fs.readFileSync(claimPath, 'utf8'))
+    release()
+    fs.mkdirSync(`${file}.lock.owner`)
+    fs.writeFileSync(claimPath, `${JSON.stringify({ ...claim, handle: undefined, scope: claim.scope.replace(/ \S+/, ' earlier') })}\n`)
+    fs.utimesSync(claimPath, 0, Math.floor(Date.now() / 1_000 - uptime()) - 60)
+
+    expect([released.checkSync(file, options), current.checkSync(file, options)]).toEqual([false, true])
+    execFileSync('sh', ['-c', command.replaceAll('FILE', file)])
+    expect(current.checkSync(file, options)).toBe(false)
+  })
+})
+
+test('each row has a test', () => {
+  expect(rows.length).toBeGreaterThan(14)
+  expect(rows.filter(({ who }) => !testedRows.has(who))).toEqual([])
+})
