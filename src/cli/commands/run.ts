@@ -1,8 +1,9 @@
 /** `halocksmith run`: runs a command while holding a lock. */
 
-import type { LockTimeoutError } from '../../errors.js'
+import { isLockError, type LockTimeoutError } from '../../errors.js'
 import { onLockEvent } from '../../events.js'
 import type { HeldLock } from '../../locks/held-lock.js'
+import type { LockDefinition } from '../../locks/lock-definition.js'
 import { getResultTtlMs, type Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
 import { TICK_AGE_MS } from '../../options/once.js'
@@ -32,7 +33,7 @@ interface RunContext extends RunArgs {
   readonly options: LocksmithOptions
   readonly isVerbose: boolean
   readonly lease: LeaseTerms
-  readonly acquireOptions: { readonly ttlMs: number; readonly throwIfLost: boolean; readonly waitMs?: number }
+  readonly acquireOptions: { readonly ttlMs: number; readonly waitMs?: number }
   /** Undefined unless the store is SQLite. */
   readonly fileStore: FileStoreContext | undefined
 }
@@ -46,8 +47,7 @@ export async function runCommand(locksmith: Locksmith, parsed: ParsedArgs, optio
   const isVerbose = parsed.values.verbose === true
   const stopPrintingGrants = isVerbose ? printGrants() : undefined
   try {
-    // A loss has its own exit code.
-    const acquireOptions = { ttlMs: lease.leaseMs, throwIfLost: false, ...(waitMs !== undefined && { waitMs }) }
+    const acquireOptions = { ttlMs: lease.leaseMs, ...(waitMs !== undefined && { waitMs }) }
     const fileStore = getFileStoreContext(options, locksmith)
     return await runInMode(locksmith, { ...args, options, isVerbose, lease, acquireOptions, fileStore })
   } catch (error) {
@@ -60,25 +60,36 @@ export async function runCommand(locksmith: Locksmith, parsed: ParsedArgs, optio
 }
 
 function runInMode(locksmith: Locksmith, context: RunContext): Promise<CliResult> {
-  const { name, acquireOptions } = context
-  const callback = async (lock: HeldLock) => {
-    try {
-      return await runWithLock(lock, context)
-    } finally {
-      if (context.fileStore !== undefined) await releaseTransferredLock(lock)
-    }
-  }
+  const { name } = context
   switch (context.mode) {
     case 'exclusive':
-      return locksmith.using(name, acquireOptions, callback)
+      return runAsHolder(locksmith.mutex(name), context)
     case 'slots':
-      return locksmith.semaphore(name, context.slots).using(acquireOptions, callback)
+      return runAsHolder(locksmith.semaphore(name, context.slots), context)
     case 'shared':
-      return locksmith.readWriteLock(name).read.using(acquireOptions, callback)
+      return runAsHolder(locksmith.readWriteLock(name).read, context)
     case 'once':
       return runOnce(locksmith, context)
     case 'lead':
       return runAsLeader(locksmith, context)
+  }
+}
+
+async function runAsHolder(definition: LockDefinition, context: RunContext): Promise<CliResult> {
+  let result: CliResult | undefined
+  try {
+    return await definition.using({ ...context.acquireOptions, throwIfLost: true }, async (lock) => {
+      try {
+        result = await runWithLock(lock, context)
+        return result
+      } finally {
+        if (context.fileStore !== undefined) await releaseTransferredLock(lock)
+      }
+    })
+  } catch (error) {
+    if (result === undefined || !isLockError(error, 'LOCK_LOST')) throw error
+    // The command may have ended before anything told of the loss. It must not count as a success, and its own failure is not masked.
+    return result.code === EXIT.success ? { code: EXIT.lost, message: error.message } : result
   }
 }
 
