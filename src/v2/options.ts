@@ -74,8 +74,11 @@ const clients = lazy((): typeof import('../store/redis/clients/detect.js') => re
 /** The v2 API has keys of any length, its own unit check and its own timeout error. `close()` waits for its locks as for callbacks. */
 const V2_DEFAULTS = {
   isSection: true,
-  policies: { allowLongNames: true, skipUnitWarning: true, finalizeSections: true, skipHolderLookupOnTry: true },
+  policies: { allowLongNames: true, skipUnitWarning: true, skipHolderLookupOnTry: true },
 }
+
+const EMPTY_PREFIX_REASON =
+  'is ambiguous. To keep the locks of halocksmith 2, which uses the default instead, remove it. To keep those of version 3, pass allowUnusualNames: true'
 
 const USE_LOCKSMITH = 'createLocksmith(), which has this option'
 /** Replacements for options of `createLocksmith()`, which the client would otherwise ignore silently. */
@@ -122,6 +125,7 @@ export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings 
     store,
     ...redis
   } = rest
+  if (prefix === '' && store === undefined && !allowUnusualNames) throw new LockOptionError('prefix', prefix, EMPTY_PREFIX_REASON)
   const ttlMs = toTtlMs(coerceNumber(timeout))
   const attempts = retries === Number.POSITIVE_INFINITY ? retries : checkInteger('retries', coerceNumber(retries), 0, MAX_DURATION_MS)
   const retryMs = checkDuration('retryTimeout', coerceNumber(retryTimeout), 0, Math.ceil)
