@@ -65,7 +65,10 @@ class Version {
   /** Starts a line of bash in which `$CLI` is the command. */
   shell(line: string, env: Env = {}): CliProcess {
     const reset = env.HALOCKSMITH_URL === undefined ? 'unset HALOCKSMITH_URL' : ''
-    return cli.shell(`${reset}\nCLI=("${process.execPath}" "${join(this.entry, '../cli/main.js')}")\n${line.replaceAll('$CLI', CLI_WORDS)}`, { env })
+    return cli.shell(
+      `${reset}\nCLI=("${process.execPath}" "${join(this.entry, '../cli/main.js')}")\n${line.replaceAll('$CLI', CLI_WORDS)}`,
+      { env },
+    )
   }
 
   /** Runs a program that has the variable `halocksmith`, and resolves to its output. */
@@ -80,7 +83,9 @@ const CLI_WORDS = `"\${CLI[@]}"`
 const before = new Version(unpackRelease(V3_5_3))
 const after = new Version(fileURLToPath(new URL('../../dist/index.js', import.meta.url)))
 
-const section = read('CHANGELOG.md').split(/^## /m).find((text) => text.startsWith('4.0.0')) as string
+const section = read('CHANGELOG.md')
+  .split(/^## /m)
+  .find((text) => text.startsWith('4.0.0')) as string
 const rows = Array.from(section.matchAll(/^\| (.+?) \| .+ \| (.+) \|$/gm), ([, who = '', step = '']) => ({ who, step })).slice(1)
 const testedRows = new Set<string>()
 
@@ -132,12 +137,20 @@ describe('the store', () => {
 })
 
 describe('callbacks', () => {
-  testRow('Let a callback or', async (option) => {
+  testRow('Let a callback or', async (option, _, release) => {
     const lose = (locksmith: Locksmith, options = {}) => locksmith.using('job', options, () => locksmith.forceRelease('job'))
     expect(await lose(before.open({ url: redis.url }))).toBe(1)
     const locksmith = after.open({ url: redis.url })
     await expect(lose(locksmith)).rejects.toMatchObject({ code: 'LOCK_LOST' })
     expect(await lose(locksmith, toOptions(option))).toBe(1)
+
+    const restoreLost = async () => {
+      const lock = await locksmith.restore((await locksmith.acquire('job')).serialize())
+      await locksmith.forceRelease('job')
+      return lock
+    }
+    await expect((await restoreLost())[Symbol.asyncDispose]()).rejects.toMatchObject({ code: 'LOCK_LOST' })
+    await new Function(`return async (lock) => ${release}`)()(await restoreLost())
   })
 
   testRow('Leave a lock without a reference', async (_, limit) => {
@@ -254,7 +267,7 @@ describe('the dashboard', () => {
   testRow('Give the dashboard `token: undefined`', async (_, unset) => {
     expect(await getStatus(before, { token: undefined })).toBe(200)
     await expect(getStatus(after, { token: undefined })).rejects.toMatchObject(REFUSED)
-    expect([await getStatus(after, { token: 'a secret' }), await getStatus(after, {})]).toEqual([401, 200])
+    expect([await getStatus(after, { token: 'a-secret-of-some-length' }), await getStatus(after, {})]).toEqual([401, 200])
 
     const env = { HALOCKSMITH_URL: redis.url, HALOCKSMITH_DASHBOARD_TOKEN: '' }
     await before.shell('exec $CLI dashboard --port 0', env).waitForOutput(/http:/)
@@ -310,7 +323,7 @@ describe('databases', () => {
     await first.using('job', () => {})
     await first.close()
     await postgres.server.query(`CREATE DATABASE "${original.name}_copy" TEMPLATE "${original.name}"`)
-    const copyUrl = original.url().replace(original.name, '$&_copy')
+    const copyUrl = postgres.server.url({ database: `${original.name}_copy` })
 
     const commitInCopy = async (version: Version, url: string) => {
       const client = new pg.Client(copyUrl)
@@ -318,7 +331,10 @@ describe('databases', () => {
       onTestFinished(() => client.end())
       await version.open({ url }).using('job', async (lock: HeldLock) => {
         await client.query('BEGIN')
-        await version.load('/fence').guard(lock, client).finally(() => client.query('COMMIT'))
+        await version
+          .load('/fence')
+          .guard(lock, client)
+          .finally(() => client.query('COMMIT'))
       })
     }
     await commitInCopy(before, original.url())

@@ -154,7 +154,7 @@ const terminateThreads = (count: number, firstEvent = 'online') => {
 
 test('refuses the lock, and releases it, if no thread has ever run', async () => {
   const [never, other] = await Promise.all([spawn({ url: redis.url }, terminateThreads(1_000)), spawn({ url: redis.url })])
-  await expect(never.acquire({ name: 'refused', ttlMs: 600_000 })).rejects.toMatchObject({ code: 'LOCK_OPTION' })
+  await expect(never.acquire({ name: 'refused', options: { ttlMs: 600_000 } })).rejects.toMatchObject({ code: 'LOCK_OPTION' })
   await other.acquire({ name: 'refused' })
 })
 
