@@ -34,6 +34,7 @@ const WORKLOADS = [
   'contention',
   'one-caller',
   'handoff',
+  'v2-api',
   'idle-waiters',
   'queue',
   'crowd',

@@ -6,7 +6,7 @@ import { entryPoint } from '../harness/packages.mjs'
 /** @typedef {import('./index.mjs').Locker} Locker */
 
 /** @type {typeof import('../../src/index.js')} */
-export const { createLocksmith } = await import(entryPoint('.'))
+export const { createLocksmith, default: halocksmith } = await import(entryPoint('.'))
 
 /** @param {string} url */
 export async function connect(url) {
@@ -28,6 +28,23 @@ export async function connectWithoutHandoff(url) {
 /** Trades throughput for a shorter longest wait. @param {string} url */
 export async function connectWithShortHandoff(url) {
   return createLocker(createLocksmith({ url, handOverMs: 5 }))
+}
+
+/** The v2 API, whose locks last two minutes without renewal. @param {string} url @param {{ protocol?: 'queue' }} [options] */
+export async function connectV2(url, options) {
+  const lock = halocksmith({ url, ...options })
+  return {
+    async acquire(/** @type {string} */ name) {
+      const release = await lock(name)
+      return { release, fencingToken: release.fencingToken }
+    },
+    close: () => lock.close(),
+  }
+}
+
+/** The v2 API without the key of halocksmith 2. @param {string} url */
+export async function connectV2Queue(url) {
+  return connectV2(url, { protocol: 'queue' })
 }
 
 /**

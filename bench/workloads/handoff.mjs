@@ -23,10 +23,16 @@ const PARAMS = {
 
 /** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
+  const contenders = getBlockingContenders(bench).filter(({ id }) => NOTIFYING_CONTENDERS.includes(id))
+  return [await compareHandoffs({ ...bench, contenders })]
+}
+
+/** @param {import('../main.mjs').Bench} bench */
+export async function compareHandoffs(bench) {
   const { rounds, roundMs, warmUpMs } = PARAMS[bench.scale]
   const groups = []
-  for (const contender of getBlockingContenders(bench).filter(({ id }) => NOTIFYING_CONTENDERS.includes(id))) {
-    const workers = await bench.startWorkers([contender, contender])
+  for (const contender of bench.contenders) {
+    const workers = await bench.startWorkers([contender, contender], 'handoff')
     await callAll(workers, 'contend', { name: contender.id, claims: 1, workMs: 0, durationMs: warmUpMs })
     groups.push({ ...contender, workers })
   }
@@ -41,11 +47,9 @@ export async function run(bench) {
     }
     throw new Error(`${id}: no handoff in ${MAX_ATTEMPTS} rounds`)
   })
-  return [
-    compare(`Two processes. Each holds the lock for ${HOLD_MS} ms, and then immediately requests it again.`, groups, results, {
-      'p50 µs': (handoffsMs) => percentile(handoffsMs, 0.5) * 1_000,
-      'p99 µs': (handoffsMs) => percentile(handoffsMs, 0.99) * 1_000,
-      'handoffs/round': (handoffsMs) => handoffsMs.length,
-    }),
-  ]
+  return compare(`Two processes. Each holds the lock for ${HOLD_MS} ms, and then immediately requests it again.`, groups, results, {
+    'p50 µs': (handoffsMs) => percentile(handoffsMs, 0.5) * 1_000,
+    'p99 µs': (handoffsMs) => percentile(handoffsMs, 0.99) * 1_000,
+    'handoffs/round': (handoffsMs) => handoffsMs.length,
+  })
 }
