@@ -30,8 +30,8 @@ export type RenewalWorkerMessage = TrackedLease | readonly string[] | 'load' | '
 const { source, session, port, startedAt, startedAtMs, version } = workerData as RenewalWorkerData
 // A worker script from an earlier build may have been left next to a bundle.
 if (version !== WORKER_VERSION) throw new Error(`its script has version ${WORKER_VERSION} instead of ${version}. Rebuild the bundle`)
-// The store would notice a missing driver only at the first renewal. MongoDB's is not loaded here, because it has a thread of its own.
-const driver = source.name === 'mongodb' ? 'mongodb' : source.driver
+// The store would notice a missing driver only at the first renewal.
+const { driver, hasDriverThread } = source
 if (driver !== undefined && optionalResolve(driver).loaded === undefined) {
   throw new Error(`it cannot find the package ${driver}. Install that where the script of the thread runs`)
 }
@@ -51,7 +51,7 @@ const worker = new RenewalWorker(store, session, systemClock, (report) => {
 
 /** Loads the driver without connecting. The reply bypasses `port`, which the main thread only reads synchronously. */
 async function loadDriver(): Promise<void> {
-  const error = source.driver === undefined ? undefined : optionalRequire(source.driver).error
+  const error = driver === undefined || hasDriverThread ? undefined : optionalRequire(driver).error
   if (error !== undefined) throw error
   await store.load?.()
   parentPort?.postMessage('loaded')

@@ -76,7 +76,6 @@ function createOptionsProviders({ useFactory, useClass, useExisting, inject = []
 }
 
 function provideLocksmith(source: LocksmithSource): Locksmith {
-  // Without options, the locksmith would silently use the default Redis server.
   if (source === undefined || source === null)
     throw new LockOptionError('options', source, 'must be an object. Check what the factory returns')
   const { drainMs = 0 } = source
@@ -87,8 +86,7 @@ function provideLocksmith(source: LocksmithSource): Locksmith {
 }
 
 /**
- * Copies the options without the given properties. Spread syntax would drop class getters and the methods by which a client is detected,
- * and the locksmith would silently use the default Redis server.
+ * Copies the options without the given properties. Spread syntax would drop class getters and the methods by which a client is detected.
  */
 function omit(options: object, names: readonly string[]): object {
   if (typeof options !== 'object' || !names.some((name) => name in options)) return options

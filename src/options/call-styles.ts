@@ -31,7 +31,7 @@ export const REQUEST_REPLACEMENTS = {
 const CALLBACK_REASON = 'is a callback, which acquire() and tryAcquire() do not run. Use using() or tryUsing()'
 
 /** Validates the options argument of a lock request. @throws LockOptionError if it is not an object */
-export function checkRequestOptions(options: unknown, _warnings?: Warnings): asserts options is Record<string, unknown> {
+export function checkRequestOptions(options: unknown): asserts options is Record<string, unknown> {
   if (typeof options === 'function') throw new LockOptionError('options', options, CALLBACK_REASON)
   if (typeof options === 'number') {
     const forms = `{ ttlMs: ${options} } for the lease, { waitMs: ${options} } for the wait, or { permits: ${options} } on a semaphore`
@@ -44,8 +44,6 @@ export function checkRequestOptions(options: unknown, _warnings?: Warnings): ass
 export function createUnusedCallbackError(fn: unknown): LockOptionError {
   return new LockOptionError('fn', fn, CALLBACK_REASON)
 }
-
-export { checkCallback } from '../checks.js'
 
 const WAITING_METHODS = { tryAcquire: 'acquire', tryUsing: 'using', tryOnce: 'once' } as const
 

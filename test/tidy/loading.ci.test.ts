@@ -42,7 +42,7 @@ test('importing the package loads only a few files', () => {
 })
 
 test('creating a locksmith loads only the modules for its store', () => {
-  const files = loadedAfter('main.createLocksmith()')
+  const files = loadedAfter(`main.createLocksmith({ url: 'redis://127.0.0.1' })`)
   expect(findLoaded(files, LAZY_MODULES)).toEqual([])
   expect(findLoaded(files, REDIS_MODULES)).toEqual(REDIS_MODULES)
 })

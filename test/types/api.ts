@@ -43,6 +43,7 @@ export const locksmithOptions: Required<Omit<LocksmithOptions, 'store'>> = {
   failoverAfterMs: 1,
   client: {},
   prefix: '',
+  allowUnusualNames: false,
   ttlMs: 1,
   waitMs: Number.POSITIVE_INFINITY,
   redis: {},
