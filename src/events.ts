@@ -71,8 +71,8 @@ export interface LockEvents {
     tookMs: number
   }
   /**
-   * This process stopped renewing a lock that was neither released nor lost: its release failed, it was garbage-collected, or it was
-   * transferred with `serialize()`. The lock expires with its lease unless a new owner renews it.
+   * This process stopped renewing a lock that was neither released nor lost: its release failed, it was transferred with `serialize()`,
+   * or it has an owner and its handle was garbage-collected. The lock expires with its lease unless a new owner renews it.
    */
   'halocksmith:dropped': LockEventFields
   /** A call of a rate limiter has stopped waiting: its callback is about to start, or will not run. */

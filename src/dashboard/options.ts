@@ -1,7 +1,7 @@
 /** Validates the arguments of `createDashboard()`. */
 
 import { LockOptionError, type Locksmith } from '../api.js'
-import { checkBoolean, checkObject, readOption, rejectUnknownOptions } from '../checks.js'
+import { checkBoolean, checkCallOptionsObject, checkObject, readOption, rejectUnknownOptions } from '../checks.js'
 import { normalizeHostname } from './host-names.js'
 
 /** Options for `createDashboard()`. */
@@ -33,7 +33,7 @@ const MIN_TOKEN_LENGTH = 16
 
 export function resolveDashboardOptions(options: DashboardOptions): DashboardSettings {
   return readOption('options', options, () => {
-    checkObject('options', options)
+    checkCallOptionsObject(options)
     rejectUnknownOptions(options, OPTION_NAMES, 'createDashboard()')
     const { allowRelease = false, token, hosts } = options
     return {

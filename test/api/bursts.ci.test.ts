@@ -16,6 +16,9 @@ const IDEMPOTENT = { ...OWNED, idempotent: true }
 const work = () => 1
 const hold: Operation = (locksmith, name) => locksmith.acquire(name, OWNED)
 const runJob: Operation = (locksmith, name) => locksmith.once(name, { keepMs: 600_000 }, work)
+function schedule(everyMs: number): Operation {
+  return (locksmith, name) => locksmith.once(name, { everyMs }, work)
+}
 const limit = (locksmith: Locksmith, name: string, quota = {}) =>
   createRateLimiter(locksmith, name, { windowMs: 600_000, maxCalls: 1, ...quota })
 const useQuota: Operation = (locksmith, name) => limit(locksmith, name).using(work)
@@ -39,6 +42,8 @@ const CALLS: Record<string, [Operation, Operation?]> = {
   'downgrade()': [async (locksmith, name) => (await locksmith.acquire(name)).downgrade()],
   'once()': [runJob],
   'once() with a cached result': [runJob, runJob],
+  'a skipped job': [schedule(600_000), schedule(600_000)],
+  'a job whose interval was shortened': [schedule(60_000), schedule(600_000)],
   'forget()': [(locksmith, name) => locksmith.forget(name), runJob],
   'query()': [(locksmith, name) => locksmith.query({ name }), hold],
   'query() of all locks': [(locksmith) => locksmith.query()],

@@ -127,6 +127,7 @@ describe('authentication', () => {
     ['undefined', { token: undefined }, /^token is not set.* remove the option/],
     ['undefined and inherited', Object.create({ token: undefined }), /^token is not set/],
     ['empty', { token: '' }, /^token must be a string of at least 16/],
+    ['in options that were not awaited', Promise.resolve({ token: TOKEN }), /^options is a promise/],
   ])('rejects a token that is %s', (_, options, message) => {
     const error = expect.objectContaining({ code: 'LOCK_OPTION', message: expect.stringMatching(message) })
     expect(() => createDashboard(createMemoryLocksmith(), options)).toThrow(error)

@@ -137,20 +137,31 @@ describe('the store', () => {
 })
 
 describe('callbacks', () => {
-  testRow('Let a callback or', async (option, _, release) => {
+  testRow('Let a callback or', async (option) => {
     const lose = (locksmith: Locksmith, options = {}) => locksmith.using('job', options, () => locksmith.forceRelease('job'))
     expect(await lose(before.open({ url: redis.url }))).toBe(1)
     const locksmith = after.open({ url: redis.url })
     await expect(lose(locksmith)).rejects.toMatchObject({ code: 'LOCK_LOST' })
     expect(await lose(locksmith, toOptions(option))).toBe(1)
 
-    const restoreLost = async () => {
-      const lock = await locksmith.restore((await locksmith.acquire('job')).serialize())
+    const restored = await locksmith.restore((await locksmith.acquire('job')).serialize())
+    await locksmith.forceRelease('job')
+    await expect(restored[Symbol.asyncDispose]()).rejects.toMatchObject({ code: 'LOCK_LOST' })
+  })
+
+  testRow('Throw in an `await using` block', async (original, option) => {
+    const failure = new Error('the work has failed')
+    const fail = async (version: Version, options = {}) => {
+      const locksmith = version.open({ url: redis.url })
+      await using _ = await locksmith.acquire('job', options)
       await locksmith.forceRelease('job')
-      return lock
+      throw failure
     }
-    await expect((await restoreLost())[Symbol.asyncDispose]()).rejects.toMatchObject({ code: 'LOCK_LOST' })
-    await new Function(`return async (lock) => ${release}`)()(await restoreLost())
+    await expect(fail(before)).rejects.toBe(failure)
+    const error = await fail(after).catch((thrown) => thrown)
+    expect(error).toMatchObject({ name: 'SuppressedError', error: { code: 'LOCK_LOST' } })
+    expect(new Function('error', `return ${original}`)(error)).toBe(failure)
+    await expect(fail(after, toOptions(option))).rejects.toBe(failure)
   })
 
   testRow('Leave a lock without a reference', async (_, limit) => {
@@ -247,10 +258,13 @@ describe('the command line', () => {
 
   testRow('Rely on the exit code of `run`', async (suffix) => {
     // The holder is not notified of a deleted key.
-    const line = `$CLI run --url ${redis.url} job -- "${process.execPath}" -e "require('net').connect(${redis.port}).end('FLUSHALL\\r\\n').resume()"`
-    expect(await before.shell(line).exited).toMatchObject({ code: 0 })
-    expect(await after.shell(line).exited).toMatchObject({ code: 75, err: expect.stringContaining('was lost') })
-    expect(await after.shell(`${line} ${suffix}`).exited).toMatchObject({ code: 0 })
+    const flush = `"${process.execPath}" -e "require('net').connect(${redis.port}).end('FLUSHALL\\r\\n').resume()"`
+    for (const mode of ['', '--once', '--every 1h']) {
+      const line = `$CLI run --url ${redis.url} ${mode} job -- ${flush}`
+      expect(await before.shell(line).exited).toMatchObject({ code: 0 })
+      expect(await after.shell(line).exited).toMatchObject({ code: 75, err: expect.stringContaining('was lost') })
+      expect(await after.shell(`${line} ${suffix}`).exited).toMatchObject({ code: 0 })
+    }
   })
 })
 

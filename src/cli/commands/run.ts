@@ -88,14 +88,19 @@ async function runAsHolder(definition: LockDefinition, context: RunContext): Pro
     })
   } catch (error) {
     if (result === undefined || !isLockError(error, 'LOCK_LOST')) throw error
-    // The command may have ended before anything told of the loss. It must not count as a success, and its own failure is not masked.
-    return result.code === EXIT.success ? { code: EXIT.lost, message: error.message } : result
+    return withLoss(result, error)
   }
+}
+
+/** The command may have ended before anything told of the loss. It must not count as a success, and its own failure is not masked. */
+function withLoss(result: CliResult, { message }: Error): CliResult {
+  return result.code === EXIT.success ? { code: EXIT.lost, message } : result
 }
 
 /** Implements `--once` and `--every`. Skips the command if it is running elsewhere, or waits for that run and takes over if it fails. */
 async function runOnce(locksmith: Locksmith, context: RunContext): Promise<CliResult> {
-  const { name, keepMs, everyMs, acquireOptions } = context
+  const { name, keepMs, everyMs } = context
+  const acquireOptions = { ...context.acquireOptions, throwIfLost: true }
   // `--every` waits by default, because the host that is running the command may fail midway.
   const { waitMs = everyMs === undefined ? 0 : Number.POSITIVE_INFINITY } = context
   const calledAtMs = systemClock.now()
@@ -115,7 +120,7 @@ async function runOnce(locksmith: Locksmith, context: RunContext): Promise<CliRe
       else await locksmith.tryOnce(name, { ...acquireOptions, ...period }, callback)
       break
     } catch (error) {
-      if (ownResult !== undefined) break
+      if (ownResult !== undefined) return isLockError(error, 'LOCK_LOST') ? withLoss(ownResult, error) : ownResult
       const { code, cause } = error as { code?: string; cause?: unknown }
       if (code !== 'LOCK_ONCE_FAILED') throw error
       // Without a cause, the other run has succeeded, and only its result is unavailable.

@@ -17,7 +17,7 @@ import { withProcessAlive } from '../../util/process/keep-alive.js'
 import type { LockManager } from '../lock-manager.js'
 import { decodeRunStamp, encodeRunStamp, type RunStamp } from './result-codec.js'
 
-/** Limits both the remembered jobs and the queued checks, because an application may have a job for each customer. */
+/** Limits the remembered jobs, because an application may have a job for each customer. */
 const MAX_JOBS = 1_000
 
 /** A skipped call waits this long for its check, because a script closes its locksmith right afterward. */
@@ -33,7 +33,8 @@ interface Tick {
 /** The mode of a claim that accepts a cached result instead of the lock. */
 export const ONCE = Object.freeze({ ...EXCLUSIVE, acceptCachedResult: true } as const)
 
-const checkQueues = new WeakMap<LockManager, CheckQueue>()
+/** When each job's result is checked again, by interval and name. */
+const nextChecks = new WeakMap<LockManager, Map<string, number>>()
 
 /** Call it when a job has received a cached result. Resolves to true if that result no longer counts, and the job must claim again. */
 export async function applyShorterInterval(manager: LockManager, tick: Tick, text: string): Promise<boolean> {
@@ -44,9 +45,7 @@ export async function applyShorterInterval(manager: LockManager, tick: Tick, tex
   const knowsAge = stamp !== undefined && store.getResultTtlMs !== undefined
   if (knowsAge && supportsConditionalForget(store)) return forgetIfDue(manager, tick, text, stamp)
 
-  const queue = checkQueues.get(manager) ?? new CheckQueue(manager)
-  checkQueues.set(manager, queue)
-  const checked = queue.add(tick, text)
+  const checked = checkOnce(manager, tick, text)
   if (checked !== undefined) await withProcessAlive(() => waitAtMost(MAX_WAIT_MS, manager.clock, checked))
   return false
 }
@@ -69,46 +68,29 @@ async function forgetIfDue(manager: LockManager, { name, everyMs, tickAtMs }: Ti
   }
 }
 
-/** Checks results of unknown age: each job at most once per interval, and one job at a time. */
-class CheckQueue {
-  /** By interval and name. */
-  private readonly nextChecksAtMs = new Map<string, number>()
-  private lastCheck: Promise<void> = Promise.resolve()
-  private length = 0
+/** Checks a result of unknown age, at most once per job and interval. Returns undefined if it is not checked now. The promise never rejects. */
+function checkOnce(manager: LockManager, tick: Tick, text: string): Promise<void> | undefined {
+  const nextChecksAtMs = nextChecks.get(manager) ?? new Map<string, number>()
+  nextChecks.set(manager, nextChecksAtMs)
+  const nowMs = manager.clock.now()
+  const key = `${tick.everyMs} ${tick.name}`
+  const wasChecked = nowMs < (nextChecksAtMs.get(key) ?? nowMs)
+  if (wasChecked || manager.isClosed) return undefined
 
-  constructor(private readonly manager: LockManager) {}
-
-  /** Returns undefined if the job is not checked now. The promise never rejects. */
-  add(tick: Tick, text: string): Promise<void> | undefined {
-    const { nextChecksAtMs } = this
-    const nowMs = this.manager.clock.now()
-    const key = `${tick.everyMs} ${tick.name}`
-    const wasChecked = nowMs < (nextChecksAtMs.get(key) ?? nowMs)
-    if (wasChecked || this.length === MAX_JOBS) return undefined
-
-    nextChecksAtMs.set(key, nowMs + tick.everyMs)
-    if (nextChecksAtMs.size > MAX_JOBS) {
-      const oldestKey = nextChecksAtMs.keys().next().value as string
-      nextChecksAtMs.delete(oldestKey)
-    }
-
-    this.length += 1
-    this.lastCheck = runOutsideContext(() => this.checkAfter(this.lastCheck, tick, text))
-    return this.lastCheck
+  nextChecksAtMs.set(key, nowMs + tick.everyMs)
+  if (nextChecksAtMs.size > MAX_JOBS) {
+    const oldestKey = nextChecksAtMs.keys().next().value as string
+    nextChecksAtMs.delete(oldestKey)
   }
 
-  private async checkAfter(previous: Promise<void>, tick: Tick, text: string): Promise<void> {
-    const { manager } = this
-    await previous
+  return runOutsideContext(async () => {
     try {
-      if (!manager.isClosed && (await hadLongerInterval(manager, tick, text))) await shortenResult(manager, tick)
+      if (await hadLongerInterval(manager, tick, text)) await shortenResult(manager, tick)
     } catch {
       // The call already has its result. The next one repeats the check.
-      this.nextChecksAtMs.delete(`${tick.everyMs} ${tick.name}`)
-    } finally {
-      this.length -= 1
+      nextChecksAtMs.delete(key)
     }
-  }
+  })
 }
 
 async function hadLongerInterval({ services }: LockManager, { name, everyMs }: Tick, text: string): Promise<boolean> {

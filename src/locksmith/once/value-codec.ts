@@ -83,11 +83,11 @@ function isPlain(value: object): boolean {
  */
 function isOpaque(value: object, allowsEmitter: boolean): boolean {
   if (isPlain(value) || types.isBoxedPrimitive(value)) return false
-  const { toJSON, pipe, arrayBuffer } = value as Record<string, unknown>
+  const { toJSON, pipe, on, arrayBuffer } = value as Record<string, unknown>
   if (typeof toJSON === 'function') return false
 
-  const hasUnreadContent = typeof pipe === 'function' || typeof arrayBuffer === 'function'
-  if (hasUnreadContent) return true
+  const isStream = typeof pipe === 'function' && typeof on === 'function'
+  if (isStream || typeof arrayBuffer === 'function') return true
   if (value instanceof EventEmitter) return !allowsEmitter
   return Object.keys(value).length === 0 && inheritsMembers(value)
 }

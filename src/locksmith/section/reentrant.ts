@@ -347,6 +347,9 @@ class ReentrantHandle extends PrintableLock implements ManagedLock, NestedHolder
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    reportLossInBlock(this, await this.release())
+    // The enclosing callback has ended before this block, and has released the lock.
+    const { isRevoked } = this
+    const outcome = await this.release()
+    reportLossInBlock(this, isRevoked ? { reason: 'lost' } : outcome)
   }
 }

@@ -90,6 +90,16 @@ describeEachStore((store) => {
       expect(await getRejection(create().once(name, () => 'never'))).toMatchObject({ code: 'LOCK_ONCE_FAILED', message })
     })
 
+    test('shares the data of an instance that has a pipe() method, but is no stream', async () => {
+      class Row {
+        id = 1
+        pipe() {}
+      }
+      const name = uniqueName()
+      await create().once(name, { keepMs: 60_000 }, () => [new Row()])
+      expect(await create().once(name, () => 'never')).toEqual([{ id: 1 }])
+    })
+
     test("other callers get an error's name, message, code and status, and no other properties", async () => {
       const name = uniqueName()
       const [runner, follower] = [create(), create()]

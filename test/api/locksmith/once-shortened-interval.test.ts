@@ -153,7 +153,7 @@ test('a late check does not bring back a value that has been replaced', async ()
   expect(await locksmith.once('sync', HOURLY, () => 'never')).toBe('second')
 })
 
-test('calls wait for their checks for two seconds, and only one check is in flight', async () => {
+test('calls wait for their checks for two seconds, and the checks run concurrently', async () => {
   const { clock, locksmith, lookUp } = setUp()
   const names = ['a', 'b', 'c']
   lookUp.mockReturnValue(new Promise(() => {}))
@@ -161,5 +161,5 @@ test('calls wait for their checks for two seconds, and only one check is in flig
   const results = Promise.all(names.map((name) => locksmith.once(name, HOURLY, () => 'again')))
   await clock.advance(3_000)
   expect(await results).toEqual(['done', 'done', 'done'])
-  expect(lookUp).toHaveBeenCalledTimes(1)
+  expect(lookUp).toHaveBeenCalledTimes(3)
 })

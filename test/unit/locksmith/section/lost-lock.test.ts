@@ -186,6 +186,16 @@ test('reports a callback that outlasts close()', async () => {
   await expect(locksmith.using('a', work)).rejects.toMatchObject(LOSS_ERROR)
 })
 
+test('a script may call close() inside an await using block', async () => {
+  await expect(runBlock(['a'], {}, () => locksmith.close())).resolves.toBeUndefined()
+  expect(emitted).not.toHaveBeenCalled()
+})
+
+test('a reentrant await using rejects if it outlasts the enclosing callback', async () => {
+  const lock = (await nested(() => locksmith.acquire('a', { reentrant: true }))) as HeldLock
+  await expect(lock[Symbol.asyncDispose]()).rejects.toMatchObject({ code: 'LOCK_LOST' })
+})
+
 test('warns about a reentrant call that outlasts the enclosing callback', async () => {
   const events = new EventTarget()
   let inner: Promise<unknown> | undefined
