@@ -196,18 +196,27 @@ export const FAULTS = {
   ],
   'Only the application releases a lock': [
     {
-      name: 'the lock of a running callback can be garbage-collected',
-      file: 'src/locksmith/claimer.ts',
-      code: 'if (isSection !== true || options.defaults.policies?.finalizeSections) dropWhenCollected',
-      replacement: 'dropWhenCollected',
-      foundBy: { file: 'test/stores/redis/locksmith/finalizers.ci.test.ts', title: 'running callback' },
-    },
-    {
       name: 'close() releases the lock of a running callback at once',
       file: 'src/locksmith/shutdown.ts',
       code: '[...leaseManager.leases].filter((lease) => !isSection(lease))',
       replacement: '[...leaseManager.leases]',
       foundBy: { file: 'test/unit/locksmith/close.test.ts', title: 'holds the lock until the callback returns' },
+    },
+  ],
+  'A lock without a reference stays held': [
+    {
+      name: "every lock gets the finalizer of an owner's lock",
+      file: 'src/locks/held-lock.ts',
+      code: 'this.#services = services',
+      replacement: 'this.#services = services\n    dropWhenCollected(this, handle, services.leaseManager)',
+      foundBy: { file: 'test/api/lease/unreferenced.ci.test.ts', title: 'stays held and renewed', store: 'redis' },
+    },
+    {
+      name: 'a garbage-collected locksmith is closed while it holds locks',
+      file: 'src/locksmith/finalizers.ts',
+      code: 'if (locksmith.isIdle())',
+      replacement: 'if (true)',
+      foundBy: { file: 'test/api/lease/unreferenced.ci.test.ts', title: 'stays held and renewed', store: 'sqlite' },
     },
   ],
   'A burst of requests takes no lock from its holder': [
@@ -579,8 +588,8 @@ export const FAULTS = {
     {
       name: 'only the first holder waits for the renewal thread',
       file: 'src/lease/renewal-worker-client.ts',
-      code: '|| running.isReady) return undefined',
-      replacement: '|| running.isReady || this.loadTimer) return undefined',
+      code: '|| running?.isReady) return undefined',
+      replacement: '|| running?.isReady || this.loadTimer) return undefined',
       foundBy: { file: 'test/unit/lease/renewal-worker-client-restart.ci.test.ts', title: 'holders keep waiting through a restart' },
     },
   ],
@@ -1239,18 +1248,27 @@ export const FAULTS = {
       foundBy: { file: 'test/stores/postgres/guard/foreign-replies.ci.test.ts', title: 'never passes' },
     },
     {
-      name: 'guard() on PostgreSQL is silent in a copy of the database',
-      file: 'src/fence/guard.ts',
-      code: 'storedToken > fencingToken',
-      replacement: 'storedToken >= fencingToken',
-      foundBy: { file: 'test/stores/postgres/guard/other-database.ci.test.ts', title: 'a mutex causes one warning' },
-    },
-    {
       name: 'guard() on MongoDB writes its record outside the transaction',
       file: 'src/fence/guard-session.ts',
       code: '{ session, upsert: true,',
       replacement: '{ upsert: true,',
       foundBy: { file: 'test/stores/mongodb/store.ci.test.ts', title: 'to nobody until the commit' },
+    },
+  ],
+  '`guard()` rejects in a copy of the database': [
+    {
+      name: 'guard() on PostgreSQL takes any database of the server for that of the lock',
+      file: 'src/store/postgres/table/lock-table.ts',
+      code: "encode(convert_to(current_database(), 'UTF8'), 'hex'), '-',",
+      replacement: '',
+      foundBy: { file: 'test/stores/postgres/guard/other-database.ci.test.ts', title: 'a mutex is rejected in the copy' },
+    },
+    {
+      name: 'guard() on MySQL and MongoDB does not check that the store finds its record locked',
+      file: 'src/fence/guard-record.ts',
+      code: 'if (areLocked.includes(false)) throw transaction.createNotInTransactionError()',
+      replacement: '',
+      foundBy: { file: 'test/stores/records/guard-in-a-copy.ci.test.ts', title: 'mariadb is rejected in the copy' },
     },
   ],
   'A fence rejects the write of an earlier holder': [
@@ -1274,9 +1292,9 @@ export const FAULTS = {
   "`protocol: 'setnx'` shares locks with halocksmith 2": [
     {
       name: 'a renewal on Redis does not extend the key of halocksmith 2',
-      file: 'src/store/redis/lua/setnx/renew-release.lua',
-      code: "if reply ~= '0' then sync_v2_lock(key) end",
-      replacement: '',
+      file: 'src/store/redis/lua/includes/v2-before.lua',
+      code: "OP_RENEW then\n      v2_step = 'extend'",
+      replacement: 'OP_RENEW then',
       foundBy: { file: 'test/stores/redis/setnx.ci.test.ts', title: 'updates the v2 key on renewal' },
     },
   ],
@@ -1302,8 +1320,8 @@ export const FAULTS = {
     {
       name: 'run --once ignores --keep unless it waits',
       file: 'src/cli/commands/run.ts',
-      code: '{ ...acquireOptions, keepMs: getKeepMs }',
-      replacement: 'acquireOptions',
+      code: 'tryOnce(name, { ...acquireOptions, ...period }',
+      replacement: 'tryOnce(name, { ...acquireOptions, everyMs }',
       foundBy: { file: 'test/cli/run.ci.test.ts', title: 'skips a completed job' },
     },
   ],
