@@ -194,6 +194,29 @@ export const FAULTS = {
       foundBy: { file: 'test/stores/mysql/store.ci.test.ts', title: 'written while it prunes' },
     },
   ],
+  'A callback or `await using` block that has lost its lock unnoticed rejects': [
+    {
+      name: 'using() has the defaults of once(), which only warns of a loss',
+      file: 'src/locksmith/lock-manager.ts',
+      code: 'resolveAcquireOptions(options, this.usingDefaults)',
+      replacement: 'resolveAcquireOptions(options, this.sectionDefaults)',
+      foundBy: { file: 'test/api/locksmith/using.test.ts', title: 'rejects exactly if the lock was lost', store: 'memory' },
+    },
+    {
+      name: 'a loss counts as handled once the aborted signal has been passed on',
+      file: 'src/locks/loss-report.ts',
+      code: 'lock.hasSeenLoss || lock.isGuarded',
+      replacement: 'lock.isLossKnown || lock.isGuarded',
+      foundBy: { file: 'test/unit/locksmith/section/lost-lock.test.ts', title: 'rejects if the work passes the signal' },
+    },
+    {
+      name: "await using overlooks the loss of an owner's lock",
+      file: 'src/locks/held-lock.ts',
+      code: "origin === 'holder') return leaveUnreleased(handle)",
+      replacement: "origin === 'holder') return toUnreleased('already released')",
+      foundBy: { file: 'test/api/locksmith/using.test.ts', title: 'throws the loss of the lock of an owner', store: 'memory' },
+    },
+  ],
   'Only the application releases a lock': [
     {
       name: 'close() releases the lock of a running callback at once',
@@ -1343,6 +1366,15 @@ export const FAULTS = {
       foundBy: { file: 'test/cli/signals.ci.test.ts', title: 'kills processes that ignore SIGTERM' },
     },
   ],
+  '`run` fails after a loss that only its release finds': [
+    {
+      name: "run exits with its command's code if the release finds a loss",
+      file: 'src/cli/commands/run.ts',
+      code: 'result.code === EXIT.success ? { code: EXIT.lost, message: error.message } : result',
+      replacement: 'result',
+      foundBy: { file: 'test/docs/upgrade-steps.ci.test.ts', title: 'Rely on the exit code' },
+    },
+  ],
   'In an outage, the command ends before its lease': [
     {
       name: 'run lets its command continue in an outage until the lease expires',
@@ -1449,6 +1481,15 @@ export const FAULTS = {
       code: 'isSameTime(getMtimeMs(stats), this.#mtimeMs) && ',
       replacement: '',
       foundBy: { file: 'test/lockfile/lockfile.test.ts', title: 'if proper-lockfile has taken over' },
+    },
+  ],
+  'The release of a lock file fails after an unnoticed loss': [
+    {
+      name: 'a stale lock file takes its missing directory for harmless',
+      file: 'src/lockfile/held-lock.ts',
+      code: "isFresh && hasCode(loss, 'ENOENT')",
+      replacement: "hasCode(loss, 'ENOENT')",
+      foundBy: { file: 'test/lockfile/late-loss.test.ts', title: 'a successor may have come and gone' },
     },
   ],
   'Lock files are shared with proper-lockfile': [
