@@ -309,6 +309,30 @@ export const FAULTS = {
       foundBy: { file: 'test/unit/lease/releaser.test.ts', title: 'each attempt of a release' },
     },
   ],
+  'A job runs at its shortened interval, and not before': [
+    {
+      name: 'a job keeps the longer interval of its last run',
+      file: 'src/locksmith/once/shorter-interval.ts',
+      code: 'stamp.everyMs <= tick.everyMs',
+      replacement: 'stamp.everyMs >= tick.everyMs',
+      foundBy: {
+        file: 'test/api/locksmith/once-shortened-interval.test.ts',
+        title: 'runs the job from the first tick on',
+        store: 'memory',
+      },
+    },
+    {
+      name: 'a job with a shortened interval runs before it is due',
+      file: 'src/locksmith/once/shorter-interval.ts',
+      code: 'if (!isDue(ageAtTickMs, everyMs)) return false',
+      replacement: '',
+      foundBy: {
+        file: 'test/api/locksmith/once-shortened-interval.test.ts',
+        title: 'skips the job within the new interval',
+        store: 'memory',
+      },
+    },
+  ],
   'The calls of any window stay within both limits, with their actual weights': [
     {
       name: "the engine's pool expires with its first permit",
@@ -614,6 +638,22 @@ export const FAULTS = {
       code: '|| running?.isReady) return undefined',
       replacement: '|| running?.isReady || this.loadTimer) return undefined',
       foundBy: { file: 'test/unit/lease/renewal-worker-client-restart.ci.test.ts', title: 'holders keep waiting through a restart' },
+    },
+  ],
+  '`renewInThread` is refused if its thread cannot run': [
+    {
+      name: 'a renewal thread that has never run only causes a warning',
+      file: 'src/lease/renewal-worker-client.ts',
+      code: 'if (this.hasLoaded) {',
+      replacement: 'if (true) {',
+      foundBy: { file: 'test/unit/lease/renewal-worker-client-restart.ci.test.ts', title: 'holders are refused until a worker has run' },
+    },
+    {
+      name: 'a holder with the default lease does not wait for the first renewal thread',
+      file: 'src/lease/renewal-worker-client.ts',
+      code: 'this.hasLoaded && ttlMs >= DEFAULT_TTL_MS',
+      replacement: 'ttlMs >= DEFAULT_TTL_MS',
+      foundBy: { file: 'test/unit/lease/renewal-worker-client-restart.ci.test.ts', title: 'waits only for the first worker' },
     },
   ],
   'It joins the queue, and takes its turn': [
@@ -1080,6 +1120,15 @@ export const FAULTS = {
       foundBy: { file: 'test/api/locksmith/using.test.ts', title: 'whether it returns or throws', store: 'memory' },
     },
   ],
+  'A generator is refused as a callback': [
+    {
+      name: 'a callback may return a generator',
+      file: 'src/locksmith/section/run-section.ts',
+      code: 'checkCallbackResult(await fn(lock))',
+      replacement: 'await fn(lock)',
+      foundBy: { file: 'test/api/locksmith/generators.test.ts', title: 'refuses a generator', store: 'memory' },
+    },
+  ],
   'The wait is unlimited without `waitMs`': [
     {
       name: 'a request without waitMs gives up after an hour',
@@ -1158,6 +1207,15 @@ export const FAULTS = {
       code: 'ticket > 0 and ticket <= tonumber(cached[3]) or ',
       replacement: '',
       foundBy: { file: 'test/api/locksmith/once.test.ts', title: 'delivers the result to concurrent callers', store: 'redis' },
+    },
+  ],
+  '`once()` shares no result that would lose its contents': [
+    {
+      name: 'once() shares an instance with only private state as an empty object',
+      file: 'src/locksmith/once/value-codec.ts',
+      code: 'Object.keys(value).length === 0 && inheritsMembers(value)',
+      replacement: 'false',
+      foundBy: { file: 'test/unit/locksmith/once/result-codec.test.ts', title: 'is not shared, wherever' },
     },
   ],
   'One leader at a time': [
@@ -1310,6 +1368,22 @@ export const FAULTS = {
       code: ', autoExtend: false }',
       replacement: ' }',
       foundBy: { file: 'test/v2/lock-function.ci.test.ts', title: 'an unreleased lock expires' },
+    },
+  ],
+  'The v2 API excludes halocksmith 2 by default': [
+    {
+      name: 'the v2 API takes the key of halocksmith 2 only with the protocol option',
+      file: 'src/v2/options.ts',
+      code: "givenProtocol === undefined && canShareLocks ? 'setnx' : givenProtocol",
+      replacement: 'givenProtocol',
+      foundBy: { file: 'test/v2/rolling-deploy.ci.test.ts', title: 'in both directions' },
+    },
+    {
+      name: 'the v2 API does not take the key of halocksmith 2 with a redisClient',
+      file: 'src/v2/options.ts',
+      code: ': isSingleRedisClient(redisClient)',
+      replacement: ': false',
+      foundBy: { file: 'test/v2/setups.ci.test.ts', title: 'excludes halocksmith 2 with a redisClient' },
     },
   ],
   "`protocol: 'setnx'` shares locks with halocksmith 2": [
