@@ -185,7 +185,9 @@ function normalize(input: V2OptionsInput | undefined): HalocksmithOptions {
   if (nodes !== undefined) options.nodes = Array.isArray(nodes) ? nodes : [nodes as unknown as NodeAddress]
   else if (indexKeys.length > 0) options.nodes = indexKeys.map((key) => rest[key] as NodeAddress)
   else if (host !== undefined || port !== undefined) {
-    options.nodes = [{ ...(host !== undefined && { host }), ...(port !== undefined && { port }) }]
+    // An unset address is passed on, so that it is refused: a port alone would mean localhost.
+    const unset = ['url', 'path'].filter((name) => name in rest && rest[name] === undefined).map((name) => [name, undefined])
+    options.nodes = [{ ...Object.fromEntries(unset), ...(host !== undefined && { host }), ...(port !== undefined && { port }) }]
   }
   return options
 }

@@ -130,6 +130,13 @@ describe('the store', () => {
     await expectSameLocksInCommand(`--url ${redis.url} --prefix '$APP:'`, {}, `$CLI run ${flag}`)
   })
 
+  testRow('Have `keyPrefix` in', async (option) => {
+    const options = { url: redis.url, redis: { keyPrefix: 'shop:' } }
+    await expectSameLocks(options, { ...options, ...toOptions(option) })
+    expect(() => after.open({ nodes: [{ port: redis.port, keyPrefix: 'shop:' }] })).toThrow(option)
+    expect(() => after.openV2({ port: redis.port, keyPrefix: 'shop:' })).toThrow(option)
+  })
+
   testRow('Pass an address beside an inherited getter', async () => {
     const address = { host: '127.0.0.1', port: redis.port }
     await expectSameLocks({ redis: Object.assign(Object.create({ db: 3 }), address) }, { redis: address })
@@ -374,12 +381,17 @@ describe('the v2 API', () => {
     await expect(after.openV2(options)('job')).rejects.toThrow(GIVES_UP)
     await release()
     await (await after.openV2(options)('job'))()
+
+    await after.openV2(options)('{b}')
+    await expect(after.openV2(options)('b')).rejects.toMatchObject({ code: 'LOCK_CONFLICT' })
+    await Promise.all([queued('{c}'), queued('c')])
   })
 
   testRow('Give the v2 API `url: undefined`', async (_, option) => {
     const socket = { port: redis.port }
     const release = await before.openV2({ socket, url: undefined, prefix: '' })('job')
     expect(() => after.openV2({ socket, url: undefined })).toThrow('url is required')
+    expect(() => after.openV2({ ...socket, url: undefined })).toThrow('Check for an unset environment variable')
     expect(() => after.openV2({ socket, prefix: '' })).toThrow(option)
     await expect(after.openV2({ socket, prefix: '', ...toOptions(option) })('job')).rejects.toThrow(GIVES_UP)
     await release()

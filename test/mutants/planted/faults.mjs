@@ -1338,6 +1338,13 @@ export const FAULTS = {
   ],
   '`guard()` rejects in a copy of the database': [
     {
+      name: 'guard() on PostgreSQL takes a database of the same name on another server for that of the lock',
+      file: 'src/store/postgres/table/lock-table.ts',
+      code: 'extract(epoch FROM pg_postmaster_start_time())',
+      replacement: '0',
+      foundBy: { file: 'test/stores/postgres/guard/other-database.ci.test.ts', title: 'same name on another server' },
+    },
+    {
       name: 'guard() on PostgreSQL takes any database of the server for that of the lock',
       file: 'src/store/postgres/table/lock-table.ts',
       code: "encode(convert_to(current_database(), 'UTF8'), 'hex'), '-',",

@@ -47,6 +47,7 @@ test.each([
   ['a view', replace(`CREATE VIEW ${TABLE} AS SELECT * FROM halocksmith.base`)],
   ['no access to pg_attribute', HIDE_COLUMNS],
   ['no access to pg_index', 'REVOKE SELECT ON pg_index FROM PUBLIC'],
+  ['no access to pg_postmaster_start_time()', 'REVOKE EXECUTE ON FUNCTION pg_postmaster_start_time() FROM PUBLIC'],
   ['partitions and no access to PL/pgSQL', `${partition()}; ${DENY_PLPGSQL}`],
   ['partitions and no PL/pgSQL', `${partition()}; DROP EXTENSION plpgsql`],
   ['an empty child table', CHILD],

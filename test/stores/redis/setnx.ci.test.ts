@@ -1,5 +1,6 @@
-import { afterEach, describe, expect, test } from 'vitest'
-import type { Locksmith } from '../../../src/index.js'
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest'
+import { createLocksmith, type Locksmith } from '../../../src/index.js'
+import { configureLibrary } from '../../support/clients/libraries.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../../support/locksmiths.js'
 import { LEASE_MS, RENEWAL_DUE_MS, skipAhead, useWaitsAfterReply } from '../../support/real-clocks.js'
 import { isLastToken, useRedis } from '../../support/servers/redis.js'
@@ -319,6 +320,13 @@ describe('the script', () => {
     expect(await redis.command('GET', V2_KEY)).toMatch(new RegExp(`^\\d{10}\\.${await redis.command('HGET', STATE_KEY, 'token')}$`))
   })
 
+  test('hides a withheld grant from the lookup of an owner, so that restore() cannot take the key', async () => {
+    await loseRaceAfterHandoff()
+    expect(await call('Q o')).toEqual(['0'])
+    await redis.command('DEL', V2_KEY)
+    expect(await call('Q o')).toEqual([expect.arrayContaining(['w.1'])])
+  })
+
   test.each(['L w.1 0 1 0', 'F w.1'])('leaves the key of halocksmith 2 when "%s" removes a withheld grant', async (operation) => {
     const v2Value = await loseRaceAfterHandoff()
     expect(await call(operation)).toEqual(['1'])
@@ -422,6 +430,24 @@ describe('supported features', () => {
     await createSetnxLocksmith().acquire('a')
     expect(await makeLocksmith().forceRelease('a')).toBe(1)
     expect(await (await connectV2Lock()).tryAcquire()).toBe(true)
+  })
+
+  test('a steal with the default protocol leaves no key of the former holder', async () => {
+    await createSetnxLocksmith().acquire('a')
+    await makeLocksmith().locks.request('a', { steal: true }, () => {})
+    expect(await getV2Value()).toBeNull()
+  })
+
+  test('a force release through a client with a key prefix removes only the copy under that prefix', async () => {
+    const connected = await configureLibrary('ioredis 5', { keyPrefix: 'app:' }).connect(redis.port)
+    onTestFinished(() => connected.dispose())
+    const options = { client: connected.raw, onWarning() {} }
+    await createSetnxLocksmith().acquire('a')
+    await using holder = createLocksmith({ ...options, protocol: 'setnx' })
+    await using operator = createLocksmith(options)
+    await holder.acquire('a')
+    expect(await operator.forceRelease('a')).toBe(1)
+    expect([await redis.command('EXISTS', KEY), await redis.command('EXISTS', `app:${KEY}`)]).toEqual([1, 0])
   })
 
   test('force-releases a lock that halocksmith 2 holds', async () => {

@@ -78,18 +78,22 @@ export class TableSetup {
 
   /** Returns a row for each table that exists. */
   getLocateSql({ isDirect }: DriverConnection): string {
-    return this.buildLocateSql(buildIsAlteredSql('t.oid'), this.mustCheckSearchPath ? buildSearchPathSql(isDirect) : 'NULL')
+    return this.buildLocateSql(
+      buildIsAlteredSql('t.oid'),
+      DATABASE_ID_SQL,
+      this.mustCheckSearchPath ? buildSearchPathSql(isDirect) : 'NULL',
+    )
   }
 
   /** Like {@link getLocateSql}, for a role that cannot read all catalogs. Any table may then have been altered. */
   get restrictedLocateSql(): string {
-    return this.buildLocateSql('true', 'NULL')
+    return this.buildLocateSql('true', "''", 'NULL')
   }
 
-  private buildLocateSql(isAlteredSql: string, searchPathSql: string): string {
+  private buildLocateSql(isAlteredSql: string, databaseIdSql: string, searchPathSql: string): string {
     const selects = this.locations.map(
       (location, i) => `SELECT '${i}' AS rank, obj_description(oid, 'pg_class') AS comment, row_security_active(oid)::text AS secured,
-        (${isAlteredSql})::text AS altered, ${DATABASE_ID_SQL} AS database_id, ${searchPathSql}::text AS search_path,
+        (${isAlteredSql})::text AS altered, ${databaseIdSql}::text AS database_id, ${searchPathSql}::text AS search_path,
         quote_ident(current_user) AS role, ${MAY_USE_PUBLIC_SQL}::text AS may_use_public FROM (${buildOidSql(location)}) AS t`,
     )
     return selects.join(' UNION ALL ')

@@ -45,13 +45,14 @@ for i = 1, #ARGV do
   -- Those in fast-path/ are only an optimization: without them, the general operations give the same results.
   local ok, reply = true, nil
 
-  -- With either protocol, a force release removes the holder's copy at the key of halocksmith 2.
-  local uses_v2_key, is_v2_claim = opcode == OP_FORCE_RELEASE and V2_PREFIX, false
-  if V2_POLL_MS and not uses_v2_key then
+  local OWNER_LOOKUP = 'Q o'
+  -- With either protocol, the removal of a holder also removes its copy at the key of halocksmith 2.
+  local uses_v2_key, is_v2_claim = (opcode == OP_FORCE_RELEASE or opcode == OP_STEAL) and V2_PREFIX, false
+  if V2_POLL_MS and opcode ~= OP_FORCE_RELEASE then
     is_v2_claim = opcode == OP_ACQUIRE or opcode == OP_ACQUIRE_OR_RESULT or opcode == OP_STEAL
     local ends_hold = opcode == OP_RELEASE or opcode == OP_RELEASE_WITH_RESULT or opcode == OP_DOWNGRADE
     -- If there are more keys than operations, the server requires all keys to be declared. A release at exit declares them in any case.
-    uses_v2_key = ends_hold or #KEYS == #ARGV and (is_v2_claim or opcode == OP_RENEW)
+    uses_v2_key = ends_hold or #KEYS == #ARGV and (is_v2_claim or opcode == OP_RENEW or operation == OWNER_LOOKUP)
   end
   local v2_key, v2_kind, v2_step
   if uses_v2_key then
@@ -110,7 +111,6 @@ for i = 1, #ARGV do
   end
 
   -- The lookup of an owner counts as a miss whatever it finds, because a replica may lack that owner's grant.
-  local OWNER_LOOKUP = 'Q o'
   local is_miss = operation == OWNER_LOOKUP
   if reply == REPLY_NOTHING then
     -- Renew, release, release_with_result, force_release, forget and downgrade.

@@ -123,6 +123,7 @@ export function resolveRedisOptions(options: RedisOptions, prefix: string, warni
   if (sentinelName !== undefined && (servers === undefined || (servers.option === 'url' && servers.nodes.length === 1))) {
     throw new LockOptionError('sentinelName', sentinelName, 'has no effect without sentinels')
   }
+  if (options.prefix === undefined) rejectIgnoredKeyPrefix(servers)
   const warnOnce = client === undefined ? undefined : (code: string, message: string) => warnings.warnOnce(code, message)
   return { prefix, batchLimit, protocol, pollMs, servers, client, warnOnce, sentinelName, promoteAfterMs }
 }
@@ -138,6 +139,16 @@ function resolveServers({ url, nodes, sentinels, redis: rawOptions = {} }: Redis
   if (nodes !== undefined) return toServers('nodes', targetsFromNodes(nodes, 'nodes', redis))
   if (sentinels !== undefined) return toServers('sentinels', targetsFromSentinels(sentinels, redis))
   return toServers('url', url === undefined ? targetsFromOptions(redis) : targetsFromUrl(url, redis))
+}
+
+/** Applications that rely on `keyPrefix` to keep their keys apart would get each other's locks and results. */
+function rejectIgnoredKeyPrefix(servers: RedisServers | undefined): void {
+  const targets = servers === undefined ? [] : [servers.primary, ...servers.nodes]
+  const keyPrefix = targets.find(({ options }) => options.keyPrefix)?.options.keyPrefix
+  if (keyPrefix === undefined) return
+
+  const remedy = "To keep your locks, pass prefix: '__halocksmith:'. To separate applications instead, give each its own prefix"
+  throw new LockOptionError('keyPrefix', keyPrefix, `does not apply to locks. ${remedy}`)
 }
 
 function checkClient({ client, redis }: RedisOptions, { clients, detectClient }: SupportedSources): void {

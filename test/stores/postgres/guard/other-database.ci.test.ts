@@ -10,6 +10,7 @@ import { TcpProxy } from '../../../support/servers/tcp-proxy.js'
 /** `guard()` in a copy of the database that stores the lock. The copy has rows of the lock table. */
 
 const postgres = usePostgres()
+const otherServer = usePostgres()
 const createLocksmith = useLocksmiths()
 
 const IN_COPY = { code: 'LOCK_OPTION', message: expect.stringContaining('must be in the database that stores the lock') }
@@ -63,6 +64,12 @@ test('a copy that has the current row of the lock is rejected', async () => {
   const client = await begin(copyUrl)
   await client.query('UPDATE halocksmith.halocksmith SET number = $1 WHERE part = 1', [number])
   await expect(guard(lock, client)).rejects.toMatchObject(IN_COPY)
+})
+
+test('a database of the same name on another server is rejected', async () => {
+  await createLocksmith({ url: otherServer.url }).using('a', () => {})
+  const lock = await createLocksmith({ url: postgres.url }).acquire('a')
+  await expect(guard(lock, await begin(otherServer.url))).rejects.toMatchObject(IN_COPY)
 })
 
 test('a reader that has joined another needs no reply of the store in the original, and never passes in the copy', async () => {

@@ -7,6 +7,10 @@
 -- each pushed grant again. If halocksmith 2 has taken the key in between, the waiter keeps its grant, but cannot use it yet.
 --- @include "includes/v2-key"
 
+    -- A process of halocksmith 2 decides by its own clock when its lock has expired.
+    local CLOCK_SKEW_MS = 1000
+    local remaining_ms = v2_kind == 'lock' and math.floor(tonumber(v2_value)) * 1000 + CLOCK_SKEW_MS - now or 0
+
     if is_v2_claim then
       v2_step = 'claim'
       if v2_kind == 'error' then
@@ -14,10 +18,6 @@
       elseif v2_kind == 'foreign' then
         reply = { REPLY_V2_LOCK, v2_key, 'text' }
       elseif v2_kind == 'lock' then
-        -- A process of halocksmith 2 decides by its own clock when its lock has expired.
-        local CLOCK_SKEW_MS = 1000
-        local remaining_ms = math.floor(tonumber(v2_value)) * 1000 + CLOCK_SKEW_MS - now
-
         -- The fields are: id mode permits limit ttl priority ticket queue.
         local id, ticket, queue = string.match(operation, '^%a (%S+) %a %d+ %d+ %d+ %S+ (%d+) (%d)')
         local held_mode, held_until, own_record = unpack(redis.pcall('HMGET', key, 'mode', 'ends', id))
@@ -37,7 +37,10 @@
     elseif opcode == OP_RENEW then
       v2_step = 'extend'
       if v2_kind == 'error' then reply = { REPLY_FAILED, v2_value.err } end
-    elseif opcode == OP_FORCE_RELEASE then
+    elseif operation == OWNER_LOOKUP then
+      -- The owner's grant may be one that was withheld. If it were found, its renewal would take the key from its holder.
+      if remaining_ms > 0 and redis.pcall('HGET', key, 'mode') == 'x' then reply = REPLY_NOTHING end
+    elseif opcode == OP_FORCE_RELEASE or opcode == OP_STEAL then
       -- A process of halocksmith 2 has no id, so it is never the requested holder.
       local evicts_v2_holder = v2_kind == 'lock' and V2_POLL_MS and operation == OP_FORCE_RELEASE
       if evicts_v2_holder then

@@ -14,13 +14,13 @@
 --   v2_value    the reply to the read
 
     -- The state key ends with {<encoded name>}: see protocol/keys.ts. A client library may have added its own prefix.
-    local v2_name = string.match(key, '{([^{}]*)}$')
+    local v2_prefix, v2_name = string.match(key, '^(.*){([^{}]*)}$')
     if v2_name == '%' then
       v2_name = ''
     elseif string.find(v2_name, '%', 1, true) then
       v2_name = string.gsub(string.gsub(string.gsub(v2_name, '%%7D', '}'), '%%7B', '{'), '%%25', '%%')
     end
-    v2_key = V2_PREFIX .. v2_name
+    v2_key = v2_prefix .. v2_name
 
     -- The value of a lock is short, but the key may contain anything.
     local v2_value = redis.pcall('GETRANGE', v2_key, 0, 63)
