@@ -39,6 +39,6 @@ export function testRecordFleet(
       let count = 0
       const create = () => getVersions()[count++ === 0 ? first : second].createLocksmith(getGuardOptions?.())
       return { ...getLibrary(), create, guard: guardVersion === 'older' ? requireRelease(release, 'fence').guard : guard }
-    })
+    }, first === 'newer')
   })
 }

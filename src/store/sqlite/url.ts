@@ -47,7 +47,9 @@ function findDamageInPath(path: string): string | undefined {
   if (isInHome && !isAbsolute(homedir())) return 'starts with ~, but HOME is not an absolute path'
   if (!isInHome && path.startsWith('~')) return 'starts with ~ and a user name, which is not expanded'
 
-  const damage = findDamage(path)
+  // A directory's name may end with a quote, as long as it does not also start with one.
+  const isNameQuoted = /(^|[/\\])['"`][^/\\]*$/.test(path)
+  const damage = findDamage(isNameQuoted ? path : path.replace(/['"`]$/, '_'))
   return damage && `has a path that ${damage}`
 }
 

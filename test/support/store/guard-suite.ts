@@ -65,7 +65,8 @@ export const transactOnSession =
 
 let nameCount = 0
 
-export function testGuard(getSubject: () => GuardSubject): void {
+/** @param rejectsAfterLoss false if the first locksmith is of version 3, whose calls resolve after any loss */
+export function testGuard(getSubject: () => GuardSubject, rejectsAfterLoss = true): void {
   let subject: GuardSubject
   let [a, b] = [] as unknown as [Locksmith, Locksmith]
   let name: string
@@ -121,7 +122,8 @@ export function testGuard(getSubject: () => GuardSubject): void {
     const outer = a.using(names, { reentrant: true }, async () => {
       expect(await a.using(name, { reentrant: true }, commitAndLose)).toBe('committed')
     })
-    expect(await getRejection(outer)).toMatchObject({ code: 'LOCK_LOST', key: names.join(', ') })
+    if (rejectsAfterLoss) expect(await getRejection(outer)).toMatchObject({ code: 'LOCK_LOST', key: names.join(', ') })
+    else await expect(outer).resolves.toBeUndefined()
   })
 
   test('rejects a holder that has lost only one of its names', async () => {
