@@ -52,6 +52,11 @@ export interface LockRequest extends Call {
   run?: Run
 }
 
+/** Half of the scheduled jobs return nothing, so that their result records their start. */
+export function returnsNothing({ label, options }: LockRequest): boolean {
+  return options.everyMs !== undefined && Number.parseInt(label.slice(1), 10) % 2 === 0
+}
+
 export interface Hold {
   readonly request: LockRequest
   /** The first hold of a lock that was transferred with `serialize()`. */

@@ -1,5 +1,6 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../../src/index.js'
+import { StoreFailure } from '../../../src/store/store.js'
 import { FakeClock, TestStore } from '../../../src/testing/index.js'
 import { describeEachStore } from '../../support/stores.js'
 import { until } from '../../support/util/until.js'
@@ -129,6 +130,25 @@ test('a job that returns nothing rejects if the age of its last run cannot be re
   await locksmith.once('sync', DAILY, () => {})
   lookUp.mockRejectedValueOnce(new Error('unreachable'))
   await expect(locksmith.once('sync', HOURLY, () => {})).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+})
+
+test('once() waits through an outage that begins while it reads that age', async () => {
+  const { clock, locksmith, lookUp } = setUp()
+  await locksmith.once('sync', DAILY, () => {})
+  await clock.advance(2 * HOUR_MS)
+  lookUp.mockRejectedValueOnce(new StoreFailure('unreachable', 'no reply'))
+  expect(await locksmith.once('sync', HOURLY, () => 'ran')).toBe('ran')
+})
+
+test('a signal ends the wait for that age', async () => {
+  const { locksmith, lookUp } = setUp()
+  await locksmith.once('sync', DAILY, () => {})
+  const controller = new AbortController()
+  lookUp.mockImplementationOnce(async () => {
+    controller.abort('canceled')
+    return DAILY.everyMs
+  })
+  await expect(locksmith.once('sync', { ...HOURLY, signal: controller.signal }, () => {})).rejects.toBe('canceled')
 })
 
 test('the next call repeats the failed check of a value', async () => {

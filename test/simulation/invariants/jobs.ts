@@ -1,6 +1,6 @@
 /** The promises of `once()`. */
 
-import { type History, type Hold, NEVER } from '../history.js'
+import { type History, type Hold, NEVER, returnsNothing } from '../history.js'
 import { getOverlapMs } from '../world/world.js'
 import {
   formatMs,
@@ -27,7 +27,7 @@ const isStoredRun = ({ request, isReleased }: Hold): boolean => isJob(request) &
 export const JOBS: Record<string, Invariant> = {
   *'one run per interval'(history, tally) {
     for (const hold of history.holds.filter(isStoredRun)) {
-      const keepUntilMs = getKeepUntilMs(hold)
+      const keepUntilMs = Math.min(getKeepUntilMs(hold), getShortenedUntilMs(history, hold))
       const [next] = getOtherHolds(history, hold, hold.startMs, keepUntilMs - TOLERANCE_MS)
       const untilMs = next?.startMs ?? keepUntilMs
       const isForgotten = history.calls.some((call) => call.method === 'forget' && mayTakeEffect(call, hold.endMs, untilMs))
@@ -72,9 +72,12 @@ export const JOBS: Record<string, Invariant> = {
     for (const { method, result, error, settledAtMs, label, holds: own } of requests) {
       if (!['once', 'using'].includes(method) || error !== undefined || settledAtMs === NEVER) continue
       tally.checks()
-      const run = own[0] ?? holds.find(({ request }) => request.label === result && isJob(request))
-      if (run === undefined || run.request.label !== result || run.hasFailed) yield [settledAtMs, `${label} resolves to ${result}`]
-      else if (own.length === 0 && hadLostLock(history, run))
+      const candidates = own.length > 0 ? own.slice(0, 1) : holds.filter(({ request, startMs }) => isJob(request) && startMs <= settledAtMs)
+      const runs = candidates.filter(
+        ({ request, hasFailed }) => !hasFailed && result === (returnsNothing(request) ? undefined : request.label),
+      )
+      if (runs.length === 0) yield [settledAtMs, `${label} resolves to ${result}`]
+      else if (own.length === 0 && runs.every((run) => hadLostLock(history, run)))
         yield [settledAtMs, `${label} gets the result of ${result}, which had lost its lock`]
     }
   },
@@ -84,6 +87,21 @@ export const JOBS: Record<string, Invariant> = {
 function hadLostLock(history: History, run: Hold): boolean {
   const { startMs, lostAtMs, releasedAtMs, token } = run
   return lostAtMs < releasedAtMs || getOtherHolds(history, run, startMs, releasedAtMs).some((next) => next.token > token)
+}
+
+/** A call with a shorter interval applies that to the run. Its own interval, counted from either call, must still pass. */
+function getShortenedUntilMs({ requests }: History, hold: Hold): number {
+  const { options, calledAtMs } = hold.request
+  const keepUntilMs = getKeepUntilMs(hold)
+  let untilMs = NEVER
+  for (const other of requests) {
+    const { everyMs = NEVER } = other.options
+    const isShorter = everyMs < (options.everyMs ?? Number(options.keepMs))
+    const seesResult = sharesName(other, hold.request) && other.calledAtMs < keepUntilMs && other.settledAtMs >= hold.startMs
+    if (isShorter && seesResult)
+      untilMs = Math.min(untilMs, Math.min(calledAtMs, other.calledAtMs) + MIN_RATE * (1 - EARLY_SHARE) * everyMs)
+  }
+  return untilMs
 }
 
 /** The call marks a tick of the schedule. A run that starts after later ticks is that of the latest. */

@@ -1,7 +1,7 @@
 /** The operations that applications run. Together they use every lock type and option. */
 
 import type { HeldLock, Mutex } from '../../../src/index.js'
-import { NEVER, type Share } from '../history.js'
+import { NEVER, returnsNothing, type Share } from '../history.js'
 import type { Operation } from '../scenario.js'
 import type { Application } from './application.js'
 import { APPLICATION_ERROR, Holder } from './holder.js'
@@ -153,7 +153,7 @@ export async function hold(
   return holder?.release()
 }
 
-/** Makes a request with a callback, whose result is the label of the request. */
+/** Makes a request with a callback, whose result is the label of the request, or nothing. */
 export function runSection(
   application: Application,
   method: string,
@@ -174,7 +174,7 @@ export function runSection(
       holder.finish()
       holder.hold.hasFailed = application.uses('throw', 0.15)
       if (holder.hold.hasFailed) throw APPLICATION_ERROR
-      return request.label
+      return returnsNothing(request) ? undefined : request.label
     })
     if (holder !== undefined) holder.hold.isReleased = holder.lock.state === 'released' && application.isRunning
     return result
