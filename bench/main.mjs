@@ -35,6 +35,7 @@ const WORKLOADS = [
   'one-caller',
   'handoff',
   'v2-api',
+  'clients',
   'idle-waiters',
   'queue',
   'crowd',

@@ -7,13 +7,28 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { getInstalledVersion, getPinnedVersions } from '../../scripts/nested-packages.mjs'
 
 const ROOT = new URL('../../', import.meta.url)
-/** The directory of another build to measure, such as a checkout of an earlier version. Worker processes inherit the variable. */
-const { BENCH_PACKAGE } = process.env
+/** The directories of other builds, such as a checkout of an earlier version. Worker processes inherit the variables. */
+const { BENCH_PACKAGE, BENCH_BASELINE } = process.env
 const PACKAGE_ROOT = BENCH_PACKAGE ? pathToFileURL(join(BENCH_PACKAGE, '/')) : ROOT
-const { bin, exports } = JSON.parse(readFileSync(new URL('package.json', PACKAGE_ROOT), 'utf8'))
+const { bin, exports } = readManifest(PACKAGE_ROOT)
 
 export const BENCH_DIR = fileURLToPath(new URL('bench', ROOT))
 export const CLI = fileURLToPath(new URL(bin.halocksmith, PACKAGE_ROOT))
+
+/** The build that `clients` compares with. By default it is the measured build itself, so the ratios show the noise. */
+export const BASELINE = describeBuild(BENCH_BASELINE ? pathToFileURL(join(BENCH_BASELINE, '/')) : PACKAGE_ROOT)
+
+/** @param {URL} root */
+function readManifest(root) {
+  return JSON.parse(readFileSync(new URL('package.json', root), 'utf8'))
+}
+
+/** @param {URL} root */
+function describeBuild(root) {
+  const manifest = readManifest(root)
+  const title = root.href === PACKAGE_ROOT.href ? 'itself' : `halocksmith ${manifest.version}`
+  return { title, entryUrl: new URL(manifest.exports['.'].import.default, root).href }
+}
 
 /**
  * Returns the URL of a public entry point. This directory is a separate package, so the name `halocksmith` does not resolve here.

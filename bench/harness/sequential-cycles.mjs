@@ -54,21 +54,27 @@ export async function compareSequentialCycles({ store, contenders }, workers, ti
 /** @param {import('../contenders/index.mjs').Contender} contender */
 export async function createWorker(contender) {
   const locker = await connect(contender)
+  return { measure: createSliceMeasure(locker, contender.id), close: () => locker.close() }
+}
+
+/**
+ * Returns the method `measure` of a worker.
+ *
+ * @param {import('../contenders/index.mjs').Locker} locker
+ * @param {string} prefix of the lock names
+ */
+export function createSliceMeasure(locker, prefix) {
   let count = 0
-  return {
-    /** @param {{ cycles: number, names: number }} slice */
-    async measure({ cycles, names }) {
-      const durationsMs = []
-      const cpuBefore = process.cpuUsage()
-      for (let i = 0; i < cycles; i++) {
-        const startedMs = performance.now()
-        const held = await locker.acquire(`${contender.id}-${count++ % names}`)
-        await held.release()
-        durationsMs.push(performance.now() - startedMs)
-      }
-      const { user, system } = process.cpuUsage(cpuBefore)
-      return { durationsMs, clientCpuUs: user + system }
-    },
-    close: () => locker.close(),
+  return async (/** @type {{ cycles: number, names: number }} */ { cycles, names }) => {
+    const durationsMs = []
+    const cpuBefore = process.cpuUsage()
+    for (let i = 0; i < cycles; i++) {
+      const startedMs = performance.now()
+      const held = await locker.acquire(`${prefix}-${count++ % names}`)
+      await held.release()
+      durationsMs.push(performance.now() - startedMs)
+    }
+    const { user, system } = process.cpuUsage(cpuBefore)
+    return { durationsMs, clientCpuUs: user + system }
   }
 }

@@ -5,14 +5,14 @@ import { compareUnderContention } from '../harness/contention-rounds.mjs'
 
 export { createWorker } from '../harness/contention-rounds.mjs'
 
-const PARAMS = {
-  full: { processes: 8, claims: 4, rounds: 5, roundMs: 1_000, warmUpMs: 500 },
-  tiny: { processes: 2, claims: 2, rounds: 1, roundMs: 100, warmUpMs: 20 },
+export const PARAMS = {
+  full: { processes: 8, claims: 4, workMs: 1, rounds: 5, roundMs: 1_000, warmUpMs: 500 },
+  tiny: { processes: 2, claims: 2, workMs: 1, rounds: 1, roundMs: 100, warmUpMs: 20 },
 }
 
 /** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
   const short = await withEmptyStore(bench, getHalocksmith(bench))
   const contenders = [...bench.contenders, { ...short, title: 'halocksmith, `handOverMs: 5`', factory: 'connectWithShortHandoff' }]
-  return [await compareUnderContention({ ...bench, contenders }, { ...PARAMS[bench.scale], workMs: 1 })]
+  return [await compareUnderContention({ ...bench, contenders }, PARAMS[bench.scale])]
 }

@@ -4,13 +4,14 @@ import { compareUnderContention } from '../harness/contention-rounds.mjs'
 
 export { createWorker } from '../harness/contention-rounds.mjs'
 
-const PARAMS = {
-  full: { processes: 8, rounds: 3, roundMs: 2_000, warmUpMs: 1_000 },
-  tiny: { processes: 2, rounds: 1, roundMs: 100, warmUpMs: 20 },
+/** With a constant duration of work, a waiter that polls could predict each release. */
+const LOAD = { claims: 1, workMs: 5, maxWorkMs: 20 }
+export const PARAMS = {
+  full: { ...LOAD, processes: 8, rounds: 3, roundMs: 2_000, warmUpMs: 1_000 },
+  tiny: { ...LOAD, processes: 2, rounds: 1, roundMs: 100, warmUpMs: 20 },
 }
 
 /** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
-  // With a constant duration, a waiter that polls could predict each release.
-  return [await compareUnderContention(bench, { ...PARAMS[bench.scale], claims: 1, workMs: 5, maxWorkMs: 20 })]
+  return [await compareUnderContention(bench, PARAMS[bench.scale])]
 }

@@ -14,8 +14,8 @@ import { installMongodb } from '../support/servers/record-servers.js'
 const root = new URL('../../', import.meta.url)
 const WORKLOADS = readdirSync(new URL('bench/workloads', root)).map((file) => file.replace('.mjs', ''))
 const NOT_APPLICABLE: Record<string, string[]> = {
-  sqlite: ['v2-api', 'network', 'occasional', 'polling', 'guarded', 'round-trips', 'statements'],
-  postgres: ['v2-api', 'polling', 'lockfile', 'crowd', 'first-lock', 'bundle'],
+  sqlite: ['v2-api', 'clients', 'network', 'occasional', 'polling', 'guarded', 'round-trips', 'statements'],
+  postgres: ['v2-api', 'clients', 'polling', 'lockfile', 'crowd', 'first-lock', 'bundle'],
   redis: ['polling', 'guarded', 'lockfile', 'crowd', 'first-lock', 'bundle', 'round-trips', 'statements'],
 }
 const bench = (...args: string[]) =>
