@@ -1,4 +1,4 @@
-import { FALLBACK_LIBRARIES } from './libraries.js'
+import { EXTERNAL_LIBRARIES } from './libraries.js'
 
 /** node-redis 4 is listed separately because its adapter has version-specific branches. */
 const NAMES = ['redis 6', 'redis 4', 'ioredis 6', 'GLIDE', 'redis 3']
@@ -7,4 +7,4 @@ const NAMES = ['redis 6', 'redis 4', 'ioredis 6', 'GLIDE', 'redis 3']
 export const representsAdapter = ({ name }: { name: string }): boolean => NAMES.includes(name)
 
 /** One client library for each single-server adapter. */
-export const ONE_PER_ADAPTER = FALLBACK_LIBRARIES.filter(representsAdapter)
+export const ONE_PER_ADAPTER = EXTERNAL_LIBRARIES.filter(representsAdapter)

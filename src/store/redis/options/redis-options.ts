@@ -123,7 +123,7 @@ export function resolveRedisOptions(options: RedisOptions, prefix: string, warni
   if (sentinelName !== undefined && (servers === undefined || (servers.option === 'url' && servers.nodes.length === 1))) {
     throw new LockOptionError('sentinelName', sentinelName, 'has no effect without sentinels')
   }
-  if (options.prefix === undefined) rejectIgnoredKeyPrefix(servers)
+  if (options.prefix === undefined) rejectIgnoredKeyPrefix(servers, client)
   const warnOnce = client === undefined ? undefined : (code: string, message: string) => warnings.warnOnce(code, message)
   return { prefix, batchLimit, protocol, pollMs, servers, client, warnOnce, sentinelName, promoteAfterMs }
 }
@@ -142,10 +142,12 @@ function resolveServers({ url, nodes, sentinels, redis: rawOptions = {} }: Redis
 }
 
 /** Applications that rely on `keyPrefix` to keep their keys apart would get each other's locks and results. */
-function rejectIgnoredKeyPrefix(servers: RedisServers | undefined): void {
+function rejectIgnoredKeyPrefix(servers: RedisServers | undefined, client: unknown): void {
   const targets = servers === undefined ? [] : [servers.primary, ...servers.nodes]
-  const keyPrefix = targets.find(({ options }) => options.keyPrefix)?.options.keyPrefix
-  if (keyPrefix === undefined) return
+  // node-redis 6 adds its prefix to the keys of the application's commands, but never to those of the locks.
+  const clientPrefix = readOption('client', client, () => Object(client)._keyPrefix)
+  const keyPrefix = targets.find(({ options }) => options.keyPrefix)?.options.keyPrefix ?? clientPrefix
+  if (!keyPrefix) return
 
   const remedy = "To keep your locks, pass prefix: '__halocksmith:'. To separate applications instead, give each its own prefix"
   throw new LockOptionError('keyPrefix', keyPrefix, `does not apply to locks. ${remedy}`)

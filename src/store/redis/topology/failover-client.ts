@@ -3,7 +3,7 @@
 import type { Clock } from '../../../util/time/clock.js'
 import { type BuiltinRedisClient, createBuiltinClient } from '../clients/builtin/client.js'
 import { type ChannelListener, ClientError, type ConnectionListener, type NodeCommand, type RedisClient } from '../clients/client.js'
-import type { NodeRedisOptions } from '../clients/node-redis/transport.js'
+import type { NodeRedisOptions } from '../clients/node-redis/library.js'
 import { toClientError } from '../clients/shared/library-errors.js'
 import { PrimaryMonitor, type PrimaryResolver } from './primary-monitor.js'
 

@@ -1,3 +1,4 @@
+import { once } from 'node:events'
 import { expect, test } from 'vitest'
 import type { RawClient } from '../../../support/clients/libraries.js'
 import {
@@ -79,6 +80,7 @@ test.concurrent.for(EXTERNAL_VIAS)('%s: release() rejects with LOCK_UNAVAILABLE 
   const locksmith = await fixture.createLocksmith({ client, ttlMs: 3_000 })
   const lock = await locksmith.acquire(fixture.name)
   await CLOSE_METHODS[via][via === 'redis 6' ? 'destroy' : 'disconnect']?.(client)
+  if (via === 'ioredis 6') await once(client, 'end')
   const error = await settles(expectRejection(lock.release()))
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: fixture.name, message: expect.stringMatching(CLOSED) })
 })

@@ -5,8 +5,15 @@
 
 import { sleep, withTimeout } from '../../../../util/async/timeout.js'
 import { type Clock, systemClock, type Timer } from '../../../../util/time/clock.js'
-import { type ChannelListener, ClientError, type ConnectionListener, type NodeCommand, type RedisClient } from '../client.js'
-import type { NodeRedisOptions } from '../node-redis/transport.js'
+import {
+  type ChannelListener,
+  ClientError,
+  type ClientWarning,
+  type ConnectionListener,
+  type NodeCommand,
+  type RedisClient,
+} from '../client.js'
+import type { NodeRedisOptions } from '../node-redis/library.js'
 import { type ClusterMap, type ClusterNode, getPrimarySenders, sendRouted, slotOf } from '../shared/cluster/cluster-map.js'
 import { getHost, getPort, parseClusterSlots, type SlotOwners } from '../shared/cluster/cluster-slots.js'
 import { ClusterSubscriptions, type SubscriptionNodes } from '../shared/cluster/cluster-subscriptions.js'
@@ -45,11 +52,11 @@ export function createBuiltinClusterClient(options: BuiltinClusterOptions): Redi
   return new BuiltinClusterClient(options)
 }
 
-class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
-  readonly library = 'own connections to a Cluster'
+export class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
+  readonly library: string = 'own connections to a Cluster'
   readonly wake = 'spublish'
   readonly isCluster = true
-  readonly warnings = []
+  readonly warnings: readonly ClientWarning[] = []
   readonly hasDedicatedConnection = true
   private readonly clock: Clock
   private readonly nodes = new Map<string, BuiltinClusterNode>()
@@ -72,7 +79,7 @@ class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
     this.clock = config.clock ?? systemClock
     this.map = {
       getPrimary: (slot) => this.getPrimary(slot),
-      getNode: (address) => (this.closed ? undefined : this.getOrCreateNode(address)),
+      getNode: (address) => (this.closed || !this.canReach(address) ? undefined : this.getOrCreateNode(address)),
       primaries: () => this.primaryNodes,
       refresh: () => this.refresh(),
     }
@@ -166,14 +173,47 @@ class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
     return this.isUp ? undefined : this.downReason
   }
 
-  private get downReason(): ClientError {
+  protected get downReason(): ClientError {
     if (this.closed) return new ClientError('CLOSED', `${this.config.label}: the client was closed`)
     return this.lastNodeError ?? new ClientError('CONNECTION', `${this.config.label}: not connected yet`)
   }
 
+  /** Disconnects until the next call of `connect`, `command` or `subscribe`. */
+  protected stop(reason: ClientError): void {
+    this.started = false
+    for (const node of this.nodes.values()) node.client.stop(reason)
+    this.lastNodeError = reason
+    this.emitDown()
+  }
+
+  /** Whether a connection can be opened to the address in a redirection. */
+  protected canReach(_address: string): boolean {
+    return true
+  }
+
+  /** Asks the connected primaries and then the seeds, until one returns the slot map. */
+  protected async findSlotOwners(): Promise<SlotOwners | undefined> {
+    const seeds = this.config.seeds.map(({ host, port }) => `${host}:${port}`)
+    const candidates = new Set([...this.primaryNodes.filter(({ isUp }) => isUp).map(({ address }) => address), ...seeds])
+    for (const address of candidates) {
+      const owners = this.closed ? undefined : await this.fetchSlotOwners(this.getOrCreateNode(address))
+      if (owners !== undefined) return owners
+    }
+    return undefined
+  }
+
+  protected createNodeClient(address: string, onChannelMoved: (channel: string) => void): BuiltinRedisClient {
+    const { socket: { path: _, ...socket } = {}, ...rest } = this.config.options
+    const host = getHost(address).replace(/^\[(.*)\]$/, '$1')
+    const seedHosts = this.config.seeds.map((seed) => seed.host)
+    const options = { ...rest, socket: getDiscoveredSocketOptions(host, getPort(address), socket, seedHosts) }
+    return createBuiltinClient({ options, label: address, clock: this.clock, onChannelMoved })
+  }
+
   /** Resolves when the client is up. Rejects if connecting fails. */
   private async whenOpen(): Promise<void> {
-    if (!this.isUp && !this.closed) await this.refresh()
+    this.connect()
+    if (!this.isUp) await this.refresh()
     if (!this.isUp) throw this.downReason
   }
 
@@ -186,13 +226,9 @@ class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
     const existing = this.nodes.get(address)
     if (existing !== undefined) return existing
     if (this.closed) throw this.downReason
-    const { options, seeds } = this.config
-    const seedHosts = seeds.map(({ host }) => host)
-    const node = new BuiltinClusterNode(address, options, seedHosts, this.clock, {
-      up: () => this.onNodeUp(),
-      down: (error) => this.onNodeDown(error),
-      onChannelMoved: (channel) => this.sharded.onChannelMoved(channel),
-    })
+    const client = this.createNodeClient(address, (channel) => this.sharded.onChannelMoved(channel))
+    client.watch({ up: () => this.onNodeUp(), down: (error) => this.onNodeDown(error as ClientError) })
+    const node = new BuiltinClusterNode(address, client, this.clock)
     this.nodes.set(address, node)
     node.client.keepProcessAlive(this.keepsAlive)
     node.client.connect()
@@ -207,6 +243,7 @@ class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
   }
 
   private onNodeDown(error: ClientError): void {
+    if (!this.started) return
     this.lastNodeError = error
     if (this.primaryNodes.length > 0 && !this.isUp) this.emitDown()
     this.unsharded.relocate()
@@ -218,7 +255,7 @@ class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
   }
 
   private refresh(): Promise<void> {
-    if (this.closed) return Promise.resolve()
+    if (this.closed || !this.started) return Promise.resolve()
     this.refreshing ??= this.reloadSlots().finally(() => {
       this.refreshing = undefined
       if (!this.isUp) this.emitDown()
@@ -241,13 +278,8 @@ class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
     const delayMs = this.lastRefreshMs + MIN_REFRESH_INTERVAL_MS - this.clock.now()
     if (delayMs > 0) await sleep(this.clock, delayMs)
     this.lastRefreshMs = this.clock.now()
-    const seeds = this.config.seeds.map(({ host, port }) => `${host}:${port}`)
-    const candidates = new Set([...this.primaryNodes.filter(({ isUp }) => isUp).map(({ address }) => address), ...seeds])
-    for (const address of candidates) {
-      if (this.closed) return
-      const owners = await this.fetchSlotOwners(this.getOrCreateNode(address))
-      if (owners !== undefined) return this.applySlotOwners(owners)
-    }
+    const owners = await this.findSlotOwners()
+    if (owners !== undefined) await this.applySlotOwners(owners)
   }
 
   private async fetchSlotOwners(node: BuiltinClusterNode): Promise<SlotOwners | undefined> {
@@ -261,7 +293,7 @@ class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
 
   /** Applies a new slot map. Resolves when each of its primaries has connected or failed to. */
   private async applySlotOwners(owners: SlotOwners): Promise<void> {
-    if (this.closed) return
+    if (this.closed || !this.started) return
     const changed = owners.some((owner, slot) => owner !== this.owners[slot])
     this.owners = owners
     const addresses = new Set(owners.filter((owner) => owner !== undefined))
@@ -282,33 +314,13 @@ class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
   }
 }
 
-interface ClusterNodeEvents {
-  up(): void
-  down(error: ClientError): void
-  onChannelMoved(channel: string): void
-}
-
 /** A built-in client for one node, with timeouts for topology discovery. */
 class BuiltinClusterNode implements ClusterNode {
-  readonly client: BuiltinRedisClient
-
   constructor(
     readonly address: string,
-    options: NodeRedisOptions,
-    seedHosts: readonly string[],
+    readonly client: BuiltinRedisClient,
     private readonly clock: Clock,
-    events: ClusterNodeEvents,
-  ) {
-    const { socket: { path: _, ...socket } = {}, ...rest } = options
-    const host = getHost(address).replace(/^\[(.*)\]$/, '$1')
-    this.client = createBuiltinClient({
-      options: { ...rest, socket: getDiscoveredSocketOptions(host, getPort(address), socket, seedHosts) },
-      label: address,
-      clock,
-      onChannelMoved: (channel) => events.onChannelMoved(channel),
-    })
-    this.client.watch(events)
-  }
+  ) {}
 
   get isUp(): boolean {
     return this.client.isUp

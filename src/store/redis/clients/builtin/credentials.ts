@@ -1,6 +1,6 @@
 /** The built-in client's support for node-redis' `credentialsProvider` option, which can rotate the password on an open connection. */
 
-import type { NodeRedisOptions } from '../node-redis/transport.js'
+import type { NodeRedisOptions } from '../node-redis/library.js'
 
 export interface Credentials {
   readonly username?: string | undefined

@@ -2,7 +2,7 @@
 
 import { isIP } from 'node:net'
 import type { PeerCertificate } from 'node:tls'
-import type { NodeRedisOptions, NodeRedisSocketOptions } from '../node-redis/transport.js'
+import type { NodeRedisOptions, NodeRedisSocketOptions } from '../node-redis/library.js'
 
 /** Sets the SNI name, which Node.js omits by default. Proxies use it to route the connection. */
 export function withServerName(options: NodeRedisOptions): NodeRedisOptions {

@@ -14,9 +14,6 @@ export class GlideClusterAdapter extends GlideAdapter {
   override readonly library = 'glide cluster'
   readonly isCluster = true
 
-  /** Does nothing, because a cluster has only one database. */
-  override pinDatabase(): void {}
-
   override command(args: readonly string[], key?: string): Promise<unknown> {
     const options = { decoder: BYTES_DECODER, route: getRoute(key) }
     return this.send(args, options, (error) => {

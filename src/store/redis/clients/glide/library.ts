@@ -2,6 +2,7 @@
 
 import { readSync } from 'node:fs'
 import { ClientError, replyError } from '../client.js'
+import type { EventEmitterLike } from '../shared/external/shared-listeners.js'
 import { toClientError } from '../shared/library-errors.js'
 
 /** The subset of `GlideClient` and `GlideClusterClient` that the adapters use. */
@@ -10,7 +11,7 @@ export interface GlideClient {
   readonly isClosed?: boolean
   readonly config?: GlideOptions
   /** Undocumented: the pipe to GLIDE's native thread, and the method that flushes buffered commands to it. */
-  readonly socket?: { unref?(): unknown; readonly _handle?: { readonly fd?: number } | null }
+  readonly socket?: EventEmitterLike & { unref?(): unknown; readonly _handle?: { readonly fd?: number } | null }
   writeBufferedRequestsToSocket?(): void
   readonly constructor: { createClient(options: GlideOptions): Promise<GlideClient> }
   customCommand(args: readonly string[], options?: GlideCommandOptions): Promise<unknown>
@@ -89,6 +90,9 @@ export function translateGlideError(error: unknown): ClientError {
   if (error instanceof ClientError) return error
   const { name, message } = error as Error
   if (name === 'TimeoutError') return new ClientError('CONNECTION', "no response within the client's requestTimeout")
+  // GLIDE embeds an authentication failure in the message of its connection error.
+  const [authFailure] = /\b(?:NOAUTH|WRONGPASS)\b.*/.exec(message) ?? []
+  if (authFailure !== undefined) return replyError(authFailure)
   const match = SERVER_ERROR_PREFIX.exec(message)
   if (match === null) return toClientError(error)
   const [prefix, kind = ''] = match

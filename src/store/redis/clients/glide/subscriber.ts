@@ -5,7 +5,7 @@
  */
 
 import { type Clock, systemClock, type Timer } from '../../../../util/time/clock.js'
-import { type ChannelListener, closedError, replyError } from '../client.js'
+import { type ChannelListener, closedError } from '../client.js'
 import { BYTES_DECODER, duplicateClient, type GlideClient, type GlideCommandOptions, isResponding, translateGlideError } from './library.js'
 
 /** The timeout for subscribing, including connecting. */
@@ -190,9 +190,6 @@ async function checkPermission(client: GlideClient, { name, kind }: GlideChannel
   const command = kind === 'sharded' ? 'SPUBLISH' : 'PUBLISH'
   const error = await client.customCommand([command, name, ''], getRouteOptions(client, name)).then(() => undefined, translateGlideError)
   if (error?.code === 'REPLY') throw error
-  // GLIDE embeds an authentication failure in the message of its connection error.
-  const [authFailure] = /\b(?:NOAUTH|WRONGPASS)\b.*/.exec(error?.message ?? '') ?? []
-  if (authFailure !== undefined) throw replyError(authFailure)
 }
 
 /** On a cluster, returns the options that route a command to the node on which GLIDE subscribes to the channel. */

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test } from 'vitest'
 import packageJson from '../../../../../../package.json' with { type: 'json' }
 import { RespParser } from '../../../../../../scripts/servers/resp.mjs'
 import { RespTransport } from '../../../../../../src/store/redis/clients/builtin/transport.js'
-import type { NodeRedisOptions } from '../../../../../../src/store/redis/clients/node-redis/transport.js'
+import type { NodeRedisOptions } from '../../../../../../src/store/redis/clients/node-redis/library.js'
 import { LIBRARY } from '../../../../../../src/version.js'
 import { until } from '../../../../../support/util/until.js'
 

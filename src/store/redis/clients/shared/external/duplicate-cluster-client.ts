@@ -1,0 +1,67 @@
+/**
+ * The store's client when the application passes a Cluster client: the built-in one, connected only while that client is. The library
+ * supplies the slot map and the settings of each node, because it may translate the addresses that the nodes announce.
+ */
+
+import { type BuiltinRedisClient, createBuiltinClient } from '../../builtin/client.js'
+import { BuiltinClusterClient } from '../../builtin/cluster.js'
+import type { ClientError, ClientWarning } from '../../client.js'
+import { SLOT_COUNT } from '../cluster/cluster-map.js'
+import type { SlotOwners } from '../cluster/cluster-slots.js'
+import { configureDuplicate } from './duplicate-client.js'
+import type { ExternalClusterClient } from './external-cluster-client.js'
+
+export class DuplicateClusterClient extends BuiltinClusterClient {
+  override readonly library: string
+  override readonly warnings: readonly ClientWarning[]
+  readonly keyPrefix: string | undefined
+  /** Whether a request has needed a connection yet. */
+  private isWanted = false
+
+  constructor(private readonly external: ExternalClusterClient) {
+    super({ seeds: [], options: {}, label: external.library })
+    this.library = external.library
+    this.warnings = external.warnings
+    this.keyPrefix = external.keyPrefix
+    external.watch({ up: () => this.isWanted && this.connect(), down: (error) => this.stop(error as ClientError) })
+  }
+
+  override get isUp(): boolean {
+    return super.isUp && this.external.isReady
+  }
+
+  override connect(): void {
+    this.isWanted = true
+    if (!this.external.isUp) return this.external.connect()
+
+    this.external.checkUntilDown()
+    super.connect()
+  }
+
+  /** Does nothing: the application's connections determine how long the process lives. */
+  override keepProcessAlive(): void {}
+
+  override async close(): Promise<void> {
+    await Promise.all([super.close(), this.external.close()])
+  }
+
+  protected override get downReason(): ClientError {
+    return this.external.lastError ?? super.downReason
+  }
+
+  protected override canReach(address: string): boolean {
+    return this.external.map.getNode(address) !== undefined
+  }
+
+  protected override async findSlotOwners(): Promise<SlotOwners> {
+    const primaries = this.map.primaries()
+    // At first, nothing suggests that the library's map is stale.
+    if (primaries.length > 0) await this.external.refresh(primaries)
+    return Array.from({ length: SLOT_COUNT }, (_, slot) => this.external.getSlotOwner(slot))
+  }
+
+  protected override createNodeClient(address: string, onChannelMoved: (channel: string) => void): BuiltinRedisClient {
+    const getSettings = () => (this.external.isReady ? this.external.getSettings(address) : Promise.reject(this.downReason))
+    return createBuiltinClient({ ...configureDuplicate(address, getSettings), onChannelMoved })
+  }
+}
