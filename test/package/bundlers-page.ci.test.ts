@@ -27,6 +27,10 @@ test.concurrent('the example for PostgreSQL runs as one file', async ({ expect }
   expect(await buildAndRun(getGuideExample('bundlers', 'Entry points'), BUILD, 'app.mjs')).toBe('Paid invoice 42\n')
 })
 
+test.concurrent('the example for postgres.js runs as one file', async ({ expect }) => {
+  expect(await buildAndRun(getGuideExample('bundlers', 'PostgreSQL drivers'), BUILD, 'app.mjs')).toBe('Paid invoice 42\n')
+})
+
 test.concurrent('the worker script keeps a lock of halocksmith/redis while the event loop is blocked', async ({ expect }) => {
   const application = `import { createLocksmith } from 'halocksmith/redis'
     const locksmith = createLocksmith({ url: process.env.REDIS_URL, ttlMs: 3_000, renewInThread: true })

@@ -6,13 +6,14 @@ import { useActionWorker, useWorker } from './workerd.js'
 // The examples and errors of docs/cloudflare-workers.md. Tests that outlast a lease are in cloudflare.ci.test.ts.
 
 const redis = requireRedis()
-const postgres = requirePostgres()
+const postgres = requirePostgres({ tls: true })
 
 const FORWARD = "\nexport default { fetch: (request, env) => env.OBJECTS.getByName('invoices').fetch(request) }"
 
 describe.each([
   ['One instance per request', '', {}],
   ['PostgreSQL in a Worker', '', {}],
+  ['postgres.js in a Worker', '', {}],
   ['Durable Objects', FORWARD, { objectClass: 'Invoices' }],
 ])('the example "%s"', (heading, suffix, options) => {
   const source = getGuideExample('cloudflare-workers', heading) + suffix
@@ -22,6 +23,26 @@ describe.each([
     expect(await worker.get('/')).toBe('Paid')
     expect(await Promise.all([worker.get('/'), worker.get('/'), worker.get('/')])).toEqual(['Paid', 'Paid', 'Paid'])
     expect(worker.output).toBe('')
+  })
+})
+
+describe.each(['postgres', 'postgres-3'])('a Worker with %s and TLS', (store) => {
+  const { worker, call } = useActionWorker(store, {
+    get url() {
+      return `${postgres.url}?sslmode=verify-full&application_name=${store}`
+    },
+  })
+
+  test('holds a lock on an encrypted connection, which excludes other requests', async () => {
+    const holding = call(`/hold/${store}`)
+    await call(`/whenHeld/${store}`)
+    const sessions = 'SELECT DISTINCT ssl FROM pg_stat_activity JOIN pg_stat_ssl USING (pid) WHERE application_name = $1'
+    expect(await postgres.server.query(sessions, [store])).toEqual([{ ssl: true }])
+    expect(await call(`/isFree/${store}`)).toBe(false)
+    await call(`/finish/${store}`)
+    expect(await holding).toBe('kept')
+    expect(await call(`/isFree/${store}`)).toBe(true)
+    expect(worker.output).not.toMatch(/uncaught/i)
   })
 })
 
@@ -51,6 +72,10 @@ describe('a Worker', () => {
   test('cannot create a locksmith at module level, with either API', async () => {
     const error = expect.stringMatching(/^LOCK_OPTION: .*module level.*Create a locksmith for each request/)
     expect(await call('/moduleLevel')).toEqual([error, error])
+  })
+
+  test('cannot use postgres.js without its package', async () => {
+    expect(await call('/withoutDriver')).toMatch(/^LOCK_OPTION: postgres\.driver is required.*postgres: \{ driver: postgres \}/)
   })
 
   test('cannot use the SQLite store or a renewal thread', async () => {

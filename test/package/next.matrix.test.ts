@@ -27,7 +27,7 @@ export async function GET() {
   return Response.json({
     redis: await handOff({ url: process.env.REDIS_URL }),
     pool: await handOff({ client, postgres: { listenUrl: url } }),
-    sql: await handOff({ client: postgres(url) }),
+    sql: await handOff({ client: postgres(url), postgres: { driver: postgres } }),
     url: await handOff({ url }),
   })
 }`

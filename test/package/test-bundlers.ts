@@ -32,14 +32,17 @@ export function testBundlers(rows: [tool: string, format: 'cjs' | 'esm'][]): voi
       expect(await runNode(dir, file)).toBe('done\n')
     })
 
-    test('works with PostgreSQL clients, and rejects a URL with an actionable error', async () => {
+    test('works with PostgreSQL clients, also while their pools are full, and says what else to pass', async () => {
       const { file } = await bundle(inject('appWithTools'), 'postgres-clients.mjs', 'postgres')
       expect(JSON.parse(await runNode(dir, file, postgres.url))).toEqual({
         pool: 'done',
         poolWithListenUrl: 'done',
         sql: 'done',
         sql3: 'done',
-        sqlWithListenUrl: expect.stringMatching(/^NO_WAKE_UP(,NO_WAKE_UP)?$/),
+        sqlWithListenUrl: 'done',
+        sqlWithBadListenUrl: expect.stringMatching(/^LOCK_OPTION: postgres\.listenUrl must be a URL that postgres\.js accepts.*redacted/),
+        sqlWithoutDriver: expect.stringMatching(/^LOCK_OPTION: postgres\.driver is required.*postgres: \{ driver: postgres \}/),
+        batches: ['kept', 'kept', 'kept'],
         url: expect.stringMatching(/^LOCK_UNAVAILABLE: .*bundle.*as client instead of url/),
       })
     })

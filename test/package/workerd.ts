@@ -2,12 +2,13 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdtemp, writeFile } from 'node:fs/promises'
+import { copyFile, mkdtemp, writeFile } from 'node:fs/promises'
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { afterAll, beforeAll, inject } from 'vitest'
 import { installPinned } from '../support/install.js'
+import { tlsFile } from '../support/servers/tls.js'
 import { run } from './run.js'
 
 /** The oldest compatibility date that docs/cloudflare-workers.md allows, and the newest that the pinned workerd knows. */
@@ -85,6 +86,7 @@ async function buildWorker({ source, env, objectClass, date = DATES[0] }: Worker
   const dir = await mkdtemp(join(app, 'worker-'))
   await writeFile(join(dir, 'main.mjs'), source)
   await run(dir, join(app, '../node_modules/.bin/esbuild'), 'main.mjs', ...BUNDLE_FLAGS, '--outfile=worker.js')
+  await copyFile(tlsFile('authority.pem'), join(dir, 'authority.pem'))
   const bindings = Object.entries(env).map(([name, text]) => `(name = "${name}", text = "${text}")`)
   if (objectClass !== undefined) bindings.push(`(name = "OBJECTS", durableObjectNamespace = "${objectClass}")`)
   const config = `using Workerd = import "/workerd/workerd.capnp";
@@ -98,7 +100,7 @@ const config :Workerd.Config = (
       durableObjectNamespaces = [${objectClass === undefined ? '' : `(className = "${objectClass}", uniqueKey = "test")`}],
       durableObjectStorage = (inMemory = void),
     )),
-    (name = "internet", network = (allow = ["127.0.0.1/32"])),
+    (name = "internet", network = (allow = ["127.0.0.1/32"], tlsOptions = (trustedCertificates = [embed "authority.pem"]))),
   ],
   sockets = [(name = "http", address = "127.0.0.1:0", http = (), service = "main")],
 );`

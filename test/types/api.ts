@@ -47,7 +47,7 @@ export const locksmithOptions: Required<Omit<LocksmithOptions, 'store'>> = {
   ttlMs: 1,
   waitMs: Number.POSITIVE_INFINITY,
   redis: {},
-  postgres: { table: 'app.locks', create: false, listenUrl: '' },
+  postgres: { table: 'app.locks', create: false, listenUrl: '', driver: undefined },
   mysql: { table: 'app.locks' },
   mongodb: { collection: 'locks' },
   minReplicas: 0,

@@ -12,8 +12,8 @@ const TTL_MS = 3_000
 const STORES = {
   redis: (url) => ({ url }),
   pg: (url) => ({ client: new pg.Pool({ connectionString: url }) }),
-  postgres: (url) => ({ client: postgres(url) }),
-  'postgres-3': (url) => ({ client: postgres3(url) }),
+  postgres: (url) => ({ client: postgres(url), postgres: { driver: postgres } }),
+  'postgres-3': (url) => ({ client: postgres3(url), postgres: { driver: postgres3 } }),
 }
 
 const noop = () => {}
@@ -81,6 +81,7 @@ const ACTIONS = {
   moduleLevel: () => moduleLevelErrors,
   sqlite: () => getThrown(() => createLocksmith({ url: 'file:.locks' })),
   thread: (_locksmith, _name, env) => getThrown(() => createLocksmith({ url: env.URL, renewInThread: true })),
+  withoutDriver: (_locksmith, _name, env) => getThrown(() => createLocksmith({ client: postgres(env.URL) })),
   increment: (locksmith, name) =>
     locksmith.using(name, async () => {
       const before = counter
@@ -93,7 +94,7 @@ const ACTIONS = {
   forceRelease: (locksmith, name) => locksmith.forceRelease(name),
   serialize: async (locksmith, name) => (await locksmith.acquire(name)).serialize(),
   restore: async (locksmith, serialized) => (await locksmith.restore(serialized)).release(),
-  hold: (locksmith, name) => locksmith.using(name, { ttlMs: TTL_MS }, (lock) => holdUntilFinished(lock)),
+  hold: (locksmith, name) => locksmith.using(name, { ttlMs: TTL_MS }, (lock) => holdUntilFinished(lock)).catch(({ code }) => code),
   whenHeld: (_locksmith, name) => until(() => holders.has(name)),
   outlastLease: (_locksmith, name) => until(() => performance.now() - holders.get(name).sinceMs > 1.5 * TTL_MS),
   finish(_locksmith, name) {

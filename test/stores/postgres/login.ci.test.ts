@@ -162,9 +162,9 @@ describe("a pg Pool's hooks", () => {
 describe('prepared statements', () => {
   const PREPARED = 'SELECT name FROM pg_prepared_statements WHERE $1::text IS NOT NULL'
   const listPrepared = async (client: object) => {
-    const connection = await createDriverForClient(client)?.connect({ onNotification: () => {}, onClosed: () => {} })
-    onTestFinished(() => connection?.close())
-    return connection?.query(PREPARED, '').then((rows) => rows.map(({ name }) => name))
+    const connection = await createDriverForClient(client).connect({ onNotification: () => {}, onClosed: () => {} })
+    onTestFinished(() => connection.close())
+    return connection.query(PREPARED, '').then((rows) => rows.map(({ name }) => name))
   }
 
   test.each([

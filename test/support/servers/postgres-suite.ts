@@ -1,7 +1,7 @@
 import { expect } from 'vitest'
 import type { LockStore } from '../../../src/memory.js'
 import { openPostgresStore } from '../../../src/store/postgres/open.js'
-import { resolvePostgresOptions } from '../../../src/store/postgres/options.js'
+import { type PostgresOptions, resolvePostgresOptions } from '../../../src/store/postgres/options.js'
 import type { ConformanceCase } from '../../../src/testing/conformance/case.js'
 import type { StoreHarness } from '../../../src/testing/conformance/store/harness.js'
 import { storeConformance } from '../../../src/testing/index.js'
@@ -10,7 +10,12 @@ import { ALL_CAPABILITIES, openPair, TEST_TIMINGS } from '../store/store-cases.j
 import type { TestPostgres } from './postgres.js'
 
 /** Returns a store's connection options, which are not known until a case runs. */
-export type GetConnectionOptions = () => { readonly url?: string; readonly client?: unknown; readonly listenUrl?: string }
+export type GetConnectionOptions = () => {
+  readonly url?: string
+  readonly client?: unknown
+  readonly listenUrl?: string
+  readonly postgres?: PostgresOptions
+}
 
 /** The conformance suite for one way of connecting to a server. */
 export function postgresSuite(
@@ -19,8 +24,8 @@ export function postgresSuite(
   overrides: Partial<StoreHarness> = {},
 ): ConformanceCase[] {
   const open = (prefix: string): LockStore => {
-    const { listenUrl, ...source } = getConnection()
-    return openPostgresStore(resolvePostgresOptions(source, { listenUrl }, prefix, processWarnings), TEST_TIMINGS)
+    const { listenUrl, postgres: options, ...source } = getConnection()
+    return openPostgresStore(resolvePostgresOptions(source, { ...options, listenUrl }, prefix, processWarnings), TEST_TIMINGS)
   }
   return storeConformance({
     ...TEST_TIMINGS,

@@ -11,8 +11,6 @@ export type ReplyFault =
   /** Drops the reply, and repeats an earlier one in its place. */
   | { readonly kind: 'replace'; readonly age: number }
   | { readonly kind: 'cut'; readonly percent: number }
-  /** Replaces the reply with an error of PostgreSQL. */
-  | { readonly kind: 'error'; readonly code: string }
 
 export const anyReplyFault: fc.Arbitrary<ReplyFault> = fc.oneof(
   { weight: 4, arbitrary: fc.record({ kind: fc.constant('replace' as const), age: fc.nat(3) }) },
@@ -28,8 +26,6 @@ const DAMAGED_LIFE_MS = 100
 
 interface Link {
   readonly client: Socket
-  /** The requests since the last reply. */
-  request: string
   held?: Buffer | undefined
   cutTimer?: NodeJS.Timeout
 }
@@ -37,8 +33,6 @@ interface Link {
 export class ReplyProxy {
   /** For the next replies, on any connection. A reply during the login of PostgreSQL takes none. */
   faults: ReplyFault[] = []
-  /** Only the replies to matching requests take a fault. */
-  requestPattern = /(?:)/
   private readonly history: Buffer[] = []
   private readonly clients = new Set<Socket>()
   private readonly listener = createServer({ noDelay: true }, (client) => this.accept(client))
@@ -67,7 +61,7 @@ export class ReplyProxy {
 
   private accept(client: Socket): void {
     const server = connect({ port: Number(this.target.port), host: HOST, noDelay: true })
-    const link: Link = { client, request: '' }
+    const link: Link = { client }
     let isLoggedIn = !this.isPostgres
     this.clients.add(client)
     client.on('error', () => {})
@@ -79,10 +73,7 @@ export class ReplyProxy {
       server.destroy()
     })
 
-    client.on('data', (chunk) => {
-      link.request += chunk
-      server.write(chunk)
-    })
+    client.on('data', (chunk) => server.write(chunk))
     server.on('data', (chunk: Buffer) => {
       for (const reply of splitReplies(chunk)) {
         const isNotification = this.isPostgres && reply.toString('latin1', 0, 1) === 'A'
@@ -93,21 +84,20 @@ export class ReplyProxy {
         }
         isLoggedIn ||= reply.includes(READY_FOR_QUERY)
       }
-      link.request = ''
     })
   }
 
   private forward(link: Link, reply: Buffer): void {
     const { client, held } = link
     if (!client.writable) return
-    const fault = (this.requestPattern.test(link.request) && this.faults.shift()) || NO_FAULT
+    const fault = this.faults.shift() ?? NO_FAULT
     link.held = fault.kind === 'swap' ? reply : undefined
     client.write(Buffer.concat([...this.getSubstitutes(reply, fault), ...(held === undefined ? [] : [held])]))
     this.history.push(reply)
 
     if (fault.kind === 'cut') {
       client.end()
-    } else if (fault.kind !== 'none' && fault.kind !== 'error') {
+    } else if (fault.kind !== 'none') {
       link.cutTimer ??= setTimeout(() => client.destroy(), DAMAGED_LIFE_MS)
     }
   }
@@ -125,8 +115,6 @@ export class ReplyProxy {
         return [this.history.at(-1 - fault.age) ?? reply]
       case 'cut':
         return [reply.subarray(0, Math.floor((reply.length * fault.percent) / 100))]
-      case 'error':
-        return [encodeError(fault.code), READY_FOR_QUERY, Buffer.from('I')]
     }
   }
 }
@@ -137,10 +125,4 @@ function splitReplies(chunk: Buffer): Buffer[] {
   const end = index + READY_FOR_QUERY.length + 1
   if (index < 0 || end >= chunk.length) return [chunk]
   return [chunk.subarray(0, end), ...splitReplies(chunk.subarray(end))]
-}
-
-function encodeError(code: string): Buffer {
-  const message = Buffer.from(`E....SERROR\0VERROR\0C${code}\0Mthe error of another query\0\0`)
-  message.writeUInt32BE(message.length - 1, 1)
-  return message
 }

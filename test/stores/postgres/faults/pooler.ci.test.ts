@@ -1,7 +1,6 @@
 import pg from 'pg'
 import postgresJs from 'postgres'
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
-import type { PostgresDriver } from '../../../../src/store/postgres/drivers/driver-connection.js'
 import { createDriverForClient } from '../../../../src/store/postgres/drivers/drivers.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { useCli } from '../../../support/processes/cli.js'
@@ -133,7 +132,7 @@ test('sends one statement at a time with postgres.js, because the pooler leaves 
   const database = await postgres.createDatabase()
   const client = postgresJs(database.url({ port: bouncer.port }))
   const events = { onNotification: () => {}, onClosed: () => {} }
-  const connection = await (createDriverForClient(client) as PostgresDriver).connect(events)
+  const connection = await createDriverForClient(client).connect(events)
   onTestFinished(() => connection.close())
   for (let i = 0; i < 300; i++) {
     const replies = Promise.all([connection.query("SELECT 'first' AS value", ''), connection.query('SELECT $1::text AS value', `${i}`)])

@@ -12,7 +12,7 @@ test('closes the connection if the server rejects its first statement', async ()
     readonly end = async () => {}
     readonly query = () => Promise.reject(new Error('canceling statement due to statement timeout'))
   }
-  const connecting = createDriverForClient({ options: {}, Client })?.connect({ onNotification: () => {}, onClosed: () => {} })
+  const connecting = createDriverForClient({ options: {}, Client }).connect({ onNotification: () => {}, onClosed: () => {} })
   await expect(connecting).rejects.toThrow('statement timeout')
   expect(destroy).toHaveBeenCalledOnce()
 })
