@@ -90,8 +90,7 @@ export class GuardProbes {
   }
 
   /**
-   * Tries to write guard records in a transaction, where a conflict fails at once. That error has no ID, and may be the reply to another
-   * command. It then only delays a grant, or lets `guard()` go on with a record that its transaction is known to have written.
+   * Tries to write guard records in a transaction, where a conflict fails at once.
    *
    * @returns `unchanged` if no statement had anything to write
    */

@@ -7,7 +7,8 @@ import { LockOptionError, REDACTED } from '../../errors.js'
 import { toUrlText } from '../misplaced-options.js'
 import type { CommonStoreOptions } from '../provider.js'
 import { checkSeparators, createConflictError, findTlsRequest } from '../url-parameters.js'
-import { ClientRunner, type CommandRunner, toDbGetter } from './client.js'
+import { type CommandRunner, getClient, toDbGetter } from './client.js'
+import { ClientRunner } from './client-runner.js'
 import { ThreadRunner } from './thread-runner.js'
 
 /** Options for the MongoDB store, passed to `createLocksmith()` as `mongodb`. */
@@ -40,7 +41,10 @@ export function resolveMongodbOptions({ url, client }: CommonStoreOptions, optio
     throw new LockOptionError('mongodb.collection', collection, 'must be a collection name of at most 120 characters, without $')
   }
   const getDb = url === undefined ? toDbGetter(client) : undefined
-  if (getDb !== undefined)
+  if (getDb !== undefined) {
+    const db = getDb()
+    // Rejects a wrong client before the first lock.
+    if (db) getClient(db)
     return {
       createRunner: () => new ClientRunner(getDb),
       address: '',
@@ -50,6 +54,7 @@ export function resolveMongodbOptions({ url, client }: CommonStoreOptions, optio
       collection,
       prefix,
     }
+  }
   const text = (toUrlText(url) as string).replace(/^[^:]+/, (scheme) => scheme.toLowerCase())
   const [, address] = URL_PATTERN.exec(text) ?? []
   if (address === undefined) throw new LockOptionError('url', REDACTED, INVALID_URL)

@@ -1,13 +1,11 @@
 /** The program of the driver's thread. It is text instead of a file, which bundlers would leave behind. */
 
-import { ABORT_COMMAND } from './client.js'
+import { ABORT_COMMAND, CONNECT_TIMEOUT_MS } from './client.js'
 
 /** The id of the message that says that the driver is loaded. */
 export const LOADED = 0
 /** An unused client is closed after this time, which ends the driver's monitoring of the servers. */
 const IDLE_MS = 30_000
-/** With the driver's 30 seconds, one lost attempt to connect would outlast a default lease. */
-const CONNECT_TIMEOUT_MS = 10_000
 
 export const THREAD_SOURCE = `
 const { parentPort, workerData: { driverPath, url, options } } = process.getBuiltinModule('node:worker_threads')

@@ -4,8 +4,10 @@
 export interface Topology {
   readonly type: string
   readonly setName?: string | null
+  /** Set once the driver has seen the primary of a replica set, unless the connection is direct. */
+  readonly maxSetVersion?: number | null
   /** By address. */
-  readonly servers: ReadonlyMap<string, { readonly type: string; readonly error?: Error | null }>
+  readonly servers: ReadonlyMap<string, { readonly type: string; readonly error?: Error | null; readonly hostAddress?: unknown }>
 }
 
 const PROXY_ADVICE = 'If the address is a proxy, check that MongoDB is running behind it'

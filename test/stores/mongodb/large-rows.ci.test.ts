@@ -16,7 +16,7 @@ testLargeRows('a MongoClient', target, MAX_MESSAGE_BYTES, (url) => {
   return { client }
 })
 
-test("reads records that exceed each of the server's limits on the result of a pipeline", async () => {
+test("reads records that exceed the server's limit on a reply several times", async () => {
   await using client = new MongoClient(target.url)
   const keys = Array.from({ length: 18 }, (_, index) => `${10 + index}`)
   const value = 'x'.repeat(6_900_000)
@@ -24,7 +24,6 @@ test("reads records that exceed each of the server's limits on the result of a p
   for (const _id of keys) await records.insertOne({ _id, ...{ version: 1, value } })
   const backend = new MongodbBackend(resolveMongodbOptions({ client }, { collection: 'largest' }, ''))
 
-  // The limits are 16 MB for a document, 64 MB for a buffer, and 100 MB for the stage.
   for (const count of [3, 11, 18]) {
     const found = await backend.read(keys.slice(0, count), false)
     expect(found.records.map(({ key }) => key)).toEqual(keys.slice(0, count))

@@ -7,6 +7,7 @@ import { guard } from '../../../src/fence/index.js'
 import { createTempDir } from '../../support/file/temp-dir.js'
 import { getRejection, useLocksmiths } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
+import { forward, MongodbProxy } from '../../support/servers/mongodb-proxy.js'
 import { expectPermanentError } from '../../support/servers/postgres-locks.js'
 import { PASSWORD } from '../../support/servers/postgres-server.js'
 import { MongodbServer, toReplicaSetUrl, useRecordServer } from '../../support/servers/record-servers.js'
@@ -35,11 +36,16 @@ async function startReplicaSet(arbiters: number): Promise<MongodbServer[]> {
 test.each<MongoClientOptions>([{ promoteValues: false }, { useBigInt64: true }, { w: 0 }, { serverApi: { version: '1', strict: true } }])(
   'works with a client or a Db that has %j, and leaves it open',
   async (options) => {
-    const client = connect(target.url, { ...options, monitorCommands: true, maxPoolSize: 1 })
+    const proxy = await MongodbProxy.start(target.server.port)
+    const client = connect(proxy.url, options)
     const updates: object[] = []
-    client.on('commandStarted', ({ command }) => command.update && updates.push(command))
     const readConcerns = new Set<string | undefined>()
-    client.on('commandStarted', ({ command }) => (command.find ?? command.aggregate) && readConcerns.add(command.readConcern?.level))
+    proxy.onReply = (exchange) => {
+      const { command } = exchange
+      if (command.update) updates.push(command)
+      if (command.sort) readConcerns.add(command.readConcern?.level)
+      forward(exchange)
+    }
     const [a, b] = [create({ client }), create({ client: client.db() })]
     await a.using('k', async () => expect(await b.tryAcquire('k')).toBeNull())
     await a.close()
@@ -48,6 +54,8 @@ test.each<MongoClientOptions>([{ promoteValues: false }, { useBigInt64: true }, 
     // With a weaker level, restore() could find an owner's lock that an election then rolls back.
     expect([...readConcerns]).toEqual(['majority'])
     expect(JSON.stringify(updates)).not.toMatch(/txnNumber|\$\$NOW/)
+    await b.close()
+    expect(await client.db().collection('orders').findOne()).toBeNull()
   },
 )
 
@@ -71,9 +79,9 @@ test('rejects wrong settings with the remedy, and needs only the readWrite role'
   expect(await getRejection(create({ url: `${target.url}&tls=true` }).tryAcquire('k'))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
 })
 
-test("removes a dead connection from the application's pool", async () => {
+test('replaces a dead connection if it was given a client', async () => {
   const proxy = await TcpProxy.start(target.server.port)
-  const locksmith = create({ client: connect(target.server.url({ port: proxy.port }), { maxPoolSize: 1 }) })
+  const locksmith = create({ client: connect(target.server.url({ port: proxy.port })) })
   await locksmith.using('dead', () => {})
   proxy.abandonConnections()
   expect(await locksmith.tryAcquire('dead')).not.toBeNull()

@@ -3,10 +3,10 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 
 import { waitForPrimary } from '../../../scripts/servers/mongodb-server.mjs'
 import { guard } from '../../../src/fence/index.js'
 import { createLocksmith } from '../../../src/index.js'
-import { ClientRunner } from '../../../src/store/mongodb/client.js'
 import { Commands } from '../../../src/store/mongodb/commands.js'
 import { TIME_LIMIT_EXCEEDED } from '../../../src/store/mongodb/failures.js'
 import { GuardProbes } from '../../../src/store/mongodb/guard-probes.js'
+import { resolveMongodbOptions } from '../../../src/store/mongodb/options.js'
 import type { PrimaryGate } from '../../../src/store/mongodb/primary-gate.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
@@ -100,8 +100,9 @@ describe('a lock collection on two shards', () => {
     const keys = [await findKey(healthy), await findKey(slow)]
     const countTransactions = async () => (await healthy.command({ serverStatus: 1 })).transactions.currentOpen
     const setFailPoint = (mode: string, data = {}) => slow.command({ configureFailPoint: 'failCommand', mode, data })
+    const runner = resolveMongodbOptions({ client }, {}, '').createRunner()
     // The fail point would also block the writes that precede the probe in a request.
-    const probes = new GuardProbes(new Commands(new ClientRunner(() => client.db()), { isOpen: true } as PrimaryGate, 'MongoDB', 'probed'))
+    const probes = new GuardProbes(new Commands(runner, { isOpen: true } as PrimaryGate, 'MongoDB', 'probed'))
 
     await setFailPoint('alwaysOn', { failCommands: ['update'], failInternalCommands: true, blockConnection: true, blockTimeMS: 6_000 })
     onTestFinished(async () => void (await setFailPoint('off')))

@@ -34,7 +34,7 @@ describe.each([
   let client: MongoClient
 
   beforeAll(async () => {
-    driverDir = join(await installPinned(fileURLToPath(new URL('old-drivers', import.meta.url))), driver)
+    driverDir = join(await installPinned(fileURLToPath(new URL('drivers', import.meta.url))), driver)
     Client = createRequire(import.meta.url)(driverDir).MongoClient
     const server = new MongodbServer(['--replSet=rs', '--oplogSize=64'], join(await installConda(`mongodb=${version}`), 'mongod'))
     // The current driver refuses the older server.

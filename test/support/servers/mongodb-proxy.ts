@@ -26,7 +26,7 @@ export interface Exchange {
 }
 
 export class MongodbProxy {
-  /** Gets the replies to all commands with a session. The driver's handshakes and monitoring have none. */
+  /** Gets the replies to logins, and to all commands with a session. The driver's handshakes and monitoring have none. */
   onReply: (exchange: Exchange) => void = forward
   /** Called when a message begins to arrive from a client. */
   onRequestStart: (lengthBytes: number, socket: Socket) => void = () => {}
@@ -85,7 +85,7 @@ export class MongodbProxy {
     const commands = new Map<number, Document>()
     const onRequest = (request: Buffer) => {
       const command = request.readInt32LE(12) === OP_MSG ? BSON.deserialize(request.subarray(BODY_OFFSET), SECTION_OPTIONS) : {}
-      if (command.lsid !== undefined) commands.set(request.readInt32LE(4), command)
+      if (command.lsid !== undefined || command.saslStart) commands.set(request.readInt32LE(4), command)
       server.write(request)
     }
     readMessages(client, onRequest, (lengthBytes) => this.onRequestStart(lengthBytes, client))
