@@ -38,7 +38,6 @@ const RENAMED = {
   client: {
     isShardingProxy: 'hidesServers',
     followsPrimary: 'follows',
-    wantsHeartbeat: 'looksForMessage',
     lastError: 'problem',
     refreshTopology: 'lookAgain',
     pinDatabase: 'keepDatabase',

@@ -109,7 +109,7 @@ const nodeRedis = (pinned: string, topology: keyof typeof NODE_REDIS) =>
 
 const IOREDIS = {
   server: 'new Redis(redisUrl)',
-  Sentinel: "new Redis({ sentinels, name: 'mymaster', failoverDetector: true })",
+  Sentinel: "new Redis({ sentinels, name: 'mymaster' })",
   Cluster: 'new Redis.Cluster(clusterNodes)',
 }
 const ioredis = (pinned: string, topology: keyof typeof IOREDIS) =>

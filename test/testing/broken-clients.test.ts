@@ -1,9 +1,11 @@
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
 import type { RedisClient } from '../../src/store/redis/clients/client.js'
 import { type ClientHarness, type ClientUnderTest, clientConformance } from '../../src/testing/conformance/client/suite.js'
+import { createCustomAdapter } from '../support/clients/custom-adapter.js'
 import { type ConnectedClient, getLibrary, LIBRARIES } from '../support/clients/libraries.js'
 import { getSelectMethods, type SelectDatabase } from '../support/clients/select-database.js'
 import { useRedis } from '../support/servers/redis.js'
+import { until } from '../support/util/until.js'
 
 /** The published suite detects adapters that violate the contract, and skips a rule for adapters that predate it. */
 
@@ -11,21 +13,36 @@ const redis = useRedis()
 const library = getLibrary(LIBRARIES, 'ioredis 6')
 const CASE_NAME = 'keeps scripts, SCAN and TYPE in the pinned database when the application selects another'
 
-/** Returns the adapter members to override. `second` is another adapter for the same client. */
-type Override = (client: RedisClient, second: RedisClient) => Partial<RedisClient>
+/** Returns the adapter members to override. `unpinned` follows the database that the application selects. */
+type Override = (client: RedisClient, unpinned: RedisClient) => Partial<RedisClient>
+
+/** An adapter that moves to a dedicated connection when its database is pinned. */
+function createPinningAdapter(connected: ConnectedClient): RedisClient {
+  const unpinned = createCustomAdapter(connected.raw)
+  let pinned: RedisClient | undefined
+  onTestFinished(() => pinned?.close())
+  return {
+    ...unpinned,
+    pinDatabase: () => {
+      pinned = connected.client
+    },
+    command: async (args) => {
+      const client = pinned ?? unpinned
+      await until(() => client.isUp)
+      return client.command(args)
+    },
+  }
+}
 
 function findCase(override: Override, rest: Partial<ClientHarness> = {}) {
-  const createClient = async (): Promise<ClientUnderTest> => {
+  const createClient = async (): Promise<ClientUnderTest & { raw: unknown }> => {
     const connected = await library.connect(redis.port)
-    const overrides = override(connected.client, connected.createAdapter())
-    const client = new Proxy(connected.client, {
-      get(target, name, receiver) {
-        if (name in overrides) return overrides[name as keyof RedisClient]
-        const value = Reflect.get(target, name, receiver)
-        return typeof value === 'function' ? value.bind(target) : value
-      },
-    })
-    return { ...connected, client }
+    const adapter = createPinningAdapter(connected)
+    return {
+      raw: connected.raw,
+      dispose: connected.dispose,
+      client: { ...adapter, ...override(adapter, createCustomAdapter(connected.raw)) },
+    }
   }
   const select = (connected: ClientUnderTest, database: number) =>
     (getSelectMethods(library.name)['its method'] as SelectDatabase)((connected as ConnectedClient).raw, database)

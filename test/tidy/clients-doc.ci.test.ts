@@ -7,12 +7,10 @@ import { read } from './project-files.js'
 
 test('the tables of current and old libraries match the client matrix', () => {
   const rows = CLIENTS.map(({ packages, on }) => {
-    const cells = [on.server, on.sentinel, on.cluster].map((support) =>
-      typeof support === 'string' ? 'no' : support.wake === 'none' ? 'polls' : 'yes',
-    )
+    const cells = [on.server, on.sentinel, on.cluster].map((support) => (typeof support === 'string' ? 'no' : 'yes'))
     return `| ${[packages, ...cells].join(' | ')} |`
   })
-  expect((read('docs/redis-clients.md') + read('docs/internals/edge-cases.md')).match(/^\| .* \| (?:yes|no|polls) \|$/gm)?.sort()).toEqual(
+  expect((read('docs/redis-clients.md') + read('docs/internals/edge-cases.md')).match(/^\| .* \| (?:yes|no) \|$/gm)?.sort()).toEqual(
     [...new Set(rows)].sort(),
   )
 })

@@ -42,23 +42,23 @@ describe.each(CI_CLIENTS)('with %s', (id) => {
     return eventually(async () => expect(await findFreeNames(locksmith, names)).toEqual(names))
   }
 
-  // node-redis writes on the Pub/Sub connection, where the calls by hash go first.
-  const cacheStates = id.startsWith('redis') ? ['cached'] : ['cached', 'flushed']
-
-  test.each(cacheStates)('many locks are free if the server reads nothing until the exit, and the script is %s', async (cacheState) => {
-    const names = createNames('order')
-    const exit = await startHolder(names, redis.port)
-    if (cacheState === 'flushed') await redis.command('SCRIPT', 'FLUSH')
-    await redis.server.pause()
-    await exit().finally(() => redis.server.resume())
-    await expectAllFree(names)
-  })
+  test.each(['cached', 'flushed'])(
+    'many locks are free if the server reads nothing until the exit, and the script is %s',
+    async (cacheState) => {
+      const names = createNames('order')
+      const exit = await startHolder(names, redis.port)
+      if (cacheState === 'flushed') await redis.command('SCRIPT', 'FLUSH')
+      await redis.server.pause()
+      await exit().finally(() => redis.server.resume())
+      await expectAllFree(names)
+    },
+  )
 
   test('a lock is free if the script is no longer cached', async () => {
     const relay = await startProxy(redis)
     const exit = await startHolder(['order'], relay.port)
     await redis.command('SCRIPT', 'FLUSH')
-    // With node-redis, an earlier reply could reset the connection before the source has been read.
+    // An earlier reply could reset the connection before the source has been read.
     relay.holdReplies()
     await exit()
     await expectAllFree(['order'])

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest'
-import { HEARTBEAT_MESSAGE, sha1 } from '../../../src/store/redis/protocol/messages.js'
+import { sha1 } from '../../../src/store/redis/protocol/messages.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { acquireOperation, createScriptRunner, STATE_KEY } from '../../support/store/scripts.js'
 import { until } from '../../support/util/until.js'
@@ -464,15 +464,6 @@ describe('command counts', () => {
     expect([await isQueued('w.1'), await isHeld('w.1')]).toEqual([false, false])
     expect(calls).toMatchObject({ publish: 1 })
   })
-})
-
-test('publishes a heartbeat on its channel, also in a batch with other operations', async () => {
-  const listener = await redis.connect()
-  const messages: string[] = []
-  await listener.subscribe('a b', (message) => messages.push(message))
-  expect(await call(acquireOperation('h.1'), 'H a b', 'H nobody')).toEqual([expect.stringMatching(/^1 /), '1', '1'])
-  await until(() => messages.length === 1)
-  expect(messages).toEqual([HEARTBEAT_MESSAGE])
 })
 
 /** On a Cluster, PUBLISH does not report the total number of subscribers, and SPUBLISH reaches only subscribers on the same node. */

@@ -27,7 +27,6 @@ export class FakeClient implements RedisClient {
   hasDedicatedConnection = true
   isSingleServer = true
   isUp = true
-  wantsHeartbeat = false
   connectCount = 0
   reconnectCount = 0
   /** Number of topology refreshes requested. */

@@ -37,6 +37,10 @@ export class FakeTransport implements Transport {
     this.keepsAlive = active
   }
 
+  writeOnExit(args: readonly string[]): void {
+    void this.send(args)
+  }
+
   destroy(): void {
     this.destroyCount++
   }

@@ -233,7 +233,7 @@ export class FaultFixture {
     await this.redis.expectEmpty(this.keys.prefix, isExpectedResidue)
   }
 
-  /** Returns a matcher for script calls that contain this operation on the lock: `A` acquire, `R` renew, `L` release, `H` heartbeat. */
+  /** Returns a matcher for script calls that contain this operation on the lock: `A` acquire, `R` renew, `L` release. */
   matchOperation(letter: 'A' | 'R' | 'L' | 'H', name = this.name): (command: ProxiedCommand) => boolean {
     const key = this.keys.stateKey(name)
     return ({ name: command, args }) => {

@@ -1,6 +1,5 @@
 import { connect, type Socket } from 'node:net'
 import { type Reply, ReplyError, RespParser } from '../../../scripts/servers/resp.mjs'
-import { HEARTBEAT_MESSAGE } from '../../../src/store/redis/protocol/messages.js'
 import { ProxyPipe } from './proxy-pipe.js'
 
 /** A command that a client sent through the proxy. */
@@ -151,9 +150,7 @@ export class ProxyConnection {
     if (this.#cut) return
     const next = this.#pending[0]
     const type = this.getPubSubType(value, kind, next)
-    // A session's heartbeat to itself counts as a reply, because it replaces the reply to a request.
-    const isHeartbeat = Array.isArray(value) && value.at(-1) === HEARTBEAT_MESSAGE
-    if (MESSAGE_TYPES.has(type) && !isHeartbeat) return this.hooks.onPush(() => this.client.destroyed || this.#toClient.push(bytes))
+    if (MESSAGE_TYPES.has(type)) return this.hooks.onPush(() => this.client.destroyed || this.#toClient.push(bytes))
     if (SUBSCRIPTION_COMMAND.test(type)) this.trackSubscription(type, value[1])
     // The server also sends unsolicited unsubscribe messages when a slot moves.
     const repliedTo = type === '' || type === next?.command.name ? next : undefined

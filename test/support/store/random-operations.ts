@@ -30,7 +30,6 @@ export class RandomOperations {
 
   constructor(
     private readonly random: Random,
-    private readonly heartbeatChannel: string,
     private readonly isVoter: boolean,
   ) {
     this.countedShare = random.pick([0, 0, 0.2, 0.9])
@@ -62,7 +61,6 @@ export class RandomOperations {
       [2, () => random.pick(['F', `F ${holder.id}`])],
       [5, () => random.pick(['Q', 'Q h', 'Q o'])],
       [2, () => random.pick(['G', 'G =result', 'E', 'V'])],
-      [1, () => `H ${this.heartbeatChannel}`],
     ]
     return random.pick(choices.flatMap(([weight, create]) => new Array<() => string>(weight).fill(create)))()
   }

@@ -17,7 +17,6 @@ const LOCK_KEYS = [
   ['p:{%7Ba%25%7D}', 'p:{a%}'],
 ] as const
 
-const HEARTBEAT_CHANNEL = INBOX_PREFIX + sha1(SESSIONS[0])
 const END_CHANNEL = 'end-of-call'
 const CALLS_PER_HISTORY = 100
 
@@ -159,7 +158,7 @@ export async function compareScripts(
   isVoter: boolean,
 ): Promise<string[]> {
   const random = new Random(seed)
-  const locks = LOCK_KEYS.map(([key, v2Key]) => ({ key, v2Key, operations: new RandomOperations(random, HEARTBEAT_CHANNEL, isVoter) }))
+  const locks = LOCK_KEYS.map(([key, v2Key]) => ({ key, v2Key, operations: new RandomOperations(random, isVoter) }))
   const history: string[] = []
   const replyKinds: string[] = []
   let nowMs = START_MS

@@ -71,8 +71,6 @@ for i = 1, #ARGV do
 --- @include "fast-path/release"
   elseif opcode == OP_INSPECT then
 --- @include "fast-path/inspect"
-  elseif opcode == OP_HEARTBEAT then
---- @include "includes/heartbeat"
   end
 
   -- The general operations are defined when the first of them is needed.

@@ -6,9 +6,6 @@
 
 import { hash } from 'node:crypto'
 
-/** Checks a session's subscription (`lua/includes/heartbeat.lua`). It is unsigned, because any publisher's message proves the same. */
-export const HEARTBEAT_MESSAGE = 'h'
-
 /** A notification about a claim. `g`: it was granted; `c`: its state has changed; `o`: other claims are waiting. */
 export type InboxMessage =
   | {

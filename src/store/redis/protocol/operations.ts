@@ -23,7 +23,7 @@ type ResultOperationKind = 'forget' | 'resultTtl' | 'readResult'
 type HolderOperationKind = 'renew' | 'replace' | 'pool' | 'downgrade' | 'release' | 'releaseWithResult'
 
 export interface Operation<T> {
-  readonly kind: keyof typeof CLAIM_OPCODES | HolderOperationKind | ResultOperationKind | 'forceRelease' | 'inspect' | 'heartbeat'
+  readonly kind: keyof typeof CLAIM_OPCODES | HolderOperationKind | ResultOperationKind | 'forceRelease' | 'inspect'
   /** Whether a held lock depends on it, so that it goes before the queued operations of waiters. Default: false */
   readonly isHolder?: boolean | undefined
   /** Whether it may be resent after a lost connection. A queuing claim polls anyway, and a second release would find nothing. */
@@ -134,11 +134,6 @@ export function encodeForget(expected?: string): Operation<number> {
 export function encodeInspect(name: string, holdersOnly: boolean, isForOwner = false, waiterLifeMs?: number): Operation<StoreSnapshot> {
   const text = holdersOnly ? `Q ${isForOwner ? 'o' : 'h'}` : 'Q'
   return { kind: 'inspect', retryable: true, text, parse: (reply) => replies.parseInspectReply(name, reply, waiterLifeMs) }
-}
-
-/** The result is false if the user may not publish. */
-export function encodeHeartbeat(channel: string): Operation<boolean> {
-  return { kind: 'heartbeat', retryable: false, text: `H ${channel}`, parse: ({ fields }) => fields[0] !== '0' }
 }
 
 /** Fetches the result that was withheld from a claim. The claim's parser reads the reply. */

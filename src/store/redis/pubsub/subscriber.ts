@@ -9,8 +9,7 @@ import { ClientError, type RedisClient } from '../clients/client.js'
 import { isCommandDenied, isConnectionError } from '../clients/shared/library-errors.js'
 import type { ScriptPipeline } from '../pipeline/script-pipeline.js'
 import type { Keyspace } from '../protocol/keys.js'
-import { HEARTBEAT_MESSAGE, type InboxMessage, parseMessage } from '../protocol/messages.js'
-import { encodeHeartbeat } from '../protocol/operations.js'
+import { type InboxMessage, parseMessage } from '../protocol/messages.js'
 import { isTokenFromServerTime, SERVER_ROUNDING_MS } from '../protocol/replies.js'
 import { ShardedSubscriber } from './sharded-subscriber.js'
 
@@ -48,7 +47,6 @@ export class Subscriber {
   private readonly isCluster: boolean
   private readonly sharded: ShardedSubscriber
   private hasWarnedPolling = false
-  private isPublishDenied = false
   private isClosed = false
 
   constructor(
@@ -80,20 +78,6 @@ export class Subscriber {
     const wake = this.sessions.get(session)?.wake ?? '-'
     if (wake === 'p' && this.isSharded) return 'c'
     return wake === 'c' && this.sharded.isSubscribed(this.keys.shardedInboxChannel(name, session)) ? 's' : wake
-  }
-
-  /**
-   * Makes the script publish a heartbeat to the session if the client is about to check its subscriber connection. That saves the command
-   * that the client would otherwise send every two seconds while a claim waits. Call it in the same tick as a claim's poll, so that both
-   * share one script call.
-   */
-  requestHeartbeat(session: string, name: string): void {
-    if (this.client.wantsHeartbeat !== true || this.isPublishDenied) return
-    this.pipeline.submit(this.keys.stateKey(name), encodeHeartbeat(this.keys.inboxChannel(session))).then(
-      (canPublish) => (this.isPublishDenied = !canPublish),
-      // The claim fails too, and reports the error.
-      () => {},
-    )
   }
 
   /** On a Cluster: subscribes to the lock's sharded channel if the claim has to wait. */
@@ -214,7 +198,6 @@ export class Subscriber {
   }
 
   private onMessage(session: string, text: string): void {
-    if (text === HEARTBEAT_MESSAGE) return
     const entry = this.sessions.get(session)
     const message = parseMessage(session, text)
     if (entry === undefined || message === undefined) this.ignoredMessageCount += 1

@@ -1,8 +1,8 @@
 /** A client that follows the primary. It resolves the primary's address before each connection attempt, and reconnects on a change. */
 
 import type { Clock } from '../../../util/time/clock.js'
-import { type BuiltinRedisClient, createBuiltinClient } from '../clients/builtin/client.js'
-import { type ChannelListener, ClientError, type ConnectionListener, type NodeCommand, type RedisClient } from '../clients/client.js'
+import { BuiltinClient } from '../clients/builtin/client.js'
+import { ClientError, type NodeCommand } from '../clients/client.js'
 import type { NodeRedisOptions } from '../clients/node-redis/library.js'
 import { toClientError } from '../clients/shared/library-errors.js'
 import { PrimaryMonitor, type PrimaryResolver } from './primary-monitor.js'
@@ -19,20 +19,13 @@ interface FailoverClientOptions {
 }
 
 /** Connects on first use. */
-export class FailoverClient implements RedisClient {
-  readonly library: string
-  readonly wake = 'publish'
-  readonly followsPrimary = true
+export class FailoverClient extends BuiltinClient {
   readonly isSingleServer = true
-  readonly warnings = []
-  readonly hasDedicatedConnection = true
-  private readonly inner: BuiltinRedisClient
   private readonly monitor: PrimaryMonitor
 
   constructor({ resolver, options, secrets, staleAfterMs, clock }: FailoverClientOptions) {
-    this.monitor = new PrimaryMonitor(resolver, clock, (reason) => this.inner.redirect(reason), staleAfterMs)
-    const { monitor } = this
-    this.inner = createBuiltinClient({
+    const monitor = new PrimaryMonitor(resolver, clock, (reason) => this.redirect(reason), staleAfterMs)
+    super({
       options,
       get label() {
         return monitor.label
@@ -42,49 +35,34 @@ export class FailoverClient implements RedisClient {
       secrets,
       clock,
     })
-    this.library = this.inner.library
+    this.monitor = monitor
   }
 
-  get isUp(): boolean {
-    return this.inner.isUp
+  override get followsPrimary(): boolean {
+    return true
   }
 
-  connect(): void {
-    this.inner.connect()
+  /** The advice about a configured address does not fit a discovered one. Requests learn the cause through their listener. */
+  override get lastError(): undefined {
+    return undefined
   }
 
-  reconnect(): void {
-    this.inner.reconnect()
+  override reconnect(): void {
+    super.reconnect()
     this.monitor.refresh()
   }
 
-  refreshTopology(): void {
+  override refreshTopology(): void {
     this.monitor.refresh()
   }
 
-  command(args: readonly string[]): Promise<unknown> {
-    return this.inner.command(args)
-  }
-
-  sendOnExit(args: readonly string[]): void {
-    this.inner.sendOnExit(args)
-  }
-
-  subscribe(channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
-    return this.inner.subscribe(channel, listener)
-  }
-
-  watch(listener: ConnectionListener): () => void {
-    return this.inner.watch(listener)
-  }
-
-  keepProcessAlive(active: boolean): void {
+  override keepProcessAlive(active: boolean): void {
     this.monitor.setBusy(active)
-    this.inner.keepProcessAlive(active)
+    super.keepProcessAlive(active)
   }
 
-  async close(): Promise<void> {
-    await Promise.all([this.inner.close(), this.monitor.close()])
+  override async close(): Promise<void> {
+    await Promise.all([super.close(), this.monitor.close()])
   }
 }
 

@@ -2,6 +2,7 @@ import { createRequire } from 'node:module'
 import { afterEach, describe, expect, test } from 'vitest'
 import { createLocksmith, type Locksmith, onLockEvent } from '../../../../src/index.js'
 import type { RawClient } from '../../../support/clients/libraries.js'
+import { getRejection } from '../../../support/locksmiths.js'
 import { useRedis } from '../../../support/servers/redis.js'
 import { until } from '../../../support/util/until.js'
 
@@ -99,34 +100,14 @@ describe('a client that authenticated after it was created', () => {
     },
   }
 
-  test.each(Object.entries(LOGINS))('%s: acquires locks and grants waiters', async (library, connect) => {
-    const warnings = collectWarnings()
-    const locksmith = open(await connect())
-    const other = createLocksmith({ url: redis.url, redis: { password: PASSWORD } })
-    cleanups.push(() => other.close())
-    const lock = await other.acquire('a')
-    const waiting = locksmith.acquire('a')
-    await until(async () => (await other.query({ name: 'a' })).pending.length === 1)
-    await lock.release()
-    await (await waiting).release()
-    // redis 3 authenticates duplicates with the most recent credentials.
-    const expected = library === 'redis 3' ? [] : [expect.stringMatching(/^NO_CHANNEL_RIGHT: .*Pass the current ones in its options/)]
-    expect(warnings.events).toEqual(expected)
-    expect(warnings.events.join()).not.toContain(PASSWORD)
+  test('redis 3 keeps the credentials, so it acquires locks', async () => {
+    const lock = await open(await LOGINS['redis 3']?.()).acquire('a')
+    expect(await lock.release()).toEqual({ released: true })
   })
 
-  test('a fallback connection that fails to authenticate does not replace a connection that its owner blocks', async () => {
-    const client = (await LOGINS['ioredis 5']?.()) as RawClient
-    const locksmith = open(client)
-    const lock = await locksmith.acquire('a')
-    const countAuthErrors = async () => Number(/^errorstat_NOAUTH:count=(\d+)/m.exec(await redis.command('INFO', 'errorstats'))?.[1])
-    const before = await countAuthErrors()
-    const job = client.blpop('jobs', 0)
-    const renewal = lock.extend()
-    await until(async () => (await countAuthErrors()) > before)
-    await redis.command('RPUSH', 'jobs', 'job')
-    await job
-    await renewal
-    expect(await lock.release()).toEqual({ released: true })
+  test.each(['ioredis 5', 'redis 6', 'redis 4'])('%s does not, so a request fails and names the options', async (library) => {
+    const error = await getRejection(open(await LOGINS[library]?.()).tryAcquire('a'))
+    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringMatching(/the options of the client: NOAUTH/) })
+    expect(error.message).not.toContain(PASSWORD)
   })
 })

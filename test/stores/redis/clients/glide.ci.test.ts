@@ -32,6 +32,9 @@ async function connectGlide(options: object = {}): Promise<{ raw: RawClient; cli
     () => raw.close(),
     () => client.close(),
   )
+  client.connect()
+  await until(() => client.isUp)
+  await client.command(['PING'])
   const received: string[] = []
   client.watch({ up: () => received.push('up'), down: (error) => received.push(`down ${(error as ClientError).code}`) })
   return { raw, client, received }
@@ -105,8 +108,7 @@ describe('without connection events', () => {
     const redisProgram = inject('redisProgram')
     server = await startRedis({ redis: redisProgram.path === null ? undefined : redisProgram })
     cleanups.push(() => server.stop())
-    // Every command without a connection waits for the full request timeout.
-    return connectGlide({ addresses: [{ host: '127.0.0.1', port: server.port }], requestTimeout: 250 })
+    return connectGlide({ addresses: [{ host: '127.0.0.1', port: server.port }] })
   }
 
   test('detects a lost connection through a command, and the reconnection without one', async () => {
@@ -128,10 +130,10 @@ describe('without connection events', () => {
     blocked.catch(() => {})
     raw.close()
     await expect(blocked).rejects.toMatchObject({ code: 'CLOSED', message: 'the client was closed by the application' })
-    expect(received).toEqual(['down CLOSED'])
+    expect(new Set(received.splice(0))).toEqual(new Set(['down CLOSED']))
     expect(client.isUp).toBe(false)
     client.connect()
-    expect(received).toEqual(['down CLOSED', 'down CLOSED'])
+    expect(received).toEqual(['down CLOSED'])
     await expect(client.command(['PING'])).rejects.toMatchObject({ code: 'CLOSED' })
   })
 })

@@ -46,18 +46,17 @@ const waitForKeepAlive = (port: number, count: number) =>
     description: `${count} connections use keep-alive`,
   })
 
-describe('the subscriber connection uses keep-alive', () => {
+describe("halocksmith's connections use keep-alive", () => {
   // GLIDE's connection is polled every second instead.
-  const libraries = LIBRARIES.filter(({ skip, silent, wake }) => !skip && !silent && wake !== 'none')
-
-  test.each(libraries)('$name', async ({ name, connect }) => {
-    const { client, dispose } = await connect(redis.port)
-    cleanups.push(() => client.close(), dispose)
-    await until(() => client.isUp)
-    const before = getKeepAliveTimers(redis.port).filter((seconds) => seconds !== undefined && seconds <= 30).length
+  test.each(LIBRARIES.filter(({ skip, silent }) => !skip && !silent))('$name', async ({ name, clientId, connect }) => {
+    const connected = await connect(redis.port)
+    // The application's own connection may use it too.
+    const before = clientId === undefined ? 0 : getKeepAliveTimers(redis.port).filter((seconds) => (seconds ?? Infinity) <= 30).length
+    const { client } = connected
+    cleanups.push(() => client.close(), connected.dispose)
     await client.subscribe('c', { message: () => {}, restored: () => {} })
-    // The built-in client uses one connection for both commands and subscriptions.
-    await waitForKeepAlive(redis.port, before + (name === 'our own connection' ? 0 : 1))
+    // With RESP3, one connection serves both commands and subscriptions.
+    await waitForKeepAlive(redis.port, before + (name.endsWith('RESP2') ? 2 : 1))
   })
 })
 

@@ -1,4 +1,3 @@
-import { createRequire } from 'node:module'
 import { beforeAll, expect, test } from 'vitest'
 import { ONE_PER_ADAPTER } from '../../../support/clients/adapters.js'
 import { preloadLibraries } from '../../../support/clients/libraries.js'
@@ -125,33 +124,5 @@ test.concurrent.for(ONE_PER_ADAPTER)(
     await dispose()
     await next.redis.command('WAIT', 1, 5_000)
     await fixture.redis.command('REPLICAOF', 'NO', 'ONE')
-  },
-)
-
-test.concurrent.for(['ioredis-6', 'ioredis-5'])(
-  '%s with reconnectOnError: the library reconnects, also for its owner',
-  async (module, context) => {
-    for (const hookResult of [true, 2]) {
-      const [fixture, next] = [await openFixture(context, {}), await openFixture(context, {})]
-      const { Redis } = createRequire(import.meta.url)(module)
-      const errorMessages: string[] = []
-      const reconnectOnError = ({ message }: Error): unknown => {
-        if (!message.startsWith('READONLY')) return false
-        errorMessages.push(message)
-        return hookResult
-      }
-      const client = new Redis({ port: fixture.proxy.port, reconnectOnError })
-      client.on('error', () => {})
-      const locksmith = await fixture.createLocksmith({ client })
-      await fixture.warmUp(locksmith)
-      await failOver(fixture, next)
-      await (await settles(locksmith.acquire(fixture.name))).release()
-      await fixture.eventually(async () => expect(await client.set('its own', '1')).toBe('OK'))
-      expect(errorMessages).toHaveLength(1)
-      await locksmith.close()
-      client.disconnect()
-      await next.redis.command('WAIT', 1, 5_000)
-      await fixture.redis.command('REPLICAOF', 'NO', 'ONE')
-    }
   },
 )

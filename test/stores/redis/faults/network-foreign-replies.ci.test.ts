@@ -5,6 +5,7 @@ import { fence } from '../../../../src/fence/index.js'
 import { createLocksmith, type Locksmith, type LocksmithOptions, type LockWarning } from '../../../../src/index.js'
 import { slotOf } from '../../../../src/store/redis/clients/index.js'
 import { ONE_PER_ADAPTER } from '../../../support/clients/adapters.js'
+import { createCustomAdapter } from '../../../support/clients/custom-adapter.js'
 import { CLUSTER_LIBRARIES, type ConnectedClient, getLibrary, LIBRARIES, type RawClient } from '../../../support/clients/libraries.js'
 import { RELEASES, requireRelease, SINCE_3_5 } from '../../../support/released.js'
 import { useCluster } from '../../../support/servers/cluster.js'
@@ -29,10 +30,7 @@ const isAcquire = callWith('A ')
 const isFencedCall = ({ command }: ProxiedReply): boolean => command.includes('7')
 
 function keepUntilEnd(connected: ConnectedClient): RawClient {
-  onTestFinished(async () => {
-    await connected.client.close()
-    await connected.dispose()
-  })
+  onTestFinished(connected.dispose)
   return connected.raw
 }
 
@@ -47,13 +45,13 @@ function open(options: LocksmithOptions): { locksmith: Locksmith; warnings: Lock
   return { locksmith, warnings }
 }
 
-/** A locksmith on a client behind the proxy, and another one that holds the lock `busy`. */
-async function setUp(library?: string) {
+/** A locksmith behind the proxy, by default with an adapter that shares the client's connection, and another one that holds `busy`. */
+async function setUp(library?: string, adapt: (client: RawClient) => object = createCustomAdapter) {
   const proxy = await RedisReplyProxy.start(redis)
   const client = await connect(library, proxy.port)
   const { locksmith: other } = open({ url: redis.url })
   await other.acquire('busy')
-  const { locksmith, warnings } = open({ client })
+  const { locksmith, warnings } = open({ client: adapt(client) })
   await locksmith.using('start', () => {})
   return { proxy, client, locksmith, warnings, other }
 }
@@ -64,15 +62,15 @@ async function breakConnection(proxy: RedisReplyProxy, client: RawClient): Promi
   proxy.getFault = ({ isShared }) => (isShared ? FOREIGN_OK : undefined)
 }
 
-test.for(ONE_PER_ADAPTER)('$name: locking continues on another connection, with one warning', async ({ name }) => {
-  const { proxy, client, locksmith, warnings } = await setUp(name)
+test.for(ONE_PER_ADAPTER)('$name: locks are not affected by the replies on the client’s connection', async ({ name }) => {
+  const { proxy, client, locksmith, warnings } = await setUp(name, (raw) => raw)
   const held = await locksmith.acquire('held')
   await breakConnection(proxy, client)
 
   const [busy, free] = await Promise.all([locksmith.tryAcquire('busy'), locksmith.tryAcquire('free'), held.extend()])
   expect([busy, free?.state]).toEqual([null, 'held'])
   expect(await held.release()).toEqual({ released: true })
-  expect(warnings).toEqual([{ code: 'FOREIGN_REPLY', message: expect.stringMatching(/Redis client \(.+\).*Create a new client/) }])
+  expect(warnings).toEqual([])
 })
 
 test('the fault is survived each time that the client has reconnected', async () => {
@@ -89,8 +87,8 @@ test('the fault is survived each time that the client has reconnected', async ()
   expect(warnings.filter(({ code }) => code === 'FOREIGN_REPLY')).toHaveLength(1)
 })
 
-test('a client that cannot be duplicated makes requests fail with the cause and the remedy', async () => {
-  const { proxy, client, locksmith } = await setUp('redis 0.7')
+test('an adapter that has no other connection makes requests fail with the cause and the remedy', async () => {
+  const { proxy, client, locksmith } = await setUp()
   await breakConnection(proxy, client)
   const message = expect.stringMatching(/returns the replies to other commands.*Create a new client/)
   await expect(locksmith.tryAcquire('free')).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE', message })
@@ -132,7 +130,7 @@ test("a listing does not end with the reply to the application's SCAN", async ()
   const { proxy, client, locksmith } = await setUp()
   await fence(1, client).raise('app:mark')
   proxy.getFault = ({ isShared }) => (isShared ? { replaceWith: '*2\r\n$1\r\n0\r\n*0\r\n' } : undefined)
-  expect((await locksmith.query()).held.map(({ name }) => name)).toEqual(['busy'])
+  await expect(locksmith.query()).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
 })
 
 describe('an error reply that belongs to another command', () => {
@@ -174,7 +172,7 @@ describe('an error reply that belongs to another command', () => {
 
   test('does not repeat a forced release in a burst, whose calls do not all include the script', async () => {
     const proxy = await RedisReplyProxy.start(redis)
-    const { locksmith } = open({ client: await connect('redis 6', proxy.port), batchLimit: 1 })
+    const { locksmith } = open({ client: createCustomAdapter(await connect('redis 6', proxy.port)), batchLimit: 1 })
     await locksmith.using('start', () => {})
 
     const sent: string[] = []
@@ -201,7 +199,7 @@ describe('an error reply that belongs to another command', () => {
 
 test('a burst of forget() sends the script once, and is completed if the server loses it meanwhile', async () => {
   const proxy = await startProxy(redis)
-  const { locksmith, warnings } = open({ client: await connect('redis 6', proxy.port), batchLimit: 1 })
+  const { locksmith, warnings } = open({ client: createCustomAdapter(await connect('redis 6', proxy.port)), batchLimit: 1 })
   const names = Array.from({ length: 200 }, (_, i) => `job ${i}`)
   const cacheAll = () => Promise.all(names.map((name) => locksmith.once(name, { keepMs: 600_000 }, () => 1)))
   const forgetAll = () => Promise.all(names.map((name) => locksmith.forget(name)))
@@ -273,7 +271,7 @@ describe('a user who may not call EVAL', () => {
 
   test('can force a release with the cached script, and is denied EVAL only once for that', async () => {
     const { locksmith: other } = open({ url: redis.url })
-    const { locksmith } = open({ client: await connectWithoutEval() })
+    const { locksmith } = open({ client: createCustomAdapter(await connectWithoutEval()) })
     await Promise.all([other.acquire('a'), other.acquire('b')])
     expect(await locksmith.forceRelease('a')).toBe(1)
 

@@ -12,7 +12,6 @@ import { NO_HANDOFF } from '../../../support/mode.mjs'
 import { stopPolling } from '../../../support/processes/polling.js'
 import { retryHintFor, signMessage } from '../../../support/store/session-listener.js'
 import { settles } from '../../../support/util/settles.js'
-import { until } from '../../../support/util/until.js'
 
 /** C5, C10: grant notifications are lost, duplicated, reordered, delayed or forged. */
 
@@ -141,24 +140,6 @@ test.concurrent('acquires the lock when the subscriber connection has gone silen
   expect(lock.fencingToken).toBeGreaterThan(held.fencingToken)
   expect(await lock.release()).toEqual({ released: true })
 })
-
-test.concurrent.for(CLIENT_KINDS.slice(1))(
-  '%s: checks subscriber liveness with heartbeats on the requests of a claim',
-  async (via, context) => {
-    const fixture = await openFixture(context)
-    const { locksmith, held } = await open(fixture, { via })
-    const waiting = locksmith.acquire(fixture.name)
-    const heartbeats = fixture.proxy.onCommand(fixture.matchOperation('H'), 'pass')
-    // Earlier calls that belong to no claim may have triggered a probe.
-    await heartbeats.hit(2)
-    const probes = fixture.proxy.onCommand('UNSUBSCRIBE', 'pass')
-    // Without the heartbeat, each call triggers a probe. With it, only a call whose heartbeat a busy machine delays, which prolongs the wait.
-    const earlierCalls = heartbeats.hits
-    await until(() => heartbeats.hits - earlierCalls - probes.hits >= 3, { description: 'three calls need no probe', timeoutMs: 50_000 })
-    await held.release()
-    expect(await (await waiting).release()).toEqual({ released: true })
-  },
-)
 
 /** Returns the sequence number of a claim, the only part of its id that messages contain. */
 const getClaimNumber = (id: string) => id.slice(id.indexOf('.') + 1)

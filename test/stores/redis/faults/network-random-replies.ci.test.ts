@@ -5,7 +5,8 @@ import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test 
 import { fence } from '../../../../src/fence/index.js'
 import { createLocksmith, type HeldLock, type Locksmith } from '../../../../src/index.js'
 import { createRateLimiter } from '../../../../src/rate-limit/index.js'
-import type { RedisClient } from '../../../../src/store/redis/clients/index.js'
+import { type SharedClient, toSharedClient } from '../../../../src/store/redis/clients/detect.js'
+import { createCustomAdapter } from '../../../support/clients/custom-adapter.js'
 import {
   CLUSTER_LIBRARIES,
   type ConnectedClient,
@@ -40,6 +41,8 @@ interface Deployment {
   readonly proxies: readonly RedisReplyProxy[]
   /** Connects the client under test, through the proxies. */
   connect(): Promise<ConnectedClient>
+  /** Returns the `client` option. Default: the client itself. */
+  readonly adapt?: (raw: unknown) => object
   /** A client whose replies are right. */
   readonly observer: ConnectedClient
 }
@@ -60,11 +63,13 @@ class Round {
   ) {}
 
   async run(): Promise<void> {
-    const { raw, client: app, dispose } = await this.deployment.connect()
-    const locksmith = createLocksmith({ client: raw as object, onWarning() {} })
+    const { raw, dispose } = await this.deployment.connect()
+    const { adapt = (client) => client as object } = this.deployment
+    const app = toSharedClient(raw)
+    const locksmith = createLocksmith({ client: adapt(raw), onWarning() {} })
     const lost = await this.acquireAndLose(locksmith)
     // This one finds its database while the replies are already wrong.
-    const latecomer = createLocksmith({ client: raw as object, onWarning() {} })
+    const latecomer = createLocksmith({ client: adapt(raw), onWarning() {} })
 
     for (const proxy of this.deployment.proxies) proxy.getFault = (reply) => this.pickFault(reply)
     const appTraffic = this.useAsApplication(app)
@@ -99,7 +104,7 @@ class Round {
   }
 
   /** Does not wait for the replies, which may never arrive. */
-  private async useAsApplication(app: RedisClient): Promise<void> {
+  private async useAsApplication(app: SharedClient): Promise<void> {
     for (let i = 0; i < APP_COMMANDS_PER_ROUND; i++) {
       const key = `${APP_KEY}{${this.random.pick(['busy', 'a', 'b', 'c'])}}`
       app.command(this.random.pick(APP_COMMANDS)(key), key).catch(() => {})
@@ -165,6 +170,7 @@ async function expectNoViolation(title: string, deployment: Deployment): Promise
     await observer.client.close()
     await observer.dispose()
   })
+  await until(() => observer.client.isUp)
   await other.acquire('busy', { ttlMs: LONG_MS })
   for (const name of ['job a', 'job b']) await other.once(name, { keepMs: LONG_MS }, () => name)
   await createRateLimiter(other, 'exhausted', LIMIT).tryUsing(() => {})
@@ -202,31 +208,9 @@ describe('on one server', () => {
   })
 
   test("an application's own adapter, with only the required members", async () => {
-    const deployment = await deploy(async (port) => {
-      const connected = await getLibrary(LIBRARIES, 'redis 6').connect(port)
-      return { ...connected, raw: withRequiredMembers(connected.client) }
-    })
-    await expectNoViolation('adapter', deployment)
+    await expectNoViolation('adapter', { ...(await deploy(getLibrary(LIBRARIES, 'redis 6').connect)), adapt: createCustomAdapter })
   })
 })
-
-function withRequiredMembers(client: RedisClient): RedisClient {
-  return {
-    library: 'custom',
-    wake: client.wake,
-    warnings: [],
-    get isUp() {
-      return client.isUp
-    },
-    connect: () => client.connect(),
-    reconnect: () => client.reconnect(),
-    command: (args) => client.command(args),
-    subscribe: (channel, listener) => client.subscribe(channel, listener),
-    watch: (listener) => client.watch(listener),
-    keepProcessAlive: () => {},
-    close: async () => {},
-  }
-}
 
 describe('with Sentinel', () => {
   const replicas = useReplicaSet({ replicas: 1, sentinels: 3, shared: true })

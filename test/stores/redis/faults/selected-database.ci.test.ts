@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, type TestContext, test } from 'vitest'
 import { ONE_PER_ADAPTER } from '../../../support/clients/adapters.js'
 import { configureLibrary, type RawClient } from '../../../support/clients/libraries.js'
@@ -110,9 +109,9 @@ test.concurrent.for(ONE_PER_ADAPTER)(
 test.concurrent.for([
   { id: 'redis 4', method: 'its method', database: 0, waits: false },
   { id: 'redis 4', method: 'its method', database: SELECTED_DATABASE, waits: true },
-  { id: 'redis 6', method: 'its method', database: SELECTED_DATABASE, waits: false },
+  { id: 'redis 6', method: 'its method', database: 0, waits: false },
   { id: 'redis 6', method: 'a plain command', database: SELECTED_DATABASE, waits: true },
-  { id: 'ioredis 6', method: 'its method', database: SELECTED_DATABASE, waits: false },
+  { id: 'ioredis 6', method: 'its method', database: 0, waits: false },
   { id: 'ioredis 6', method: 'a plain command', database: SELECTED_DATABASE, waits: true },
 ])('$id, by $method: locks in database $database if blocked before it is identified', async ({ id, method, database, waits }, context) => {
   const { fixture, raw } = await openWithExternalClient(context, configureLibrary(id, { disableClientInfo: true }).connect, {})
@@ -123,8 +122,9 @@ test.concurrent.for([
   const acquiring = locksmith.acquire(fixture.name)
 
   if (waits) {
-    // The fallback connection gets time to take over.
-    await Promise.race([acquiring, listing.hit().then(() => sleep(500))])
+    // A second listing shows that the first did not settle the database.
+    await listing.hit(2)
+    expect(await findDatabases(fixture)).toEqual([])
     await fixture.redis.command('EVAL', "redis.call('SELECT', ARGV[1]) redis.call('RPUSH', 'jobs', 'job')", 0, database)
   }
   await acquiring

@@ -24,12 +24,6 @@ import {
 /** Whatever a client learns about the server must not make a later burst unsafe, so there are several. */
 const BURST_COUNT = 3
 
-/**
- * Whether the library can open a second connection, on which to try a command without a key. Otherwise, after a minimal handshake, its
- * bursts are never batched, and SCAN and WAIT are sent untried.
- */
-const canTryCommands = (id: string): boolean => id !== 'redis 0.7'
-
 interface Fixture {
   readonly id: string
   readonly kind: ProxyKind
@@ -56,7 +50,7 @@ export function testApplications(kind: ProxyKind, clientIds: readonly string[]):
       const fixture = { id, kind, shards, plainServer, proxy, connect, connectOther }
       testBursts(fixture)
       testFeatures(fixture)
-      if (canTryCommands(id) || !kind.closesConnections) testUnsupportedRequests(fixture)
+      testUnsupportedRequests(fixture)
     })
   })
 }
@@ -98,7 +92,7 @@ function testBursts({ id, kind, shards, plainServer, proxy, connect, connectOthe
     const relay = await startProxy(plainServer)
     const holder = await connect(relay.port)
     await releaseAtOnce(await acquireAtOnce(holder.locksmith, createNames('before')))
-    if (canTryCommands(id)) await waitUntilBatched(holder.locksmith, relay)
+    await waitUntilBatched(holder.locksmith, relay)
     relay.routeTo({ host: relay.host, port: proxy.port })
     return { holder, relay }
   }
@@ -129,7 +123,7 @@ async function reconnect(application: Application, relay: RedisProxy): Promise<v
   await eventually(() => application.locksmith.query({ name: 'any' }), { timeoutMs: 10_000 })
 }
 
-function testFeatures({ id, kind, connect, connectOther }: Fixture): void {
+function testFeatures({ connect, connectOther }: Fixture): void {
   test("the features work, and do not disturb the application's commands", async () => {
     const application = await connect()
     const { locksmith, client } = application
@@ -165,10 +159,7 @@ function testFeatures({ id, kind, connect, connectOther }: Fixture): void {
     await lock.release()
     await (await settles(nextLock)).release()
 
-    // Users alert on warnings, so these are the codes of 3.5.2. A library's subscription fails as a lost connection behind twemproxy.
-    const isSubscriberClosed = kind.closesConnections && id !== URL_OPTION
-    const pollingCode = isSubscriberClosed ? 'NO_WAKE_UP' : 'NO_CHANNEL_RIGHT'
-    expect([...waiter.warningCodes].filter((code) => code !== pollingCode)).toEqual([])
+    expect([...waiter.warningCodes].filter((code) => code !== 'NO_CHANNEL_RIGHT')).toEqual([])
     expect(waiter.reconnectCount).toBe(0)
   })
 }
@@ -195,7 +186,6 @@ function testUnsupportedRequests({ id, plainServer, proxy, connect }: Fixture): 
     expect(application.reconnectCount).toBe(0)
   })
 
-  // On the single server, the client's database has been pinned, which turns SCAN into a script that a proxy may route to one server.
   if (id !== URL_OPTION) {
     test('a listing also fails after the address has moved from a single server to the proxy', async () => {
       const relay = await startProxy(plainServer)

@@ -4,7 +4,7 @@
  */
 
 import type { ChannelListener, ClientError, NodeCommand } from '../client.js'
-import { getHost, getPort, parseClusterSlots } from '../shared/cluster/cluster-slots.js'
+import { parseClusterSlots } from '../shared/cluster/cluster-slots.js'
 import { decodeReply, GlideAdapter, type ProbeCommand } from './client.js'
 import { BYTES_DECODER, isResponding, translateGlideError } from './library.js'
 
@@ -23,10 +23,11 @@ export class GlideClusterAdapter extends GlideAdapter {
 
   /** Queries the cluster, because GLIDE does not expose its node list. */
   async primaries(): Promise<readonly NodeCommand[]> {
-    const owners = parseClusterSlots(await this.command(['CLUSTER', 'SLOTS']), this.seedHost)
-    const addresses = new Set(owners?.filter((owner) => owner !== undefined))
+    const owners = parseClusterSlots(await this.command(['CLUSTER', 'SLOTS']), '') ?? []
+    const addresses = new Set(owners.filter((owner) => owner !== undefined))
     return Array.from(addresses, (address) => {
-      const options = { decoder: BYTES_DECODER, route: { type: 'routeByAddress', host: getHost(address), port: getPort(address) } }
+      // By slot, because GLIDE may reach the node at another address than it announces.
+      const options = { decoder: BYTES_DECODER, route: { type: 'primarySlotId', id: owners.indexOf(address) } }
       return (args) => this.client.customCommand(args, options).then(decodeReply, (error) => Promise.reject(translateGlideError(error)))
     })
   }
@@ -52,11 +53,6 @@ export class GlideClusterAdapter extends GlideAdapter {
   /** Always notifies the listeners: claims on the recovered node may have missed messages, even if the cluster was never down. */
   protected override markUp(): void {
     super.markUp(true)
-  }
-
-  private get seedHost(): string {
-    const [first] = (this.client.config?.addresses ?? []) as { readonly host?: string }[]
-    return first?.host ?? ''
   }
 }
 

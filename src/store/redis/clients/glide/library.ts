@@ -21,6 +21,7 @@ export interface GlideClient {
   unsubscribe(channels: readonly string[], timeoutMs: number): Promise<unknown>
   ssubscribe(channels: readonly string[], timeoutMs: number): Promise<unknown>
   sunsubscribe(channels: readonly string[], timeoutMs: number): Promise<unknown>
+  updateConnectionPassword(password: string | null, immediateAuth?: boolean): Promise<unknown>
   close(): void
 }
 
@@ -40,10 +41,29 @@ const RESP3 = 0
 /** The value of GLIDE's `Decoder.Bytes`. The string decoder loses a whole reply if a single name in it is not valid UTF-8. */
 export const BYTES_DECODER = 0
 
+/** The password that the application has last set on a client, and the duplicates that need the next one. */
+const rotations = new WeakMap<GlideClient, { password?: string | null; duplicates: GlideClient[] }>()
+
+/** Wraps the client's `updateConnectionPassword()`, because GLIDE neither exposes the new password nor reports the call. */
+export function followPassword(external: GlideClient): void {
+  if (rotations.has(external)) return
+  rotations.set(external, { duplicates: [] })
+  const update = external.updateConnectionPassword
+  external.updateConnectionPassword = async (password, immediateAuth) => {
+    const reply = await update.call(external, password, immediateAuth)
+    const duplicates = rotations.get(external)?.duplicates ?? []
+    rotations.set(external, { password, duplicates })
+    await Promise.allSettled(duplicates.map((duplicate) => duplicate.updateConnectionPassword(password, immediateAuth)))
+    return reply
+  }
+}
+
 /** Creates a client with the external client's options. It connects lazily: a failing connect in `createClient` cannot be canceled. */
 export async function duplicateClient(external: GlideClient, options: GlideOptions): Promise<GlideClient> {
+  const password = rotations.get(external)?.password
   const client = await external.constructor.createClient({
     ...external.config,
+    ...(password !== undefined && { credentials: { ...Object(external.config?.credentials), password: password ?? '' } }),
     lazyConnect: true,
     protocol: RESP3,
     // With the string decoder, a foreign message that is not valid UTF-8 would crash the process.
@@ -55,6 +75,8 @@ export async function duplicateClient(external: GlideClient, options: GlideOptio
     pubsubSubscriptions: undefined,
     ...options,
   })
+  const rotation = rotations.get(external)
+  if (rotation !== undefined) rotation.duplicates = [...rotation.duplicates.filter(({ isClosed }) => !isClosed), client]
   // The application's connection determines how long the process lives.
   client.socket?.unref?.()
   return client

@@ -9,7 +9,6 @@ import {
   createLegacyClient,
   createNodeRedis,
   SILENT_ADDRESS,
-  SILENT_NODES,
   SUPPORTED_CLIENTS,
   useSilentServer,
 } from '../../../../support/clients/unconnected.js'
@@ -26,7 +25,7 @@ test.each(SUPPORTED_CLIENTS)('%s', async (_, create, library) => {
 test('haredis, before it has defined its command methods', async ({ skip }) => {
   if (Number(process.versions.node.split('.')[0]) >= 23) skip('not applicable: haredis calls util.isArray, which Node.js has removed')
   const adapter = toRedisClient(createLegacyClient('haredis', { log_level: 0 }))
-  expect(adapter).toMatchObject({ library: 'legacy', wake: 'none', isUp: false })
+  expect(adapter).toMatchObject({ library: 'legacy', isUp: false })
   await expect(adapter.command(['PING'])).rejects.toMatchObject({ code: 'CONNECTION' })
 })
 
@@ -78,12 +77,6 @@ describe('warnings', () => {
     ['redis 2', () => createLegacyClient('redis-2', { prefix: 'app:' })],
   ])('warns about a key prefix on %s', (_, create) => {
     expect(toRedisClient(create()).warnings).toEqual([{ code: 'KEY_PREFIX', message: expect.stringContaining('"app:"') }])
-  })
-
-  test('warns about ioredis with sentinels unless failoverDetector is set', () => {
-    const options = { sentinels: SILENT_NODES, name: 'm' }
-    expect(toRedisClient(createIoredis('ioredis-6', options)).warnings).toMatchObject([{ code: 'FAILOVER_DETECTOR' }])
-    expect(toRedisClient(createIoredis('ioredis-6', { ...options, failoverDetector: true })).warnings).toEqual([])
   })
 })
 

@@ -33,7 +33,6 @@ const OPERATIONS = Object.entries({
   forceRelease: operations.encodeForceRelease(),
   downgrade: operations.encodeDowngrade('s.6', 7),
   forget: operations.encodeForget(),
-  heartbeat: operations.encodeHeartbeat('channel'),
 }).map(([key, operation]): ScriptOperation => ({ ...operation, key, startedAtMs: 0, resolve: () => {}, reject: () => {} }))
 
 test('only operations that are safe to run twice are retryable', () => {

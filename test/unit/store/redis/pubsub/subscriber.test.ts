@@ -2,7 +2,6 @@ import { beforeEach, describe, expect, test, vi } from 'vitest'
 import { ClientError, replyError } from '../../../../../src/store/redis/clients/client.js'
 import { ScriptPipeline } from '../../../../../src/store/redis/pipeline/script-pipeline.js'
 import { Keyspace } from '../../../../../src/store/redis/protocol/keys.js'
-import { HEARTBEAT_MESSAGE } from '../../../../../src/store/redis/protocol/messages.js'
 import { SERVER_ROUNDING_MS } from '../../../../../src/store/redis/protocol/replies.js'
 import { Subscriber } from '../../../../../src/store/redis/pubsub/subscriber.js'
 import { FakeClock } from '../../../../../src/testing/fake-clock.js'
@@ -230,34 +229,6 @@ test.each([
   await syncServerTime()
   deliver(`g 1 ${token} ${SERVER_MS} 5000 0`)
   expect(listener.granted).toHaveBeenCalledWith(ID, expect.objectContaining({ fencingToken: token, allowsHandoff: canHandOn }))
-})
-
-describe('a heartbeat', () => {
-  /** Requests a heartbeat, responds with `reply`, and returns the arguments sent, if any. */
-  async function requestHeartbeat(reply: string) {
-    subscriber.requestHeartbeat(SESSION, NAME)
-    await flushPromises()
-    const sent = client.pending.length === 0 ? undefined : client.take('EVALSHA')
-    await sent?.reply(`${SERVER_MS}000\n${reply}`)
-    return sent?.args.slice(2)
-  }
-
-  test('is requested only when the client wants one, and is not counted as an ignored message', async () => {
-    await subscriber.addSession(SESSION, createSpyListener())
-    expect(await requestHeartbeat('1')).toBeUndefined()
-    client.wantsHeartbeat = true
-    expect(await requestHeartbeat('1')).toEqual(['1', 'p:{n}', `H ${CHANNEL}`, expect.stringMatching(/:$/)])
-    client.channels.get(CHANNEL)?.message(HEARTBEAT_MESSAGE)
-    expect(subscriber.ignoredMessageCount).toBe(0)
-    expect(await requestHeartbeat('1')).toBeDefined()
-  })
-
-  test('is not requested again after it was denied', async () => {
-    await subscriber.addSession(SESSION, createSpyListener())
-    client.wantsHeartbeat = true
-    expect(await requestHeartbeat('0')).toBeDefined()
-    expect(await requestHeartbeat('1')).toBeUndefined()
-  })
 })
 
 test('forwards an othersWait notification', async () => {

@@ -75,15 +75,10 @@ export class ConnectionSubscriptions {
     this.emitChannelMoved?.(channel)
   }
 
-  /** Whether {@link checkLiveness} would check the connection now. */
-  get isCheckDue(): boolean {
-    return this.transport !== undefined && this.channels.size > 0 && this.clock.now() >= this.nextCheckMs
-  }
-
   /** Pings the server unless a message arrives soon. Called with every command, so that an idle process has no traffic and no timer. */
   checkLiveness(): void {
     const { transport } = this
-    if (transport === undefined || !this.isCheckDue) return
+    if (transport === undefined || this.channels.size === 0 || this.clock.now() < this.nextCheckMs) return
     this.nextCheckMs = this.clock.now() + CHECK_INTERVAL_MS
     this.pendingChecks += 1
     this.watchdog.recordRequest([])

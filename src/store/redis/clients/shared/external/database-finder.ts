@@ -6,7 +6,7 @@
 import { waitAtMost } from '../../../../../util/async/timeout.js'
 import { systemClock } from '../../../../../util/time/clock.js'
 import { ClientError, type NodeCommand } from '../../client.js'
-import { createCallId, withOrderCheck } from '../call-id.js'
+import { createCallId, ForeignReplyError, withOrderCheck } from '../call-id.js'
 import { isProxyOutage, toClientError } from '../library-errors.js'
 
 /** The application's connection. */
@@ -48,6 +48,8 @@ end`
 
 /** After this time without an answer, the application's connection counts as blocked. */
 const ANSWER_TIMEOUT_MS = 250
+/** The pause after a foreign reply. The application may have opened a transaction, and each question would become part of it. */
+const FOREIGN_REPLY_PAUSE_MS = 1_000
 const BLOCKED =
   'the client is blocked, so its database is unknown. Request a lock before its first blocking command, or block another client'
 
@@ -58,6 +60,7 @@ export class DatabaseFinder {
   private failure: ClientError | undefined
   private connectionId: string | undefined
   private keyPrefix = ''
+  private notBeforeMs = Number.NEGATIVE_INFINITY
   /** With the reply to another command, the locks could end up in the wrong database. */
   private readonly sendExternal: NodeCommand
 
@@ -78,7 +81,7 @@ export class DatabaseFinder {
     const identify = async (): Promise<void> => {
       if ((await getRights(this.sendExternal)) === 'all') this.connectionId = (await getConnectionInfo(this.sendExternal))?.id
     }
-    identify().catch(() => {})
+    identify().catch((error) => this.recordFailure(error))
   }
 
   /** Asks the application's connection while ours is still being opened, if that cannot close it. */
@@ -101,18 +104,23 @@ export class DatabaseFinder {
   }
 
   private ask(): void {
-    if (this.database !== undefined || this.question !== undefined) return
+    if (this.database !== undefined || this.question !== undefined || systemClock.now() < this.notBeforeMs) return
     this.failure = undefined
     this.question = this.askConnection().then(
       (database) => {
         this.database ??= database
       },
       (error) => {
-        const { code, message, replyCode } = toClientError(error)
-        this.failure = new ClientError(code, `the client's database is unknown: ${message}. Set it in the client's options`, replyCode)
+        this.recordFailure(error)
         this.question = undefined
       },
     )
+  }
+
+  private recordFailure(error: unknown): void {
+    const { code, message, replyCode } = toClientError(error)
+    this.failure = new ClientError(code, `the client's database is unknown: ${message}`, replyCode)
+    if (error instanceof ForeignReplyError) this.notBeforeMs = systemClock.now() + FOREIGN_REPLY_PAUSE_MS
   }
 
   private async askConnection(): Promise<number> {

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest'
 import { ProxyDetector } from '../../../../../../src/store/redis/clients/builtin/proxy-detector.js'
-import type { BuiltinTransport } from '../../../../../../src/store/redis/clients/builtin/transport.js'
 import { ClientError } from '../../../../../../src/store/redis/clients/client.js'
+import type { Transport } from '../../../../../../src/store/redis/clients/shared/connection/transport.js'
 
 const RESET = new ClientError('CONNECTION', 'read ECONNRESET')
 
@@ -13,6 +13,6 @@ test.each([
   let helloCount = 1
   const send = async ([command]: readonly string[]) => (command === 'HELLO' && ++helloCount <= resetCount ? Promise.reject(RESET) : 'OK')
   for (let error = RESET; detector.recordConnectFailure(error) && !detector.isDetected; )
-    error = await detector.probe({ send } as unknown as BuiltinTransport).catch((cause) => cause)
+    error = await detector.probe({ send } as unknown as Transport).catch((cause) => cause)
   expect(detector.isDetected).toBe(isDetected)
 })

@@ -129,19 +129,22 @@ function createExternalClient(createClient: () => Promise<unknown>): GlideClient
   return { ...createRespondingClient(), config: {}, constructor: { createClient } } as unknown as GlideClient
 }
 
-test('tries a fallback client again after createClient has rejected', async () => {
+test('tries another duplicate again after createClient has rejected', async () => {
   const clock = new FakeClock()
-  const fallback = createRespondingClient()
-  const createClient = vi.fn().mockRejectedValueOnce(new Error('too many open files')).mockResolvedValue(fallback)
-  const adapter = new GlideAdapter(createExternalClient(createClient), clock)
+  const [first, second] = [createRespondingClient(), createRespondingClient()]
+  const createClient = vi.fn().mockResolvedValueOnce(first).mockRejectedValueOnce(new Error('too many open files'))
+  createClient.mockResolvedValue(second)
+  const adapter = new GlideAdapter({ ...createExternalClient(createClient), invokeScriptWithRoute: () => {} }, clock)
+  adapter.createStoreClient().connect()
+  await tick()
   adapter.refreshTopology('READONLY')
   await tick()
-  expect(adapter.isUp).toBe(true)
+  expect([adapter.isUp, first.close.mock.calls.length]).toEqual([true, 0])
   await clock.advance(1_000)
   adapter.refreshTopology('READONLY')
   await tick()
   await adapter.command(['GET', 'k'])
-  expect(fallback.customCommand).toHaveBeenLastCalledWith(['GET', 'k'], expect.anything())
+  expect(second.customCommand).toHaveBeenLastCalledWith(['GET', 'k'], expect.anything())
   await adapter.close()
 })
 

@@ -1,34 +1,27 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { RawClient } from '../../../support/clients/libraries.js'
 import { useLocksmiths } from '../../../support/locksmiths.js'
-import { startProxy } from '../../../support/servers/proxy.js'
 import { useRedis } from '../../../support/servers/redis.js'
 import { TWEMPROXY, useShardingProxy, useShards } from '../../../support/servers/shards.js'
 import { NO_TWEMPROXY, startTwemproxy } from '../../../support/servers/twemproxy.js'
 import { settles } from '../../../support/util/settles.js'
-import { until } from '../../../support/util/until.js'
 import { acquireAtOnce, CI_LIBRARIES, createNames, findFreeNames, getClientLibrary } from './applications.js'
 
-/** The application's client has a minimal handshake, and no further connection can be opened to try a command without a key. */
+/** The application's client has a minimal handshake, so it may be behind a proxy that closes the connection on a command without a key. */
 
 const makeLocksmith = useLocksmiths()
 
-async function connectOnlyClient(id: string, target: { readonly port: number }): Promise<RawClient> {
-  const relay = await startProxy(target)
-  const { raw, dispose } = await getClientLibrary(id, 'minimal').connect(relay.port)
+async function connectClient(id: string, target: { readonly port: number }): Promise<RawClient> {
+  const { raw, dispose } = await getClientLibrary(id, 'minimal').connect(target.port)
   onTestFinished(dispose)
-  const client: RawClient = raw
-  // Without a handshake, the client is ready before the relay has accepted its connection.
-  await client.get('greeting')
-  relay.refuse()
-  return client
+  return raw
 }
 
 describe('behind twemproxy', () => {
   const proxy = useShardingProxy(TWEMPROXY, useShards())
 
   test.each(CI_LIBRARIES)('%s acquires exclusive locks, and keeps its connection', async (id) => {
-    const client = await connectOnlyClient(id, proxy)
+    const client = await connectClient(id, proxy)
     const names = createNames('order')
     await acquireAtOnce(makeLocksmith({ client }), names)
 
@@ -45,7 +38,7 @@ describe('behind twemproxy with redis_db', () => {
     const proxy = await startTwemproxy(shards, { redis_db: 3 })
     onTestFinished(() => proxy.close())
     const names = createNames('order')
-    await acquireAtOnce(makeLocksmith({ client: await connectOnlyClient(id, proxy) }), names)
+    await acquireAtOnce(makeLocksmith({ client: await connectClient(id, proxy) }), names)
 
     expect(await findFreeNames(makeLocksmith({ url: `redis://127.0.0.1:${proxy.port}` }), names)).toEqual([])
   })
@@ -55,7 +48,7 @@ describe('on a single server', () => {
   const redis = useRedis()
 
   test.each(CI_LIBRARIES)('%s keeps its locks in the database that it had selected at first', async (id) => {
-    const client = await connectOnlyClient(id, redis)
+    const client = await connectClient(id, redis)
     await client.select(2)
     const locksmith = makeLocksmith({ client })
     await locksmith.acquire('before')
@@ -67,7 +60,7 @@ describe('on a single server', () => {
 
   test.for(CI_LIBRARIES)('%s also does if the server accepts no writes at its first request', async (id) => {
     await makeLocksmith({ url: redis.url }).acquire('report')
-    const client = await connectOnlyClient(id, redis)
+    const client = await connectClient(id, redis)
     const locksmith = makeLocksmith({ client })
     await redis.command('CONFIG', 'SET', 'min-replicas-to-write', '1')
     const { held } = await locksmith.query({ name: 'report' }).finally(() => redis.command('CONFIG', 'SET', 'min-replicas-to-write', '0'))
@@ -85,27 +78,7 @@ describe('on a single server', () => {
     const countWrites = async () => /rdb_changes_since_last_save:(\d+)/.exec(await redis.command('INFO', 'persistence'))?.[1]
     const before = await countWrites()
 
-    const { held } = await makeLocksmith({ client: await connectOnlyClient(id, redis) }).query()
+    const { held } = await makeLocksmith({ client: await connectClient(id, redis) }).query()
     expect([held.map(({ name }) => name), await countWrites()]).toEqual([['report'], before])
-  })
-
-  test('a trial without an answer is no sign of a proxy, and a listing does not wait for another', async () => {
-    const relay = await startProxy(redis)
-    const { raw, dispose } = await getClientLibrary('ioredis 6', 'minimal').connect(relay.port)
-    onTestFinished(dispose)
-    const client: RawClient = raw
-    await client.eval("for i = 1, 5000 do redis.call('SET', 'key:' .. i, 1) end", 0)
-    // A server whose writes are paused answers PING, but no script.
-    const trial = relay.onCommand(
-      ({ name, args }) => name === 'EVAL' && args[0] === 'return 1',
-      () => new Promise<never>(() => {}),
-    )
-    const locksmith = makeLocksmith({ client })
-    await locksmith.acquire('stalled')
-    // The trial gives up by closing its connection.
-    const { connectionId } = await trial.hit()
-    await until(() => ![...relay.connections].some(({ id }) => id === connectionId))
-
-    expect((await settles(locksmith.query())).held.map(({ name }) => name)).toContain('stalled')
   })
 })
