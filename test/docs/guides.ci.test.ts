@@ -78,9 +78,9 @@ test('A leader flag: follows the lock', async () => {
   expect(await program.exited).toMatchObject({ code: 0 })
 })
 
-test('Store selection: does not fall back in production', async () => {
-  const program = start(`process.env.NODE_ENV = 'production'\n${getGuideExample('stores', 'Store selection')}`)
-  expect(await program.exited).toEqual({ code: 1, stderr: expect.stringContaining('Error: HALOCKSMITH_URL is not set') })
+test('Store selection: throws if the variable is unset', async () => {
+  const program = start(`delete process.env.REDIS_URL\n${getGuideExample('stores', 'Store selection')}`)
+  expect(await program.exited).toEqual({ code: 1, stderr: expect.stringContaining('url is required') })
 })
 
 const MIGRATING = "console.log('applying pending migrations')"

@@ -71,9 +71,9 @@ test('a failed wait for the next run does not block later changes', async () => 
 })
 
 test.for([
-  ['Invalidating after a write', 'getPrices'],
-  [ONE_MORE_RUN, 'onChange'],
-] as const)('%s: another instance takes over from a run that hangs', async ([heading, call]) => {
+  ['Invalidating after a write', 'getPrices', undefined],
+  [ONE_MORE_RUN, 'onChange', 'LOCK_LOST'],
+] as const)('%s: another instance takes over from a run that hangs', async ([heading, call, errorCode]) => {
   const source = createSource()
   const code = getGuideExample('single-flight', heading)
   const scope = { loadPrices: source.job, rebuildIndex: source.job }
@@ -82,5 +82,6 @@ test.for([
   await createInstance(code, scope)[call]()
   expect(source.job).toHaveBeenCalledTimes(2)
   source.finishFirstRun()
-  await hung
+  const [outcome] = await Promise.allSettled([hung])
+  expect(Object(outcome).reason?.code).toBe(errorCode)
 })

@@ -47,7 +47,7 @@ async function expectHandoff(options: HalocksmithOptions, name = 'a'): Promise<v
 
 describe('excludes halocksmith 2', () => {
   test.for(LIBRARIES)('with a redisClient of $name', async (library, { skip }) => {
-    if (library.skip !== undefined) skip(library.skip)
+    if (library.skip !== undefined) skip(`not applicable: ${library.skip}`)
     const connected = await library.connect(redis.port)
     onTestFinished(() => connected.dispose().then(() => connected.client.close()))
     await expectExclusion(open({ redisClient: connected.raw }), redis.port)
@@ -88,7 +88,7 @@ describe('still hands a lock off', () => {
     test('by its addresses', () => expectHandoff({ nodes: cluster.seeds }))
 
     test.for(CLUSTER_LIBRARIES)('with a redisClient of $name', async (library, { skip }) => {
-      if (library.skip !== undefined) skip(library.skip)
+      if (library.skip !== undefined) skip(`not applicable: ${library.skip}`)
       const connected = await library.connect(cluster.seeds)
       onTestFinished(() => connected.dispose().then(() => connected.client.close()))
       await (await open({ redisClient: connected.raw })('a'))()

@@ -94,7 +94,7 @@ describeEachStore((store) => {
 
   if (store.scope !== 'process')
     test.each(['', 'p', '{tag}:', 'a*[b]?\\', 'ä ', '\n'])('unusual names also work with the prefix %j', async (prefix) => {
-      const locksmith = create({ prefix })
+      const locksmith = create({ prefix, allowUnusualNames: true })
       const names = ['', '{}', 'a', 'a}', '*', '\u{1F512}']
       const locks = await Promise.all(names.map((name) => locksmith.acquire(name)))
       expect((await locksmith.query()).held.map(({ name }) => name).toSorted()).toEqual(names.toSorted())

@@ -1451,7 +1451,7 @@ export const FAULTS = {
     {
       name: "run exits with its command's code if the release finds a loss",
       file: 'src/cli/commands/run.ts',
-      code: 'result.code === EXIT.success ? { code: EXIT.lost, message: error.message } : result',
+      code: 'result.code === EXIT.success ? { code: EXIT.lost, message } : result',
       replacement: 'result',
       foundBy: { file: 'test/docs/upgrade-steps.ci.test.ts', title: 'Rely on the exit code' },
     },
@@ -1668,8 +1668,8 @@ export const FAULTS = {
     {
       name: 'SQLite checks a path only for what a shell would expand',
       file: 'src/store/sqlite/url.ts',
-      code: 'const damage = findDamage(path)',
-      replacement: 'const damage = undefined',
+      code: 'return damage && `has a path that ${damage}`',
+      replacement: 'return undefined',
       foundBy: { file: 'test/unit/store/sqlite/url.test.ts', title: 'is refused, and used as it is' },
     },
     {
