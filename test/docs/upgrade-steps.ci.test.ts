@@ -13,6 +13,7 @@ import { uptime } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import pg from 'pg'
+import postgresJs3 from 'postgres-3-4-9'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { HalocksmithOptions, HeldLock, LockFunction, Locksmith, LocksmithOptions } from '../../src/index.js'
 import { createTempDir } from '../support/file/temp-dir.js'
@@ -336,6 +337,14 @@ describe('databases', () => {
     await before.open({ url, postgres: { table: 'halocksmith' } }).acquire('job')
     await expect(after.isBusy({ url, postgres: { table: 'halocksmith.halocksmith' } })).rejects.toMatchObject(REFUSED)
     expect(await after.isBusy({ url, ...toOptions(option) })).toBe(true)
+  })
+
+  testRow('Pass a postgres.js instance in a bundle', async (option) => {
+    // Only version 4 is installed under the package's name. test/package has real bundles.
+    const client = postgresJs3(postgres.url, { database: (await postgres.createDatabase()).name, onnotice: () => {} })
+    onTestFinished(() => client.end())
+    await expectSameLocks({ client }, { client, ...new Function('postgres', `return { ${option} }`)(postgresJs3) })
+    expect(() => after.open({ client })).toThrow(option)
   })
 
   testRow('Call `guard()` in a copy', async () => {

@@ -59,18 +59,11 @@ export const FAULTS = {
   ],
   'The same with a client that returns the replies to other commands': [
     {
-      name: 'MongoDB accepts the reply to an earlier update',
-      file: 'src/store/mongodb/commands.ts',
-      code: 'errmsg?.includes(callId)',
-      replacement: 'errmsg !== undefined',
+      name: 'MongoDB keeps its client after an unexpected error',
+      file: 'src/store/mongodb/client-runner.ts',
+      code: 'if (!isExpected)',
+      replacement: 'if (false)',
       foundBy: { file: 'test/stores/mongodb/foreign-replies.ci.test.ts', title: 'does not grant a busy lock' },
-    },
-    {
-      name: 'a shared postgres.js instance takes any rows for its reply',
-      file: 'src/store/postgres/drivers/shared-connection.ts',
-      code: 'if (receivedId === id) {',
-      replacement: 'if (receivedId !== undefined) {',
-      foundBy: { file: 'test/stores/postgres/faults/foreign-replies.ci.test.ts', title: 'takes no reply to another query' },
     },
     {
       name: 'a script call accepts the reply to any other',
@@ -116,6 +109,15 @@ export const FAULTS = {
       code: 'this.written.clear()\n    this.processes.clear()',
       replacement: 'this.processes.clear()',
       foundBy: { file: 'test/stores/sqlite/transactions.test.ts', title: 'sees the documents and sessions' },
+    },
+  ],
+  "The same while a batch fills the application's pool": [
+    {
+      name: "the PostgreSQL store uses the pool of the application's postgres.js instance",
+      file: 'src/store/postgres/drivers/postgres-js-driver.ts',
+      code: 'openConnection(getPackage(), options,',
+      replacement: 'openConnection(getPackage() && (() => client), options,',
+      foundBy: { file: 'test/stores/postgres/client-pools.ci.test.ts', title: 'a batch that fills the pool' },
     },
   ],
   'The same behind a proxy': [
@@ -243,6 +245,13 @@ export const FAULTS = {
     },
   ],
   'A burst of requests takes no lock from its holder': [
+    {
+      name: "MongoDB renews through the application's pool",
+      file: 'src/store/mongodb/client-runner.ts',
+      code: 'this.client.db(databaseName)',
+      replacement: 'this.source.db(databaseName)',
+      foundBy: { file: 'test/stores/mongodb/own-client.ci.test.ts', title: 'mongodb-6.*a batch that fills' },
+    },
     {
       name: 'a database receives all updates in the order of their submission',
       file: 'src/store/engine/documents/update-scheduler.ts',
