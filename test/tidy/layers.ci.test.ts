@@ -56,7 +56,7 @@ const OUTER_RING = ['dashboard/', 'fence/', 'nestjs/', 'opentelemetry/', 'rate-l
 /** The only import of the outer ring: the CLI serves the dashboard. */
 const CLI_EXCEPTIONS = ['dashboard/index.ts']
 const PUBLIC_API = ['index.ts', 'api.ts', 'memory.ts', 'store/index.ts', 'store/redis/clients/index.ts']
-/** Internals that the outer ring may also import: timers, yielding, validation and labels (for consistent messages), the version, aliases, and the checks of Redis replies. */
+/** Internals that the outer ring may also import: timers, yielding, validation and labels (for consistent messages), the version, aliases, the Redis adapters and the checks of their replies. */
 const SHARED_INTERNALS = [
   'util/time/native-timers.ts',
   'util/time/clock.ts',
@@ -76,6 +76,7 @@ const SHARED_INTERNALS = [
   'locks/wait-reason.ts',
   'version.generated.ts',
   'store/deprecated-names.ts',
+  'store/redis/clients/detect.ts',
   'store/redis/clients/shared/call-id.ts',
   'store/redis/clients/shared/library-errors.ts',
 ]

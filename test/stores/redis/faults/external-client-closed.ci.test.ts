@@ -89,7 +89,7 @@ async function ping(client: RawClient, via: ExternalVia): Promise<unknown> {
   return via === 'redis 6' ? client.sendCommand(['PING']) : client.call('PING')
 }
 
-/** One listener for a symbol event stays on a node-redis client: see src/store/redis/clients/node-redis/client.ts. */
+/** One listener for a symbol event stays on a node-redis client: see src/store/redis/clients/node-redis/library.ts. */
 const namedListeners = (client: RawClient) =>
   Object.fromEntries(Object.entries(listenerCounts(client)).filter(([event]) => !event.startsWith('Symbol(')))
 

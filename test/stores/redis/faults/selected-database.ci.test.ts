@@ -117,6 +117,8 @@ test.concurrent.for([
   const { fixture, raw } = await openWithExternalClient(context, configureLibrary(id, { disableClientInfo: true }).connect, {})
   await (getSelectMethods(id)[method] as SelectDatabase)(raw, database)
   blockOn(raw, 'jobs')
+  // Opens another connection, in database 0.
+  await fixture.redis.command('PING')
   const listing = fixture.proxy.onCommand(/^CLIENT LIST/, 'pass')
   const locksmith = await fixture.createLocksmith({ client: raw })
   const acquiring = locksmith.acquire(fixture.name)
@@ -130,6 +132,36 @@ test.concurrent.for([
   await acquiring
   expect(await findDatabases(fixture)).toEqual([database])
   await locksmith.close()
+})
+
+test.concurrent('locks in the selected database if the connection was dropped silently before the first lock', async (context) => {
+  const { fixture, raw } = await openWithExternalClient(context, configureLibrary('ioredis 6', { db: SELECTED_DATABASE }).connect, {})
+  const locksmith = await fixture.createLocksmith({ client: raw })
+  await until(async () => /^cmdstat_client(\|info)?:/m.test(await fixture.redis.command('INFO', 'commandstats')))
+  const id = await raw.client('ID')
+  fixture.proxy.blackHole(() => true)
+  await fixture.redis.command('CLIENT', 'KILL', 'ID', id)
+
+  await locksmith.acquire(fixture.name)
+  expect(await findDatabases(fixture)).toEqual([SELECTED_DATABASE])
+  await locksmith.close()
+})
+
+test.concurrent.for([
+  { user: 'a user who may write', rules: [], hasKeys: false },
+  { user: 'a read-only user', rules: ['-@write'], hasKeys: true },
+])('redis 4 hides its database: it is found without CLIENT INFO, for $user', async ({ rules, hasKeys }, context) => {
+  const fixture = await openFixture(context, {})
+  await fixture.redis.command('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '&*', '+@all', '-client', ...rules)
+  const { raw, dispose } = await configureLibrary('redis 4', { username: 'app', password: 'secret' }).connect(fixture.server.port)
+  context.onTestFinished(dispose)
+  await (raw as RawClient).select(SELECTED_DATABASE)
+  const other = await fixture.createLocksmith({ url: `redis://127.0.0.1:${fixture.server.port}/${SELECTED_DATABASE}` })
+  const locksmith = await fixture.createLocksmith({ client: raw })
+
+  await (hasKeys ? other : locksmith).acquire(fixture.name)
+  expect((await (hasKeys ? locksmith : other).query()).held).toMatchObject([{ name: fixture.name }])
+  await Promise.all([locksmith.close(), other.close()])
 })
 
 /** Blocks the connection, like a queue worker that waits for its next job. */

@@ -3,6 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { createRequire } from 'node:module'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import halocksmith, { type LockEventName } from '../../../../src/index.js'
+import { toRedisClient } from '../../../../src/store/redis/clients/index.js'
 import { useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { DEFAULT_HANDOFF } from '../../../support/mode.mjs'
 import { useWorkers } from '../../../support/processes/processes.js'
@@ -33,12 +34,13 @@ afterEach(() => {
 test('connection events run in no context, even if the client was created inside a request', async () => {
   const callContexts: unknown[] = []
   const client = request.run('first', () => new (require('ioredis-6').Redis)(redis.url))
-  const { call } = client
-  client.call = (...args: unknown[]) => {
+  const adapter = toRedisClient(client)
+  const { command } = adapter
+  adapter.command = (...args) => {
     callContexts.push(request.getStore())
-    return call.apply(client, args)
+    return command.apply(adapter, args)
   }
-  const locksmith = makeLocksmith({ client })
+  const locksmith = makeLocksmith({ client: adapter })
   const holder = makeLocksmith()
   const lock = await holder.acquire('a')
   const waiting = request.run('a', () => locksmith.acquire('a'))

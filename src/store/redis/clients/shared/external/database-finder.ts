@@ -3,6 +3,7 @@
  * database would exclude nobody. No library notices every SELECT, so the server is asked if the user may do that.
  */
 
+import { runOutsideContext } from '../../../../../util/async/context.js'
 import { waitAtMost } from '../../../../../util/async/timeout.js'
 import { systemClock } from '../../../../../util/time/clock.js'
 import { ClientError, type NodeCommand } from '../../client.js'
@@ -58,7 +59,7 @@ export class DatabaseFinder {
   private question: Promise<void> | undefined
   /** Why the application's connection has failed to answer. */
   private failure: ClientError | undefined
-  private connectionId: string | undefined
+  private identity: ConnectionInfo | undefined
   private keyPrefix = ''
   private notBeforeMs = Number.NEGATIVE_INFINITY
   /** With the reply to another command, the locks could end up in the wrong database. */
@@ -76,17 +77,17 @@ export class DatabaseFinder {
 
   /** Records the ID of the application's connection, so that the server can report its database even after it has been blocked. */
   identifyConnection(): void {
-    this.connectionId = undefined
+    this.identity = undefined
     if (this.database !== undefined || !this.source.isUp || !this.source.hasKeylessHandshake) return
     const identify = async (): Promise<void> => {
-      if ((await getRights(this.sendExternal)) === 'all') this.connectionId = (await getConnectionInfo(this.sendExternal))?.id
+      if ((await getRights(this.sendExternal)) === 'all') this.identity = await getConnectionInfo(this.sendExternal)
     }
     identify().catch((error) => this.recordFailure(error))
   }
 
   /** Asks the application's connection while ours is still being opened, if that cannot close it. */
   startAsking(): void {
-    if (this.source.hasKeylessHandshake) this.ask()
+    if (this.source.hasKeylessHandshake) runOutsideContext(() => this.ask())
   }
 
   /**
@@ -125,7 +126,7 @@ export class DatabaseFinder {
 
   private async askConnection(): Promise<number> {
     const send = this.sendExternal
-    const rights = this.connectionId === undefined ? await getRights(send) : 'all'
+    const rights = this.identity === undefined ? await getRights(send) : 'all'
     const info = rights === 'all' || rights === 'no search' ? await getConnectionInfo(send) : undefined
     // Like 3.5.3, rely on the library if the server does not tell. Otherwise the two versions could lock in different databases.
     const database = info?.database ?? this.source.selectedDatabase
@@ -135,15 +136,21 @@ export class DatabaseFinder {
     return Number(compared ?? (await send(['EVAL', MARK_SCRIPT, '1', `${this.keyPrefix}database:${createCallId()}`])))
   }
 
-  /** Without its ID, the application's connection could be any, so all of them must be in one database. */
   private async findInClientList(send: NodeCommand): Promise<number | undefined> {
     if ((await getRights(send)) === 'no select') return this.source.selectedDatabase ?? 0
 
     const ownId = await send(['CLIENT', 'ID']).catch(ignoreRefusal)
-    const others = (await listConnections(send)).filter(({ id }) => !id.startsWith(`${ownId} `))
-    const candidates = this.connectionId === undefined ? others : others.filter(({ id }) => id === this.connectionId)
-    const [database, ...otherDatabases] = new Set(candidates.map((candidate) => candidate.database))
-    return otherDatabases.length === 0 ? database : undefined
+    const connections = await listConnections(send)
+    if (connections.length === 0) return undefined
+    const others = connections.filter(({ id }) => !id.startsWith(`${ownId} `))
+    const { identity, source } = this
+    // If the server has lost the connection, the library will restore the database that it knows of.
+    if (identity !== undefined) return others.find(({ id }) => id === identity.id)?.database ?? source.selectedDatabase ?? identity.database
+
+    // It could be any connection, or one that the server has lost, so all of them and the library must agree.
+    const [database, ...otherDatabases] = new Set(others.map((other) => other.database))
+    const isUnanimous = otherDatabases.length === 0 && (source.selectedDatabase ?? database) === database
+    return isUnanimous ? database : undefined
   }
 }
 

@@ -135,7 +135,7 @@ test('tries another duplicate again after createClient has rejected', async () =
   const createClient = vi.fn().mockResolvedValueOnce(first).mockRejectedValueOnce(new Error('too many open files'))
   createClient.mockResolvedValue(second)
   const adapter = new GlideAdapter({ ...createExternalClient(createClient), invokeScriptWithRoute: () => {} }, clock)
-  adapter.createStoreClient().connect()
+  adapter.useDuplicate().connect()
   await tick()
   adapter.refreshTopology('READONLY')
   await tick()
