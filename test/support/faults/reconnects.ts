@@ -28,7 +28,7 @@ export async function expectNoRepeats(client: unknown, proxies: readonly RedisPr
     const rules = proxies.map((proxy) => proxy.onCommand(isCall, () => (++calls === 1 ? 'cut after' : 'pass'), { times: 9 }))
     await expect(run(), argument).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
     // A library resends before it sends new commands.
-    await eventually(() => locksmith.query({ name }))
+    await eventually(() => Promise.all([locksmith.query({ name }), fence(1, client).raise(name)]))
     expect(calls, argument).toBe(1)
     for (const rule of rules) rule.off()
   }

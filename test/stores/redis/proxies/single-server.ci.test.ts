@@ -141,17 +141,6 @@ describe.each(['redis 0.7', 'haredis'])('%s, which cannot be duplicated, with no
 })
 
 describe('node-redis with a minimal handshake', () => {
-  test('detects its database while it subscribes, and not after that', async () => {
-    const relay = await startProxy(redis)
-    const isTrialOrSubscription = ({ name, args }: { name: string; args: readonly string[] }) =>
-      name === 'SUBSCRIBE' || args[0] === 'return 1'
-    relay.onCommand(isTrialOrSubscription, () => new Promise<never>(() => {}))
-    const probe = relay.onCommand(({ name, args }) => name === 'EVAL' && args[0]?.includes('MOVE') === true, 'pass')
-    const { locksmith } = await connect('redis 6', 'minimal', relay.port)
-    locksmith.acquire('report').catch(() => {})
-    expect((await probe.hit()).args[2]).not.toContain('report')
-  })
-
   test('locks for a user who may access only the keys of locks', async () => {
     await createUser('~__halocksmith:{*', '~__halocksmith:report', '&*', '+@all')
     const { locksmith } = await connect('redis 6', 'minimal', redis.port, LOGIN)

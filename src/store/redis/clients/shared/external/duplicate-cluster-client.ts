@@ -23,7 +23,8 @@ export class DuplicateClusterClient extends BuiltinClusterClient {
     this.library = external.library
     this.warnings = external.warnings
     this.keyPrefix = external.keyPrefix
-    external.watch({ up: () => this.isWanted && this.connect(), down: (error) => this.stop(error as ClientError) })
+    // While the library knows the nodes, our connections do not depend on the state of its own.
+    external.watch({ up: () => this.isWanted && this.connect(), down: (error) => this.isUp || this.stop(error as ClientError) })
   }
 
   override get isUp(): boolean {
