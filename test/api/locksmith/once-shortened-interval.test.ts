@@ -136,8 +136,14 @@ test('once() waits through an outage that begins while it reads that age', async
   const { clock, locksmith, lookUp } = setUp()
   await locksmith.once('sync', DAILY, () => {})
   await clock.advance(2 * HOUR_MS)
-  lookUp.mockRejectedValueOnce(new StoreFailure('unreachable', 'no reply'))
-  expect(await locksmith.once('sync', HOURLY, () => 'ran')).toBe('ran')
+  lookUp.mockRejectedValue(new StoreFailure('unreachable', 'no reply'))
+  const running = locksmith.once('sync', HOURLY, () => 'ran')
+  await clock.advance(10_000)
+  expect(lookUp.mock.calls.length).toBeLessThan(25)
+
+  lookUp.mockRestore()
+  await clock.advance(1_000)
+  expect(await running).toBe('ran')
 })
 
 test('a signal ends the wait for that age', async () => {
