@@ -10,7 +10,7 @@ const MISTAKES: readonly (readonly [pattern: RegExp, description: string])[] = [
   [/[\r\n]/, 'contains a line break'],
   [/^[\s'"`]|[\s'"`]$/, 'has white space or quotes around it'],
   // `$locks` may be intended, and `%C3%` is part of a percent-encoded character.
-  [/\$[{(A-Z]|%[A-Z_]\w{2,}%/, 'contains a variable, which is not expanded'],
+  [/\$[A-Z]|\$[{(]\s*\w|%[A-Z_]\w{2,}%/, 'contains a variable, which is not expanded'],
   [/undefined/, 'seems to be built from an unset variable'],
   // `docker run --env-file` and systemd keep a comment at the end of a line. `Build #12` is a name.
   [/\s#(?!\d)/, 'seems to end with a comment'],
