@@ -42,7 +42,6 @@ const RENAMED = {
     refreshTopology: 'lookAgain',
     pinDatabase: 'keepDatabase',
     sendOnExit: 'commandLast',
-    exitUsesSubscriber: 'speaksLastBesideMessages',
   },
 }
 

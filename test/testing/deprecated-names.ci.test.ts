@@ -77,7 +77,6 @@ describe('client adapters', () => {
     ['lookAgain', 'refreshTopology'],
     ['keepDatabase', 'pinDatabase'],
     ['commandLast', 'sendOnExit'],
-    ['speaksLastBesideMessages', 'exitUsesSubscriber'],
   ] as const
 
   async function connect(): Promise<ConnectedClient> {

@@ -77,8 +77,6 @@ export const legacyAdapter: RedisClient = {
   ...adapter,
   hidesServers: false,
   follows: true,
-  looksForMessage: false,
-  speaksLastBesideMessages: false,
   problem,
   lookAgain: (replyCode, key) => adapter.lookAgain?.(replyCode, key),
   keepDatabase: (script) => adapter.keepDatabase?.(script),

@@ -9,7 +9,7 @@ const require = createRequire(import.meta.url)
 const cleanups: (() => unknown)[] = []
 const silentServer = createServer()
 export const SILENT_ADDRESS = { host: '127.0.0.1', port: 0 }
-export const SILENT_NODES = [SILENT_ADDRESS]
+const SILENT_NODES = [SILENT_ADDRESS]
 
 /** Starts the unresponsive server. Call it in every test file that creates these clients. */
 export function useSilentServer(): void {

@@ -146,8 +146,7 @@ export function flushReleasesOnExit(
     }
   }
   const groups = [...groupByKey(operations.filter(({ kind }) => kind.startsWith('release')))]
-  // The Pub/Sub connection first gets a reply to UNSUBSCRIBE, so the source may not arrive before the reset. A sharding proxy has none.
-  if (!client.exitUsesSubscriber || client.isShardingProxy) send(groups.splice(0, 1), true)
+  send(groups.splice(0, 1), true)
   if (!knownQuirks.sendFullScript) send(groups, false)
   send(groups, true)
 }

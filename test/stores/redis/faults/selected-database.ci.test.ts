@@ -89,63 +89,44 @@ test.concurrent.for(CASES)(
 )
 
 test.concurrent.for(ONE_PER_ADAPTER)(
-  '$name: acquires the first lock in the selected database while the owner blocks the connection',
+  '$name: the first lock waits for a blocking command, and for the SELECT behind it',
   async ({ name, connect }, context) => {
-    const fixture = await openFixture(context, {})
-    const { raw, dispose } = await connect(fixture.server.port)
-    context.onTestFinished(dispose)
+    const { fixture, raw } = await openWithExternalClient(context, connect, {})
     const locksmith = await fixture.createLocksmith({ client: raw })
-    // The adapter has recorded the id of the connection.
-    await until(async () => /^cmdstat_client(\|info)?:/m.test(await fixture.redis.command('INFO', 'commandstats')))
-    await (getSelectMethods(name)['a plain command'] as SelectDatabase)(raw, SELECTED_DATABASE)
-    blockOn(raw, 'no job')
-    const lock = await locksmith.acquire(fixture.name)
+    const blocking = fixture.proxy.onCommand('BLPOP', 'pass')
+    blockOn(raw, 'jobs')
+    await blocking.hit()
+    const selecting = (getSelectMethods(name)['a plain command'] as SelectDatabase)(raw, SELECTED_DATABASE)
+    // GLIDE may reorder commands that it gets together.
+    if (name === 'GLIDE') await fixture.proxy.onCommand('SELECT', 'pass').hit()
+    const acquiring = locksmith.acquire(fixture.name)
+    await until(() => fixture.proxy.connections.size > 1 || name === 'GLIDE')
+    expect(await findDatabases(fixture)).toEqual([])
+
+    await fixture.redis.command('RPUSH', 'jobs', 'job')
+    await Promise.all([selecting, acquiring])
     expect(await findDatabases(fixture)).toEqual([SELECTED_DATABASE])
-    expect(await lock.release()).toEqual({ released: true })
     await locksmith.close()
   },
 )
 
 test.concurrent.for([
-  { id: 'redis 4', method: 'its method', database: 0, waits: false },
-  { id: 'redis 4', method: 'its method', database: SELECTED_DATABASE, waits: true },
-  { id: 'redis 6', method: 'its method', database: 0, waits: false },
-  { id: 'redis 6', method: 'a plain command', database: SELECTED_DATABASE, waits: true },
-  { id: 'ioredis 6', method: 'its method', database: 0, waits: false },
-  { id: 'ioredis 6', method: 'a plain command', database: SELECTED_DATABASE, waits: true },
-])('$id, by $method: locks in database $database if blocked before it is identified', async ({ id, method, database, waits }, context) => {
-  const { fixture, raw } = await openWithExternalClient(context, configureLibrary(id, { disableClientInfo: true }).connect, {})
-  await (getSelectMethods(id)[method] as SelectDatabase)(raw, database)
-  blockOn(raw, 'jobs')
-  // Opens another connection, in database 0.
-  await fixture.redis.command('PING')
-  const listing = fixture.proxy.onCommand(/^CLIENT LIST/, 'pass')
-  const locksmith = await fixture.createLocksmith({ client: raw })
-  const acquiring = locksmith.acquire(fixture.name)
-
-  if (waits) {
-    // A second listing shows that the first did not settle the database.
-    await listing.hit(2)
-    expect(await findDatabases(fixture)).toEqual([])
-    await fixture.redis.command('EVAL', "redis.call('SELECT', ARGV[1]) redis.call('RPUSH', 'jobs', 'job')", 0, database)
-  }
-  await acquiring
-  expect(await findDatabases(fixture)).toEqual([database])
-  await locksmith.close()
-})
-
-test.concurrent('locks in the selected database if the connection was dropped silently before the first lock', async (context) => {
-  const { fixture, raw } = await openWithExternalClient(context, configureLibrary('ioredis 6', { db: SELECTED_DATABASE }).connect, {})
-  const locksmith = await fixture.createLocksmith({ client: raw })
-  await until(async () => /^cmdstat_client(\|info)?:/m.test(await fixture.redis.command('INFO', 'commandstats')))
-  const id = await raw.client('ID')
-  fixture.proxy.blackHole(() => true)
-  await fixture.redis.command('CLIENT', 'KILL', 'ID', id)
-
-  await locksmith.acquire(fixture.name)
-  expect(await findDatabases(fixture)).toEqual([SELECTED_DATABASE])
-  await locksmith.close()
-})
+  { id: 'redis 5', options: { disableClientInfo: true }, rule: '-client', selects: true, database: SELECTED_DATABASE },
+  { id: 'ioredis 5', options: { db: 3 }, rule: '-select', selects: false, database: 0 },
+])(
+  '$id with $rule locks in database $database, whatever the library believes',
+  async ({ id, options, rule, selects, database }, context) => {
+    const fixture = await openFixture(context, {})
+    await fixture.redis.command('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '&*', '+@all', rule)
+    const { raw, dispose } = await configureLibrary(id, { username: 'app', password: 'secret', ...options }).connect(fixture.server.port)
+    context.onTestFinished(dispose)
+    if (selects) await (getSelectMethods(id)['a plain command'] as SelectDatabase)(raw, database)
+    const locksmith = await fixture.createLocksmith({ client: raw })
+    await locksmith.acquire(fixture.name)
+    expect(await findDatabases(fixture)).toEqual([database])
+    await locksmith.close()
+  },
+)
 
 test.concurrent.for([
   { user: 'a user who may write', rules: [], hasKeys: false },

@@ -107,16 +107,19 @@ describe.each(TOPOLOGIES)('%s', (topology) => {
     expect(await next.release()).toEqual({ released: true })
   })
 
-  test.for(kinds)('$name: the first lock is granted while the client is blocked', async (kind) => {
+  test.for(kinds)('$name: the first lock is granted once the client can tell its database', async (kind) => {
     const application = await deployment.connect(kind)
     const listRequests = await watchConnection(deployment, application)
     const unblock = await block(deployment, application, 1)
 
-    const lock = await settles(openLocksmith({ client: application.client }).acquire('job'))
+    const acquiring = openLocksmith({ client: application.client }).acquire('job')
+    // A cluster has no database to ask for.
+    if (topology === 'cluster') await settles(acquiring)
+    await unblock()
+    const lock = await settles(acquiring)
     expect(await deployment.listKeys()).toContain('0 __halocksmith:{job}')
     expect(await lock.release()).toEqual({ released: true })
 
-    await unblock()
     // The question for the client's database is no lock request.
     expect((await listRequests()).filter((text) => text.startsWith('"evalsha"'))).toEqual([])
   })

@@ -21,6 +21,8 @@ export interface NodeRedisClient extends NodeRedisBase<NodeRedisClient> {
   /** Since version 4.7. It is never called, but shows that the library sends its name on each connection, as it has since a late 4.6. */
   readonly hExpire?: unknown
   readonly options?: NodeRedisOptions
+  /** Since version 5. */
+  readonly destroy?: unknown
   sendCommand(args: readonly string[], options?: object): Promise<unknown>
 }
 

@@ -60,14 +60,6 @@ describe('at process exit', () => {
     expect(getSentCalls({})).toEqual([CALLS_WITH_SOURCE[0], ...CALLS_BY_HASH.slice(1), ...CALLS_WITH_SOURCE.slice(1)])
   })
 
-  test('sends all calls by hash first on the Pub/Sub connection', () => {
-    expect(getSentCalls({ exitUsesSubscriber: true })).toEqual([...CALLS_BY_HASH, ...CALLS_WITH_SOURCE])
-  })
-
-  test('sends the source first behind a sharding proxy, which has no Pub/Sub connection', () => {
-    expect(getSentCalls({ exitUsesSubscriber: true, isShardingProxy: true })[0]).toEqual(CALLS_WITH_SOURCE[0])
-  })
-
   test('sends no EVALSHA to a server that lacks it', () => {
     expect(getSentCalls({ sendFullScript: true })).toEqual(CALLS_WITH_SOURCE)
   })

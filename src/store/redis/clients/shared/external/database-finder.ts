@@ -12,19 +12,13 @@ import { isProxyOutage, toClientError } from '../library-errors.js'
 
 /** The application's connection. */
 export interface DatabaseSource {
-  readonly isUp: boolean
   /** Whether the library begins each connection with a command without a key, such as HELLO. twemproxy would have closed it then. */
   readonly hasKeylessHandshake: boolean
   /** The database according to the library, if it exposes one. */
   readonly selectedDatabase: number | undefined
+  /** Whether the library's options can name another server than the one that it is connected to. */
+  readonly mayMisreportServer?: boolean
   command(args: readonly string[]): Promise<unknown>
-}
-
-/** A connection as described by CLIENT INFO or CLIENT LIST. */
-interface ConnectionInfo {
-  /** The client ID and address. On another server, the ID alone could belong to a different client. */
-  readonly id: string
-  readonly database: number
 }
 
 /** Tells what the user may do. Since Redis 7, `acl_check_cmd` checks a permission without adding an entry to the ACL log. */
@@ -32,6 +26,13 @@ const RIGHTS_SCRIPT = `local may = redis.acl_check_cmd
 if may and not may('SELECT', '0') then return 'no select' end
 if redis.pcall('SELECT', '1').err then return 'no search' end
 return may and not may('CLIENT', 'INFO') and 'no info' or 'all'`
+
+/** MOVE of a key that does not exist writes nothing, but fails if its target is the current database. */
+const MOVE_SCRIPT = `if redis.acl_check_cmd and not redis.acl_check_cmd('MOVE', KEYS[1], '0') then return false end
+for database = 0, math.huge do
+  local reply = redis.pcall('MOVE', KEYS[1], database)
+  if reply ~= 0 then return string.find(reply.err, 'are the same', 1, true) and database end
+end`
 
 /** Returns the only database whose first keys are those of the current one, or nothing. */
 const COMPARE_SCRIPT = `local keys, found = cjson.encode(redis.call('SCAN', '0')), {}
@@ -48,41 +49,29 @@ for database = 0, math.huge do
 end`
 
 /** After this time without an answer, the application's connection counts as blocked. */
-const ANSWER_TIMEOUT_MS = 250
+const ANSWER_TIMEOUT_MS = 3_000
 /** The pause after a foreign reply. The application may have opened a transaction, and each question would become part of it. */
 const FOREIGN_REPLY_PAUSE_MS = 1_000
 const BLOCKED =
   'the client is blocked, so its database is unknown. Request a lock before its first blocking command, or block another client'
+const OTHER_SERVER =
+  'the client is connected to another server than its options name. Do not share a socket object between clients, or pass a url to duplicate()'
 
 export class DatabaseFinder {
+  /** The beginning of the keys that the user may write. */
+  keyPrefix = ''
   private database: number | undefined
   private question: Promise<void> | undefined
   /** Why the application's connection has failed to answer. */
   private failure: ClientError | undefined
-  private identity: ConnectionInfo | undefined
-  private keyPrefix = ''
   private notBeforeMs = Number.NEGATIVE_INFINITY
+  /** The ID of the application's server, until our connection has reached it too. */
+  private runId: string | undefined
   /** With the reply to another command, the locks could end up in the wrong database. */
   private readonly sendExternal: NodeCommand
 
   constructor(private readonly source: DatabaseSource) {
     this.sendExternal = withOrderCheck((args) => source.command(args))
-  }
-
-  /** @param keyPrefix the beginning of the keys that the user may write */
-  prepare(keyPrefix = ''): void {
-    this.keyPrefix = keyPrefix
-    this.identifyConnection()
-  }
-
-  /** Records the ID of the application's connection, so that the server can report its database even after it has been blocked. */
-  identifyConnection(): void {
-    this.identity = undefined
-    if (this.database !== undefined || !this.source.isUp || !this.source.hasKeylessHandshake) return
-    const identify = async (): Promise<void> => {
-      if ((await getRights(this.sendExternal)) === 'all') this.identity = await getConnectionInfo(this.sendExternal)
-    }
-    identify().catch((error) => this.recordFailure(error))
   }
 
   /** Asks the application's connection while ours is still being opened, if that cannot close it. */
@@ -91,89 +80,76 @@ export class DatabaseFinder {
   }
 
   /**
+   * Only the application's connection can answer: a SELECT may be waiting behind its blocking command.
+   *
    * @param sendOwn sends over our own connection, which has shown that a command without a key is harmless
    * @throws {ClientError} if the database is not known yet
    */
   async find(sendOwn: NodeCommand): Promise<number> {
     this.ask()
     if (this.question !== undefined && this.database === undefined) await waitAtMost(ANSWER_TIMEOUT_MS, systemClock, this.question)
-    const listed = this.database ?? (await this.findInClientList(sendOwn))
-    // The answer may have arrived meanwhile.
-    this.database ??= listed
-    if (this.database === undefined) throw this.failure ?? new ClientError('CONNECTION', BLOCKED)
-    return this.database
+    const { database, runId } = this
+    if (database === undefined) throw this.failure ?? new ClientError('CONNECTION', BLOCKED)
+
+    if (runId !== undefined && runId !== ((await getRunId(sendOwn)) ?? runId)) {
+      // The server may also have restarted in between, so the next attempt asks again.
+      this.database = undefined
+      this.question = undefined
+      throw new ClientError('CONNECTION', OTHER_SERVER)
+    }
+    this.runId = undefined
+    return database
   }
 
   private ask(): void {
-    if (this.database !== undefined || this.question !== undefined || systemClock.now() < this.notBeforeMs) return
+    if (this.question !== undefined || systemClock.now() < this.notBeforeMs) return
     this.failure = undefined
-    this.question = this.askConnection().then(
-      (database) => {
-        this.database ??= database
+    const runId = this.source.mayMisreportServer ? getRunId(this.sendExternal) : undefined
+    this.question = Promise.all([this.askDatabase(), runId]).then(
+      (answers) => {
+        this.database = answers[0]
+        this.runId = answers[1]
       },
       (error) => {
-        this.recordFailure(error)
+        const { code, message, replyCode } = toClientError(error)
+        this.failure = new ClientError(code, `the client's database is unknown: ${message}`, replyCode)
         this.question = undefined
+        if (error instanceof ForeignReplyError) this.notBeforeMs = systemClock.now() + FOREIGN_REPLY_PAUSE_MS
       },
     )
   }
 
-  private recordFailure(error: unknown): void {
-    const { code, message, replyCode } = toClientError(error)
-    this.failure = new ClientError(code, `the client's database is unknown: ${message}`, replyCode)
-    if (error instanceof ForeignReplyError) this.notBeforeMs = systemClock.now() + FOREIGN_REPLY_PAUSE_MS
-  }
-
-  private async askConnection(): Promise<number> {
+  private async askDatabase(): Promise<number> {
     const send = this.sendExternal
-    const rights = this.identity === undefined ? await getRights(send) : 'all'
-    const info = rights === 'all' || rights === 'no search' ? await getConnectionInfo(send) : undefined
-    // Like 3.5.3, rely on the library if the server does not tell. Otherwise the two versions could lock in different databases.
-    const database = info?.database ?? this.source.selectedDatabase
-    if (database !== undefined || rights === 'no select' || rights === 'no search') return database ?? 0
+    const rights = (await send(['EVAL', RIGHTS_SCRIPT, '0']).catch(ignoreRefusal)) ?? 'no search'
+    if (rights === 'no select') return 0
+    const reported = rights === 'no info' ? undefined : await getReportedDatabase(send)
+    if (reported !== undefined) return reported
+    if (rights === 'no search') return this.source.selectedDatabase ?? 0
 
-    const compared = await send(['EVAL', COMPARE_SCRIPT, '0']).catch(ignoreRefusal)
-    return Number(compared ?? (await send(['EVAL', MARK_SCRIPT, '1', `${this.keyPrefix}database:${createCallId()}`])))
-  }
-
-  private async findInClientList(send: NodeCommand): Promise<number | undefined> {
-    if ((await getRights(send)) === 'no select') return this.source.selectedDatabase ?? 0
-
-    const ownId = await send(['CLIENT', 'ID']).catch(ignoreRefusal)
-    const connections = await listConnections(send)
-    if (connections.length === 0) return undefined
-    const others = connections.filter(({ id }) => !id.startsWith(`${ownId} `))
-    const { identity, source } = this
-    // If the server has lost the connection, the library will restore the database that it knows of.
-    if (identity !== undefined) return others.find(({ id }) => id === identity.id)?.database ?? source.selectedDatabase ?? identity.database
-
-    // It could be any connection, or one that the server has lost, so all of them and the library must agree.
-    const [database, ...otherDatabases] = new Set(others.map((other) => other.database))
-    const isUnanimous = otherDatabases.length === 0 && (source.selectedDatabase ?? database) === database
-    return isUnanimous ? database : undefined
+    // From here on, rely on the library exactly where 3.5.3 does. Otherwise the two versions could lock in different databases.
+    const key = `${this.keyPrefix}database:${createCallId()}`
+    const moved = this.source.hasKeylessHandshake ? undefined : await send(['EVAL', MOVE_SCRIPT, '1', key]).catch(ignoreRefusal)
+    const known = moved ?? this.source.selectedDatabase ?? (await send(['EVAL', COMPARE_SCRIPT, '0']).catch(ignoreRefusal))
+    return Number(known ?? (await send(['EVAL', MARK_SCRIPT, '1', key])))
   }
 }
 
-async function getRights(send: NodeCommand): Promise<unknown> {
-  return (await send(['EVAL', RIGHTS_SCRIPT, '0']).catch(ignoreRefusal)) ?? 'no search'
+async function getRunId(send: NodeCommand): Promise<string | undefined> {
+  return /^run_id:(\w+)/m.exec(String(await send(['INFO', 'server']).catch(ignoreRefusal)))?.[1]
 }
 
-/** Describes the connection that `send` uses. Returns undefined if the server does not provide the information. */
-async function getConnectionInfo(send: NodeCommand): Promise<ConnectionInfo | undefined> {
-  const info = await send(['CLIENT', 'INFO']).catch(ignoreRefusal)
-  if (info !== undefined) return parseConnections(info)[0]
+/** Returns the database of the connection that `send` uses, unless the server does not tell. */
+async function getReportedDatabase(send: NodeCommand): Promise<number | undefined> {
+  let info = await send(['CLIENT', 'INFO']).catch(ignoreRefusal)
   // CLIENT INFO requires Redis 6.2.
-  const clientId = await send(['CLIENT', 'ID']).catch(ignoreRefusal)
-  return clientId === undefined ? undefined : (await listConnections(send)).find(({ id }) => id.startsWith(`${clientId} `))
-}
-
-async function listConnections(send: NodeCommand): Promise<ConnectionInfo[]> {
-  return parseConnections(await send(['CLIENT', 'LIST']).catch(ignoreRefusal))
-}
-
-function parseConnections(reply: unknown): ConnectionInfo[] {
-  const matches = String(reply).matchAll(/^(?:txt:)?id=(\d+ addr=\S+) .* db=(\d+)/gm)
-  return Array.from(matches, ([, id = '', database]) => ({ id, database: Number(database) }))
+  const id = info === undefined ? await send(['CLIENT', 'ID']).catch(ignoreRefusal) : undefined
+  if (id !== undefined) {
+    const lines = String(await send(['CLIENT', 'LIST']).catch(ignoreRefusal)).split('\n')
+    info = lines.find((line) => line.startsWith(`id=${id} `))
+  }
+  const database = /\bid=\d+ addr=.* db=(\d+)/.exec(String(info))?.[1]
+  return database === undefined ? undefined : Number(database)
 }
 
 /** A rejection handler for a command that the user or the server may lack. Other errors are transient, such as LOADING. */
