@@ -52,7 +52,13 @@ test('locksmiths that are never closed keep only a few connections, and still wo
   const { raw, dispose } = await configureLibrary('redis 0.7', {}).connect(redis.port)
   onTestFinished(dispose)
   const locksmiths = Array.from({ length: 50 }, () => makeLocksmith({ client: raw as object }))
-  for (const locksmith of locksmiths) await locksmith.query({ name: 'job' })
-  await until(async () => (await redis.clientList()).length <= 10)
+  const held = await makeLocksmith({ client: raw as object }).acquire('held', { ttlMs: 600_000 })
+  await until(async () => (await redis.command('PUBSUB', 'CHANNELS')).length === 1)
+  // once() subscribes first.
+  for (const [i, locksmith] of locksmiths.entries()) await locksmith.once(`job ${i}`, () => {})
+  await until(async () => (await redis.clientList()).length <= 11)
+
+  await makeLocksmith().forceRelease('held')
+  await until(() => held.signal.aborted)
   expect(await locksmiths[0]?.using('job', () => 'done')).toBe('done')
 })

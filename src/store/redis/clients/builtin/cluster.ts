@@ -35,6 +35,8 @@ export interface BuiltinClusterOptions {
 export interface RoutingClient extends RedisClient {
   /** Returns the address of the node that serves a key, or an empty string while that is unknown. */
   getNodeAddress?(key: string): string
+  /** Allows the client to disconnect between requests while no holder or waiter depends on the subscription. */
+  disconnectIf?(isUnused: () => boolean): void
 }
 
 /** The minimum interval between reloads of the slot map. */
