@@ -16,6 +16,7 @@ import pg from 'pg'
 import postgresJs3 from 'postgres-3-4-9'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { HalocksmithOptions, HeldLock, LockFunction, Locksmith, LocksmithOptions } from '../../src/index.js'
+import { connectNodeRedis, type RawClient } from '../support/clients/libraries.js'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { CliProcess, useCli } from '../support/processes/cli.js'
 import { unpackRelease, V3_5_3 } from '../support/released.js'
@@ -104,6 +105,12 @@ const toOptions = (code: string): object => new Function(`return { ${code} }`)()
 const onTestPort = (code: string) => code.replace('6379', String(redis.port))
 const createDatabaseUrl = async () => (await postgres.createDatabase()).url()
 
+async function connectClient(options = {}): Promise<RawClient> {
+  const client = await connectNodeRedis('redis-6', { url: redis.url, ...options })
+  onTestFinished(() => client.destroy())
+  return client
+}
+
 /** While 3.5.3 holds a lock with the options, this build refuses them, and finds that lock with the changed ones. */
 async function expectSameLocks(options: LocksmithOptions, changed: LocksmithOptions): Promise<void> {
   await before.open(options).acquire('job')
@@ -136,11 +143,61 @@ describe('the store', () => {
     await expectSameLocks(options, { ...options, ...toOptions(option) })
     expect(() => after.open({ nodes: [{ port: redis.port, keyPrefix: 'shop:' }] })).toThrow(option)
     expect(() => after.openV2({ port: redis.port, keyPrefix: 'shop:' })).toThrow(option)
+
+    const client = await connectClient({ keyPrefix: 'shop:' })
+    expect(await before.isBusy({ client })).toBe(true)
+    expect(() => after.open({ client })).toThrow(option)
+    expect(await after.isBusy({ client, ...toOptions(option) })).toBe(true)
   })
 
   testRow('Pass an address beside an inherited getter', async () => {
     const address = { host: '127.0.0.1', port: redis.port }
     await expectSameLocks({ redis: Object.assign(Object.create({ db: 3 }), address) }, { redis: address })
+  })
+})
+
+describe('a Redis client', () => {
+  const UNAVAILABLE = { code: 'LOCK_UNAVAILABLE' }
+
+  testRow('Log in a Redis client only with', async (option) => {
+    const client = await connectClient({ RESP: 2 })
+    await redis.command('CONFIG', 'SET', 'requirepass', 'secret')
+    onTestFinished(async () => void (await redis.command('CONFIG', 'SET', 'requirepass', '')))
+    await client.auth({ password: 'secret' })
+    await before.open({ client, onWarning() {} }).acquire('job')
+    await expect(after.isBusy({ client })).rejects.toMatchObject(UNAVAILABLE)
+    expect(await after.isBusy({ client: await connectClient({ [option]: 'secret' }) })).toBe(true)
+  })
+
+  testRow('Block a Redis client before', async (step) => {
+    const [blocked, client] = [await connectClient({ database: 2 }), await connectClient({ database: 2 })]
+    blocked.blPop('jobs', 0).catch(() => {})
+    await before.open({ client: blocked }).acquire('job')
+    await expect(after.isBusy({ client: blocked })).rejects.toMatchObject(UNAVAILABLE)
+
+    const locksmith = after.open({ client })
+    await new Function('locksmith', `return (async () => { ${step} })()`)(locksmith)
+    client.blPop('jobs', 0).catch(() => {})
+    expect(await locksmith.tryAcquire('job')).toBeNull()
+  })
+
+  testRow('Pass a Redis client whose server is at', async (setting) => {
+    const client = await connectClient()
+    const count = (await redis.clientList()).length
+    await redis.command('CONFIG', 'SET', setting, count)
+    onTestFinished(async () => void (await redis.command('CONFIG', 'SET', setting, 1_000)))
+    await before.open({ client, onWarning() {} }).acquire('job')
+    const locksmith = after.open({ client })
+    await expect(locksmith.tryAcquire('job')).rejects.toMatchObject(UNAVAILABLE)
+
+    await redis.command('CONFIG', 'SET', setting, 1_000)
+    await until(async () => (await locksmith.tryAcquire('job').catch(() => undefined)) === null)
+  })
+
+  testRow('Pass your own wrapper of a node-redis', async () => {
+    const client = await connectClient()
+    const wrapper = { isOpen: true, isReady: true, sendCommand: client.sendCommand.bind(client), on() {}, removeListener() {} }
+    await expectSameLocks({ client: wrapper, onWarning() {} }, { client })
   })
 })
 

@@ -962,8 +962,8 @@ export const FAULTS = {
     {
       name: 'the Redis client stays on the old primary when Sentinel reports a new one',
       file: 'src/store/redis/topology/failover-client.ts',
-      code: '(reason) => this.inner.redirect(reason)',
-      replacement: '() => this.inner.connect()',
+      code: '(reason) => this.redirect(reason)',
+      replacement: '() => this.connect()',
       foundBy: { file: 'test/stores/redis/sentinel-failover.ci.test.ts', title: 'writes go to the new primary' },
     },
     {
