@@ -32,7 +32,7 @@ const POSITIONS: [string, (value: unknown) => unknown][] = [
 ]
 
 describe('accepts a client in any position', () => {
-  const glide = { customCommand: async () => 'PONG', isClosed: false }
+  const glide = { customCommand: async () => 'PONG', isClosed: false, config: {}, constructor: { createClient() {} } }
   const clients = [
     ...SUPPORTED_CLIENTS,
     ['GLIDE', () => glide, 'glide'],

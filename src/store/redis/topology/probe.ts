@@ -1,7 +1,7 @@
 /** Probes the role of Redis nodes with `INFO`, which also works on sentinels and Cluster nodes. */
 
 import type { Clock } from '../../../util/time/clock.js'
-import type { BuiltinRedisClient } from '../clients/builtin/client.js'
+import type { BuiltinClient } from '../clients/builtin/client.js'
 import { ClientError, type RedisClient } from '../clients/client.js'
 import { toClientError } from '../clients/shared/library-errors.js'
 import { withReplyTimeout } from '../clients/shared/reply-timeout.js'
@@ -26,7 +26,7 @@ export interface NodeInfo {
 
 /** A node listed in the options. */
 export interface SeedNode {
-  readonly client: RedisClient & Pick<BuiltinRedisClient, 'whenOpen' | 'redirect'>
+  readonly client: RedisClient & Pick<BuiltinClient, 'whenOpen' | 'redirect'>
   /** `host:port` or a path, without credentials. */
   readonly label: string
 }

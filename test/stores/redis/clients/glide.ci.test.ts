@@ -90,14 +90,12 @@ describe('subscriptions', () => {
     await until(async () => (await redis.clientList()).length === connections.length)
   })
 
-  test('are unavailable if the client’s class cannot be instantiated again', async () => {
+  test('cannot be opened for a wrapper that hides the class, which is therefore refused', async () => {
     const { raw } = await connectGlide()
     const wrapped = { customCommand: raw.customCommand.bind(raw), close: () => {} }
-    const client = toRedisClient(wrapped)
-    expect(client.wake).toBe('none')
-    expect(await client.command(['PING'])).toBe('PONG')
-    await expect(client.subscribe('c', noopListener)).rejects.toMatchObject({ code: 'CONNECTION' })
-    await client.close()
+    expect(() => toRedisClient(wrapped)).toThrow(
+      expect.objectContaining({ code: 'LOCK_OPTION', message: expect.stringContaining('itself') }),
+    )
   })
 })
 

@@ -17,7 +17,7 @@ import type { NodeRedisOptions } from '../node-redis/library.js'
 import { type ClusterMap, type ClusterNode, getPrimarySenders, sendRouted, slotOf } from '../shared/cluster/cluster-map.js'
 import { getHost, getPort, parseClusterSlots, type SlotOwners } from '../shared/cluster/cluster-slots.js'
 import { ClusterSubscriptions, type SubscriptionNodes } from '../shared/cluster/cluster-subscriptions.js'
-import { type BuiltinRedisClient, createBuiltinClient } from './client.js'
+import { type BuiltinClient, createBuiltinClient } from './client.js'
 import { getDiscoveredSocketOptions } from './tls-names.js'
 
 export interface BuiltinClusterOptions {
@@ -204,7 +204,7 @@ export class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
     return undefined
   }
 
-  protected createNodeClient(address: string, onChannelMoved: (channel: string) => void): BuiltinRedisClient {
+  protected createNodeClient(address: string, onChannelMoved: (channel: string) => void): BuiltinClient {
     const { socket: { path: _, ...socket } = {}, ...rest } = this.config.options
     const host = getHost(address).replace(/^\[(.*)\]$/, '$1')
     const seedHosts = this.config.seeds.map((seed) => seed.host)
@@ -320,7 +320,7 @@ export class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
 class BuiltinClusterNode implements ClusterNode {
   constructor(
     readonly address: string,
-    readonly client: BuiltinRedisClient,
+    readonly client: BuiltinClient,
     private readonly clock: Clock,
   ) {}
 

@@ -1,6 +1,7 @@
 import { createRequire } from 'node:module'
 import { describe, expect, test } from 'vitest'
 import { LockOptionError } from '../../../../../src/errors.js'
+import { toSharedClient } from '../../../../../src/store/redis/clients/detect.js'
 import { toRedisClient } from '../../../../../src/store/redis/clients/index.js'
 import type { RawClient } from '../../../../support/clients/libraries.js'
 import {
@@ -33,9 +34,12 @@ test.each([
   ['GLIDE', {}, 'glide'],
   ['GLIDE for a Cluster', { invokeScriptWithRoute: () => {} }, 'glide cluster'],
 ])('%s, which is connected from the start', async (_, methods, library) => {
-  const adapter = toRedisClient({ customCommand: async () => 'PONG', isClosed: false, ...methods })
+  const client = { customCommand: async () => 'PONG', isClosed: false, ...methods }
+  const adapter = toSharedClient(client)
   expect(adapter).toMatchObject({ library, isUp: true, warnings: [] })
   await adapter.close()
+  // Without the class and its options, the store could not open a connection of its own.
+  expect(() => toRedisClient(client)).toThrow(`wraps a ${library} client`)
 })
 
 test('returns an adapter unchanged', () => {

@@ -9,8 +9,6 @@ import type { Transport } from './transport.js'
 const RESUBSCRIBE_DELAY_MS = 1_000
 /** The minimum interval between liveness checks. Shorter than the poll interval of a waiting claim. */
 const CHECK_INTERVAL_MS = 1_500
-/** A message that arrives within this time proves that the connection works, so no ping is needed. */
-const PING_DELAY_MS = 100
 /** A ping is an UNSUBSCRIBE from this unused channel, which works with all libraries and needs no additional ACL permission. */
 const PING_CHANNEL = 'halocksmith: do you answer?'
 
@@ -24,7 +22,6 @@ export class ConnectionSubscriptions {
   private nextCheckMs = 0
   /** The number of liveness checks since the last message or reply. */
   private pendingChecks = 0
-  private pingTimer: Timer | undefined
 
   constructor(
     private readonly clock: Clock,
@@ -75,20 +72,17 @@ export class ConnectionSubscriptions {
     this.emitChannelMoved?.(channel)
   }
 
-  /** Pings the server unless a message arrives soon. Called with every command, so that an idle process has no traffic and no timer. */
+  /** Pings the server if a check is due. Called with every command, so that an idle process has no traffic and no timer. */
   checkLiveness(): void {
     const { transport } = this
     if (transport === undefined || this.channels.size === 0 || this.clock.now() < this.nextCheckMs) return
     this.nextCheckMs = this.clock.now() + CHECK_INTERVAL_MS
     this.pendingChecks += 1
     this.watchdog.recordRequest([])
-    this.pingTimer?.cancel()
-    const ping = () => void transport.unsubscribe([PING_CHANNEL]).then(this.completeChecks, this.completeChecks)
-    this.pingTimer = this.clock.after(PING_DELAY_MS, ping)
+    transport.unsubscribe([PING_CHANNEL]).then(this.completeChecks, this.completeChecks)
   }
 
   private readonly completeChecks = (): void => {
-    this.pingTimer?.cancel()
     for (; this.pendingChecks > 0; this.pendingChecks--) this.watchdog.recordReply()
   }
 

@@ -3,7 +3,7 @@
  * supplies the slot map and the settings of each node, because it may translate the addresses that the nodes announce.
  */
 
-import { type BuiltinRedisClient, createBuiltinClient } from '../../builtin/client.js'
+import { type BuiltinClient, createBuiltinClient } from '../../builtin/client.js'
 import { BuiltinClusterClient } from '../../builtin/cluster.js'
 import type { ClientError, ClientWarning } from '../../client.js'
 import { SLOT_COUNT } from '../cluster/cluster-map.js'
@@ -61,7 +61,7 @@ export class DuplicateClusterClient extends BuiltinClusterClient {
     return Array.from({ length: SLOT_COUNT }, (_, slot) => this.external.getSlotOwner(slot))
   }
 
-  protected override createNodeClient(address: string, onChannelMoved: (channel: string) => void): BuiltinRedisClient {
+  protected override createNodeClient(address: string, onChannelMoved: (channel: string) => void): BuiltinClient {
     const getSettings = () => (this.external.isReady ? this.external.getSettings(address) : Promise.reject(this.downReason))
     return createBuiltinClient({ ...configureDuplicate(address, getSettings), onChannelMoved })
   }
