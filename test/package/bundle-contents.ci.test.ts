@@ -38,7 +38,7 @@ test('the search finds the modules of every part in the whole package', () => {
 })
 
 describe.each([
-  ['redis', 514, 167],
+  ['redis', 507, 164],
   ['postgres', 355, 121],
   ['mysql', 333, 114],
   ['mongodb', 330, 111],
@@ -98,8 +98,8 @@ test.each([
   expect(modules.filter((module) => isInPart(module, 'cli'))).toEqual([])
 })
 
-test('the main entry point takes at most 776 kB', async () => {
-  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(776)
+test('the main entry point takes at most 765 kB', async () => {
+  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(765)
 })
 
 test('the installed package has at most 350 files and 2.72 MB', () => {
