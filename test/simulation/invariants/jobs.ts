@@ -1,6 +1,6 @@
 /** The promises of `once()`. */
 
-import { type History, type Hold, NEVER, returnsNothing } from '../history.js'
+import { type History, type Hold, type LockRequest, NEVER, returnsNothing } from '../history.js'
 import { getOverlapMs } from '../world/world.js'
 import {
   formatMs,
@@ -58,8 +58,9 @@ export const JOBS: Record<string, Invariant> = {
 
   *'a result expires'(history, tally) {
     const clockChange = { "change of a server's clock": history.clockChanges.length > 0 }
-    for (const { method, result, holds, calledAtMs, settledAtMs, label } of history.requests) {
-      const run = method === 'once' && holds.length === 0 ? history.requests.find((other) => other.label === result) : undefined
+    for (const request of history.requests) {
+      const { calledAtMs, settledAtMs, label } = request
+      const run = findSharedRun(history, request)
       if (run === undefined || !tally.checks(clockChange, getDisorder(history, run.calledAtMs, run.settledAtMs))) continue
       const { keepMs, everyMs = keepMs } = run.options
       const lateMs = calledAtMs - run.settledAtMs - Number(everyMs) / MIN_RATE - getStepMs(history)
@@ -81,6 +82,17 @@ export const JOBS: Record<string, Invariant> = {
         yield [settledAtMs, `${label} gets the result of ${result}, which had lost its lock`]
     }
   },
+}
+
+/** Returns the run whose result a call has received. Runs that return nothing are alike, so the one that lasts longest stands for them. */
+function findSharedRun({ requests }: History, { method, result, error, holds, settledAtMs }: LockRequest): LockRequest | undefined {
+  const hasSharedResult = method === 'once' && holds.length === 0 && error === undefined && settledAtMs < NEVER
+  if (!hasSharedResult) return undefined
+  if (result !== undefined) return requests.find(({ label }) => label === result)
+
+  const getEndMs = (run: LockRequest) => run.settledAtMs + Number(run.options.everyMs)
+  const runs = requests.filter((run) => returnsNothing(run) && run.holds.some(({ startMs }) => startMs <= settledAtMs))
+  return runs.sort((a, b) => getEndMs(a) - getEndMs(b)).at(-1)
 }
 
 /** Whether a run was told of a loss, or had a successor, before its callback returned. */
