@@ -178,17 +178,15 @@ test('resubscribes before emitting up, and notifies listeners once their subscri
   expect(received).toEqual(['1', 'restored'])
 })
 
-test('accepts a prompt message as proof of liveness, and probes the server otherwise', async () => {
+test('probes the server at most once per interval, and only when it is asked to', async () => {
   const fixture = createConnectionFixture()
   const transport = await openConnection(fixture)
   await fixture.connection.subscribe('a', recordingListener([]))
   fixture.connection.checkLiveness()
   expect(fixture.clock.pending).toBe(0)
-  await fixture.clock.advance(1_500)
-  fixture.connection.checkLiveness()
-  transport.events.onMessage('a', '1')
-  await fixture.clock.advance(1_500)
+  await fixture.clock.advance(3_000)
   expect([transport.sent, fixture.clock.pending]).toEqual([['+a'], 0])
+  fixture.connection.checkLiveness()
   fixture.connection.checkLiveness()
   await fixture.clock.advance(1_500)
   expect([transport.sent, fixture.clock.pending, fixture.transports.length]).toEqual([['+a', expect.stringMatching(/^-/)], 0, 1])
