@@ -1737,7 +1737,7 @@ export const FAULTS = {
     {
       name: 'the table option creates halocksmith.halocksmith beside the default table',
       file: 'src/store/postgres/table/table-setup.ts',
-      code: 'buildCreateSql(candidates, rivals)',
+      code: 'buildCreateSql(candidates, alternatives)',
       replacement: 'buildCreateSql(candidates, this.locations)',
       foundBy: { file: 'test/stores/postgres/table-setup.ci.test.ts', title: 'is not created beside' },
     },

@@ -35,11 +35,11 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON ${qualify(location)} TO role_that_locks`
 }
 
 /**
- * Creates the table in the first location where the role may, unless one of `rivals` has it already. This is one statement, so that it works
+ * Creates the table in the first location where the role may, unless one of `alternatives` has it already. This is one statement, so that it works
  * through a transaction pooler, and it leaves no session state. It starts a transaction of its own, because with a stricter default isolation
  * level it would not see a table that was created while it waited for the advisory lock.
  */
-export function buildCreateSql(locations: readonly TableLocation[], rivals: readonly TableLocation[]): string {
+export function buildCreateSql(locations: readonly TableLocation[], alternatives: readonly TableLocation[]): string {
   const creation = locations
     .map((location) => `${buildPrivateTableSql(location)} ${buildGrantSql(location)}`)
     .reduceRight((fallback, sql) => `BEGIN ${sql} EXCEPTION WHEN insufficient_privilege THEN ${fallback} END;`)
@@ -47,7 +47,7 @@ export function buildCreateSql(locations: readonly TableLocation[], rivals: read
     COMMIT;
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
     PERFORM pg_advisory_xact_lock(${CREATION_LOCK_KEY});
-    IF EXISTS (${rivals.map(buildOidSql).join(' UNION ALL ')}) THEN RETURN; END IF;
+    IF EXISTS (${alternatives.map(buildOidSql).join(' UNION ALL ')}) THEN RETURN; END IF;
     ${creation}
   END`)}`
 }

@@ -150,9 +150,9 @@ export class TableSetup {
 
   private async create(connection: DriverConnection): Promise<void> {
     const candidates = await this.getCandidates(connection)
-    const rivals = isInOwnSchema(this.location) ? DEFAULT_LOCATIONS : this.locations
+    const alternatives = isInOwnSchema(this.location) ? DEFAULT_LOCATIONS : this.locations
     try {
-      await connection.query(buildCreateSql(candidates, rivals), '')
+      await connection.query(buildCreateSql(candidates, alternatives), '')
     } catch (error) {
       if (!CONCURRENT_CREATE_CODES.has((error as { code?: string }).code ?? '')) throw error
     }
