@@ -226,6 +226,6 @@ export async function load(redis, keys) {
       const members = /** @type {string[]} */ (value)
       for (const [i, member] of members.entries()) if (i % 2 === 0) await redis.command('ZADD', key, String(members[i + 1]), member)
     }
-    await redis.command('PEXPIRE', key, expiresInS * 1_000)
+    if (expiresInS > 0) await redis.command('PEXPIRE', key, expiresInS * 1_000)
   }
 }

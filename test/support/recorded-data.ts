@@ -1,6 +1,6 @@
 /** Tests that the current version continues from data that a released version has stored. The data is in `test/released/stored`. */
 
-import { readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { hostname } from 'node:os'
 import { expect, test } from 'vitest'
 import { guard } from '../../src/fence/index.js'
@@ -8,9 +8,10 @@ import { createLocksmith, type HeldLock, type Locksmith, type LocksmithOptions }
 import { createRateLimiter } from '../../src/rate-limit/index.js'
 import { createRecordStore } from '../../src/store/index.js'
 import { getSlot, queryShares } from './pool-shares.js'
-import { type ReleasedVersion, requireRelease, SINCE_3_3, SINCE_3_4, SINCE_3_5 } from './released.js'
+import { type ReleasedVersion, requireRelease } from './released.js'
 import { until } from './util/until.js'
 
+const STORED_DIR = new URL('../released/stored/', import.meta.url)
 /** Longer than any retention. Other numbers of 13 digits are random. */
 const TIME_RANGE_MS = 40 * 86_400_000
 const KEEP_MS = 3_600_000
@@ -41,13 +42,22 @@ interface RecordedOwners {
   readonly shares?: readonly string[]
 }
 
+/** Returns the versions that have a recording with this name, and the one that `HALOCKSMITH_RECORD` names. */
+export function listRecorded(name: string): ReleasedVersion[] {
+  const suffix = `.${name}.json`
+  const commits = new Set(readdirSync(STORED_DIR).flatMap((file) => (file.endsWith(suffix) ? file.slice(0, -suffix.length) : [])))
+  if (process.env.HALOCKSMITH_RECORD) commits.add(process.env.HALOCKSMITH_RECORD)
+  if (commits.size === 0) throw new Error(`test/released/stored has no recording "${name}"`)
+  return Array.from(commits, (commit) => ({ commit }))
+}
+
 /**
- * Reads a recording, with its times moved as if it had just been made. If `HALOCKSMITH_RECORD` names the commit, makes it first. That
- * never overwrites a file.
+ * Reads a recording, with its times moved as if it had just been made. If it is missing and `HALOCKSMITH_RECORD` names the commit, makes it
+ * first. Only `record` may use the version's package.
  */
 export async function getRecording<T>({ commit }: ReleasedVersion, name: string, record: () => Promise<T>): Promise<T> {
-  const file = new URL(`../released/stored/${commit}.${name}.json`, import.meta.url)
-  if (process.env.HALOCKSMITH_RECORD === commit) {
+  const file = new URL(`${commit}.${name}.json`, STORED_DIR)
+  if (process.env.HALOCKSMITH_RECORD === commit && !existsSync(file)) {
     const recording = JSON.stringify({ ...(await record()), recordedAtMs: Date.now() }, null, 2)
     writeFileSync(file, recording.replaceAll(`"${hostname()}\\`, '"host\\'), { flag: 'wx' })
   }
@@ -59,15 +69,12 @@ export async function getRecording<T>({ commit }: ReleasedVersion, name: string,
   return JSON.parse(text.replaceAll(/(?<=\D|[a-t]000)\d{13}(?!\d)/g, shift))
 }
 
-export function testRecordedData<Data>(
-  release: ReleasedVersion,
-  name: string,
-  createDatabase: () => Promise<RecordedDatabase<Data>>,
-): void {
-  test('the current version continues from the recorded data', async () => {
-    const recording = await getRecording(release, name, async () => record(release, await createDatabase()))
+/** Declares a test for each recording with this name. */
+export function testRecordedData<Data>(name: string, createDatabase: (release: ReleasedVersion) => Promise<RecordedDatabase<Data>>): void {
+  test.each(listRecorded(name))('the current version continues from the recorded data of $commit', async (release) => {
+    const recording = await getRecording(release, name, async () => record(release, await createDatabase(release)))
     const { data, serialized, fencingToken, owners } = recording
-    const database = await createDatabase()
+    const database = await createDatabase(release)
     await database.load(data)
     await using locksmith = createLocksmith(database.getOptions(createRecordStore))
     const commitGuarded = (lock: HeldLock) => database.transact?.((transaction) => guard(lock, transaction))
@@ -84,6 +91,7 @@ export function testRecordedData<Data>(
     await commitGuarded(restored)
     expect(await restored.release()).toEqual({ released: true })
     expect((await locksmith.acquire('held')).fencingToken).toBeGreaterThan(fencingToken)
+    // Versions before 3.3.0 have no owners.
     if (owners !== undefined) await continueFromOwners(locksmith, owners)
   })
 }
@@ -93,7 +101,7 @@ async function record<Data>(release: ReleasedVersion, database: RecordedDatabase
   const options = database.getOptions(requireRelease(release, 'store').createRecordStore)
   await using locksmith = requireRelease(release, '.').createLocksmith(options)
   const commitGuarded = (lock: HeldLock) => database.transact?.((transaction) => requireRelease(release, 'fence').guard(lock, transaction))
-  const owners = SINCE_3_3.includes(release) ? await recordOwners(release, locksmith, options) : undefined
+  const owners = await recordOwners(release, locksmith, options)
   await locksmith.once('result', { keepMs: KEEP_MS }, () => RESULT)
   // The second grant writes to the guard record.
   for (let i = 0; i < 2; i++) await locksmith.using('reserved', commitGuarded)
@@ -109,7 +117,7 @@ async function record<Data>(release: ReleasedVersion, database: RecordedDatabase
 }
 
 /**
- * Leaves two locks with an owner, of which one is serialized, and the permits of two calls of a rate limiter. Later versions also leave their formats.
+ * Leaves two locks with an owner, of which one is serialized, an idempotent request, and rate limiters in each of their states.
  *
  * @param options those of `locksmith`, for further processes
  */
@@ -119,10 +127,9 @@ export async function recordOwners(release: ReleasedVersion, locksmith: Locksmit
   const limiter = requireRelease(release, 'rate-limit').createRateLimiter(locksmith, 'api', LIMITS)
   for (const weight of [30, 50]) await limiter.using({ weight }, () => {})
   await until(async () => (await locksmith.query({ name: 'api:queue' })).held.length === 0)
-  if (!SINCE_3_4.includes(release)) return { fencingToken, serialized }
   await recordMergesAndPause(release, locksmith)
-  const pools = SINCE_3_5.includes(release) && { shares: await recordPools(release, locksmith, options) }
-  return { fencingToken, serialized, committedToken: (await locksmith.acquire(['order', 'stock'], IDEMPOTENT)).fencingToken, ...pools }
+  const shares = await recordPools(release, locksmith, options)
+  return { fencingToken, serialized, committedToken: (await locksmith.acquire(['order', 'stock'], IDEMPOTENT)).fencingToken, shares }
 }
 
 /** Leaves pools that expire an hour apart, with 600 permits of more processes than there are slots, and the receipts of two running calls. */

@@ -6,9 +6,12 @@ import type { Keys, Step } from '../released/operations.mjs'
 import { extract, unpack } from '../released/package.mjs'
 import type { Programs } from '../released/programs.mjs'
 
-/** The fixtures of one version in `test/released`. */
 export interface ReleasedVersion {
+  /** Names its fixtures in `test/released`. */
   readonly commit: string
+}
+
+interface RedisRecording extends ReleasedVersion {
   readonly operations: Readonly<Record<string, readonly Step[]>>
   readonly programs: Programs
   readonly v2: { readonly api: Keys; readonly protocol: Keys }
@@ -18,7 +21,7 @@ export interface ReleasedVersion {
 
 const file = (name: string): Buffer => readFileSync(new URL(`../released/${name}`, import.meta.url))
 
-const load = (commit: string): ReleasedVersion => ({ commit, ...JSON.parse(file(`${commit}.json`).toString()) })
+const load = (commit: string): RedisRecording => ({ commit, ...JSON.parse(file(`${commit}.json`).toString()) })
 
 /** Introduced format 1 of the Redis state and of serialized locks. */
 export const FIRST_RELEASE = load('da99270')
@@ -46,7 +49,7 @@ const V3_5_2 = load('e212d09')
 export const V3_5_3 = load('e9e779b')
 
 /** The versions whose processes may share locks with the current version. */
-export const RELEASES: readonly ReleasedVersion[] = [
+export const RELEASES: readonly RedisRecording[] = [
   FIRST_RELEASE,
   SECOND,
   THIRD_RELEASE,
@@ -61,7 +64,7 @@ export const RELEASES: readonly ReleasedVersion[] = [
   V3_5_3,
 ]
 
-const since = (first: ReleasedVersion): ReleasedVersion[] => RELEASES.slice(RELEASES.indexOf(first))
+const since = (first: RedisRecording): ReleasedVersion[] => RELEASES.slice(RELEASES.indexOf(first))
 
 /** The versions that reject a semaphore request while other processes use a different limit. */
 export const WITH_FIXED_LIMITS = [FIRST_RELEASE, SECOND]

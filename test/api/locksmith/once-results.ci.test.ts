@@ -5,7 +5,9 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, test, vi } from 'vitest'
 import type { HeldLock, Locksmith } from '../../../src/index.js'
+import { load, readKeys } from '../../released/operations.mjs'
 import { collectEvents, getRejection, waitForWaiters } from '../../support/locksmiths.js'
+import { getRecording, listRecorded } from '../../support/recorded-data.js'
 import { limitInCi, ON_ALL_STORES, type ReleasedVersion, unpackRelease, WITH_PLAIN_RESULTS } from '../../support/released.js'
 import { describeEachStore } from '../../support/stores.js'
 import { until } from '../../support/util/until.js'
@@ -62,6 +64,20 @@ const uniqueName = () => `result${count++}`
 
 function createError(properties: object, error = new Error('there is no such page')): Error {
   return Object.assign(error, properties)
+}
+
+/** The version that stored its results as plain JSON. */
+const WITHOUT_TYPES = 'b351d6e'
+
+/** Asserts that a call gets the JSON form of a value, or rejects if it has none. */
+async function expectPlainJson(reading: Promise<unknown>, value: unknown): Promise<void> {
+  let json: string
+  try {
+    json = JSON.stringify(value)
+  } catch {
+    return expect(reading).rejects.toMatchObject({ code: 'LOCK_ONCE_FAILED' })
+  }
+  expect(await reading).toStrictEqual(JSON.parse(json))
 }
 
 describeEachStore((store) => {
@@ -216,6 +232,26 @@ describeEachStore((store) => {
         expect(await older.once(`${name} back`, () => 'never')).toStrictEqual(expected)
         await older.close()
       })
+    })
+
+  if (redis)
+    test.each(listRecorded('results'))('reads each result in the recorded data of $commit', async (release) => {
+      const client = await redis.connect()
+      // This one would fill half a megabyte.
+      const results = RESULTS.filter(([what]) => what !== 'many dates')
+      const { keys } = await getRecording(release, 'results', async () => {
+        const older = createReleasedLocksmith(release)
+        for (const [what, value] of results) await older.once(what, { keepMs: 3_600_000 }, () => value)
+        await older.close()
+        return { keys: Object.fromEntries(Object.entries(await readKeys(client)).filter(([key]) => key.endsWith(':outcome'))) }
+      })
+      await load(client, keys)
+      const locksmith = create()
+      for (const [what, value, expected = value] of results) {
+        const reading = locksmith.once(what, () => 'never')
+        if (release.commit === WITHOUT_TYPES) await expectPlainJson(reading, value)
+        else expect(await reading, what).toStrictEqual(expected)
+      }
     })
 
   if (redis)

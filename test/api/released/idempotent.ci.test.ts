@@ -3,7 +3,9 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../../src/index.js'
 import { FakeClock, TestStore } from '../../../src/testing/index.js'
+import { load, readKeys } from '../../released/operations.mjs'
 import { getRejection, waitForWaiters } from '../../support/locksmiths.js'
+import { getRecording, listRecorded } from '../../support/recorded-data.js'
 import { limitInCi, requireRelease, SINCE_3_4 } from '../../support/released.js'
 import { describeEachStore } from '../../support/stores.js'
 import { until } from '../../support/util/until.js'
@@ -40,6 +42,40 @@ describeEachStore(
       expect(later.fencingToken).toBe(earlier.fencingToken)
       expect(await later.release()).toEqual({ released: true })
       expect(await observer.query()).toEqual({ held: [], pending: [] })
+    })
+
+    const { redis } = store
+    if (redis === undefined) return
+
+    test.each(listRecorded('attempt'))('restore() finds an unfinished attempt in the recorded data of $commit', async (release) => {
+      const client = await redis.connect()
+      const { keys } = await getRecording(release, 'attempt', async () => {
+        await using older = requireRelease(release, '.').createLocksmith({ url: store.url })
+        await using blocker = requireRelease(release, '.').createLocksmith({ url: store.url })
+        await blocker.acquire('stock')
+        // Closing the locksmith rejects it.
+        void Promise.allSettled([older.acquire(['order', 'stock'], STEP)])
+        await waitForWaiters(blocker, 'stock')
+        return { keys: await readKeys(client) }
+      })
+      const locksmith = store.create()
+      const restore = () => getRejection(locksmith.restore({ name: 'order', owner: 'run' }))
+      // The turn and the provisional lock each show the attempt.
+      for (const prefixes of [
+        ['idempotent:', 'order'],
+        ['order', 'idempotent:'],
+      ]) {
+        await load(client, keys)
+        // Their leases last only seconds.
+        for (const key of Object.keys(keys).filter((key) => key.endsWith('}'))) {
+          await client.command('HSET', key, 'ends', Date.now() + STEP.ttlMs, 'span', STEP.ttlMs)
+        }
+        for (const prefix of prefixes) {
+          expect(await restore()).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+          for (const { name } of (await locksmith.query({ prefix })).held) await locksmith.forceRelease(name)
+        }
+        expect(await restore()).toMatchObject({ code: 'LOCK_LOST' })
+      }
     })
   },
   ['machine', 'network'],

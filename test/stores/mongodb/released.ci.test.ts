@@ -25,23 +25,23 @@ describe.each(limitInCi(SINCE_3_1, 2))('$commit and the current version', (relea
     // With the URL, each locksmith would start a thread, which takes longer than its test.
     () => ({ url: undefined, client }),
   )
+})
 
-  testRecordedData<Document[]>(release, 'mongodb', async () => {
-    const db = client.db(`app${databaseCount++}`)
-    const collection = db.collection('halocksmith')
-    return {
-      getOptions: () => ({ client: db }),
-      transact: (work) => client.withSession((session) => session.withTransaction(work)),
-      async loseWrites() {
-        const run = db.command.bind(db)
-        db.command = async (command, options) => {
-          if (command.updates === undefined) return run(command, options)
-          const updates = command.updates.filter(({ u }: Document) => u.value === undefined)
-          return updates.length === 0 ? { n: 0 } : run({ ...command, updates }, options)
-        }
-      },
-      dump: async () => ((await collection.findOne({ reservedUntil: { $gt: 0 } })) ? collection.find().toArray() : undefined),
-      load: (documents) => collection.insertMany(documents),
-    }
-  })
+testRecordedData<Document[]>('mongodb', async () => {
+  const db = client.db(`app${databaseCount++}`)
+  const collection = db.collection('halocksmith')
+  return {
+    getOptions: () => ({ client: db }),
+    transact: (work) => client.withSession((session) => session.withTransaction(work)),
+    async loseWrites() {
+      const run = db.command.bind(db)
+      db.command = async (command, options) => {
+        if (command.updates === undefined) return run(command, options)
+        const updates = command.updates.filter(({ u }: Document) => u.value === undefined)
+        return updates.length === 0 ? { n: 0 } : run({ ...command, updates }, options)
+      }
+    },
+    dump: async () => ((await collection.findOne({ reservedUntil: { $gt: 0 } })) ? collection.find().toArray() : undefined),
+    load: (documents) => collection.insertMany(documents),
+  }
 })

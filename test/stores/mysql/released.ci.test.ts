@@ -53,6 +53,7 @@ describe.each(MYSQL_SERVERS)('%s', (name) => {
 
   describe.each(limitInCi(SINCE_3_1, 2))('$commit and the current version', (release) => {
     testRecordFleet(release, target, createStore, () => ({ transact: transactOnPool(pool), outside }))
-    testRecordedData(release, name, async () => openDatabase(await createStore()))
   })
+
+  testRecordedData(name, async () => openDatabase(await createStore()))
 })

@@ -1,9 +1,12 @@
+import { execFileSync } from 'node:child_process'
+import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
+import { findPostgres } from '../../../scripts/servers/postgres-server.mjs'
 import { getRejection } from '../../support/locksmiths.js'
 import { testHandoff, testSharedFeatures, testStoredData, useMixedFleet } from '../../support/mixed-fleet.js'
 import { useObserver } from '../../support/observer.js'
-import { testRecordedData } from '../../support/recorded-data.js'
-import { limitInCi, ON_ALL_STORES, requireRelease, SINCE_3_1, THIRD_RELEASE } from '../../support/released.js'
+import { getRecording, testRecordedData } from '../../support/recorded-data.js'
+import { limitInCi, ON_ALL_STORES, type ReleasedVersion, requireRelease, THIRD_RELEASE } from '../../support/released.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 
 /** Processes of a released version and of the current version share one lock table. */
@@ -37,35 +40,44 @@ describe.each(limitInCi(ON_ALL_STORES, 2))('$commit and the current version', (r
   })
 })
 
-describe.each(SINCE_3_1)('after $commit', (release) => {
-  const table = 'halocksmith.halocksmith'
-  testRecordedData<object[]>(release, 'postgres', async () => {
-    const database = await postgres.createDatabase()
-    const options = { url: database.url() }
-    return {
-      getOptions: () => options,
-      async transact(work) {
-        const client = await database.connect()
-        try {
-          await client.query('BEGIN')
-          await work(client)
-          await client.query('COMMIT')
-        } finally {
-          await client.end()
-        }
-      },
-      loseWrites: () =>
-        database.query(`CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
+/** Resolves to the default table of a version, and to the statements that create it as that version does. */
+async function recordTable(release: ReleasedVersion) {
+  const database = await postgres.createDatabase()
+  await using locksmith = requireRelease(release, '.').createLocksmith({ url: database.url() })
+  await locksmith.using('creates the table', () => {})
+  const [{ schemaname }] = await database.query("SELECT schemaname FROM pg_tables WHERE tablename = 'halocksmith'")
+  const args = ['--schema-only', '--no-owner', '--no-privileges', database.url()]
+  const dump = execFileSync(join(`${findPostgres()}`, 'pg_dump'), args, { encoding: 'utf8' })
+  // The rest of the dump consists of settings, which differ between the versions of PostgreSQL.
+  const statements = Array.from(dump.matchAll(/^(?:CREATE|ALTER|COMMENT) [^;]+/gm), ([statement]) => statement.replaceAll(/\s+/g, ' '))
+  return { table: `${schemaname}.halocksmith`, statements }
+}
+
+testRecordedData<object[]>('postgres', async (release) => {
+  const { table, statements } = await getRecording(release, 'postgres-table', () => recordTable(release))
+  const database = await postgres.createDatabase()
+  return {
+    getOptions: () => ({ url: database.url() }),
+    async transact(work) {
+      const client = await database.connect()
+      try {
+        await client.query('BEGIN')
+        await work(client)
+        await client.query('COMMIT')
+      } finally {
+        await client.end()
+      }
+    },
+    loseWrites: () =>
+      database.query(`CREATE FUNCTION skip() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END';
           CREATE TRIGGER lose BEFORE UPDATE ON ${table} FOR EACH ROW WHEN (NEW.state NOT LIKE '%"reserved":%') EXECUTE FUNCTION skip()`),
-      async dump() {
-        const rows = await database.query(`SELECT * FROM ${table} ORDER BY name, part`)
-        return rows.some(({ state }) => state?.includes('"reserved":')) ? rows : undefined
-      },
-      async load(rows) {
-        await using creator = requireRelease(release, '.').createLocksmith(options)
-        await creator.using('creates the table', () => {})
-        await database.query(`INSERT INTO ${table} SELECT * FROM json_populate_recordset(NULL::${table}, $1)`, [JSON.stringify(rows)])
-      },
-    }
-  })
+    async dump() {
+      const rows = await database.query(`SELECT * FROM ${table} ORDER BY name, part`)
+      return rows.some(({ state }) => state?.includes('"reserved":')) ? rows : undefined
+    },
+    async load(rows) {
+      for (const statement of statements) await database.query(statement)
+      await database.query(`INSERT INTO ${table} SELECT * FROM json_populate_recordset(NULL::${table}, $1)`, [JSON.stringify(rows)])
+    },
+  }
 })

@@ -34,19 +34,19 @@ describe.each(limitInCi(SINCE_3_1, 2))('$commit and the current version', (relea
     const getNames = (suite: typeof storeConformance) => suite({ open: () => expect.unreachable() }).map(({ name }) => name)
     expect(getNames(storeConformance)).toEqual(expect.arrayContaining(getNames(requireRelease(release, 'testing').storeConformance)))
   })
+})
 
-  testRecordedData<Entry[]>(release, 'custom', async () => {
-    const backend = new MapBackend()
-    return {
-      getOptions: (createStore) => open(createStore, backend),
-      loseWrites: async () => void (backend.write = () => nextTurn(0)),
-      async dump() {
-        const entries = [...backend.entries.values()]
-        return entries.some(({ reservation }) => reservation) ? entries : undefined
-      },
-      async load(entries) {
-        for (const entry of entries) backend.entries.set(entry.key, entry)
-      },
-    }
-  })
+testRecordedData<Entry[]>('custom', async () => {
+  const backend = new MapBackend()
+  return {
+    getOptions: (createStore) => open(createStore, backend),
+    loseWrites: async () => void (backend.write = () => nextTurn(0)),
+    async dump() {
+      const entries = [...backend.entries.values()]
+      return entries.some(({ reservation }) => reservation) ? entries : undefined
+    },
+    async load(entries) {
+      for (const entry of entries) backend.entries.set(entry.key, entry)
+    },
+  }
 })

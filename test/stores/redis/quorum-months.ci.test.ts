@@ -1,11 +1,14 @@
 /** A quorum whose servers' date moves by days and months. Each use is a new locksmith, because its own clock stays behind. */
 
-import { expect, test } from 'vitest'
+import { expect, onTestFinished, test } from 'vitest'
+import { BareRedis } from '../../../scripts/servers/bare-redis.mjs'
 import type { RedisServer } from '../../../scripts/servers/redis-server.mjs'
 import { createLocksmith, type Locksmith } from '../../../src/index.js'
 import { VoterAdmission } from '../../../src/store/redis/quorum/voter-admission.js'
 import { systemClock } from '../../../src/util/time/clock.js'
+import { type Key, load, readKeys } from '../../released/operations.mjs'
 import { useMachineClocks } from '../../support/processes/machine-clocks.js'
+import { getRecording, listRecorded } from '../../support/recorded-data.js'
 import { requireRelease, SINCE_3_3, SINCE_3_4 } from '../../support/released.js'
 import { startQuorumServers } from '../../support/servers/quorum.js'
 import { until } from '../../support/util/until.js'
@@ -18,6 +21,10 @@ const clocks = useMachineClocks()
 const lockBriefly = (locksmith: Locksmith) => locksmith.using('daily', { waitMs: 5_000 }, () => {})
 const acquireOrder = (ttlMs: number) => (locksmith: Locksmith) => locksmith.acquire('order', { owner: 'run-1', ttlMs })
 const useLease = (ttlMs: number) => async (locksmith: Locksmith) => (await acquireOrder(ttlMs)(locksmith)).release()
+
+async function readRunId(server: RedisServer | BareRedis): Promise<string> {
+  return `${/run_id:(\w+)/.exec(String(await server.command('INFO', 'server')))?.[1]}`
+}
 
 async function setUp(skip: (reason: string) => never) {
   const { servers, nodes } = await startQuorumServers(3, skip, clocks.env)
@@ -37,7 +44,7 @@ async function setUp(skip: (reason: string) => never) {
     const restarted = indexes.map((index) => servers[index] as RedisServer)
     await Promise.all(restarted.map((server) => server.restart({ keepData })))
     const [first] = restarted as [RedisServer]
-    const [, runId] = /run_id:(\w+)/.exec(String(await first.command('INFO', 'server'))) ?? []
+    const runId = await readRunId(first)
     const isAdmitted = async () => (await first.command('HGET', VOTER_KEY, 'run')) === runId
     await useAt(atMs, (locksmith) => until(() => locksmith.query({ name: 'daily' }).then(isAdmitted, isAdmitted)), create)
     const remainingMs = Number(await first.command('HGET', VOTER_KEY, 'until')) - Date.now() - atMs
@@ -106,6 +113,30 @@ test('does not take a server that is still quarantined for one that knows the la
   for (const server of restarted) {
     expect(Number(await server.command('HGET', VOTER_KEY, 'until')) - Date.now() - 29 * DAY_MS).toBeGreaterThan(0.9 * HOUR_MS)
   }
+})
+
+test.for(listRecorded('voters'))('counts the lease in the recorded data of $commit, until it has ended', async (release, { skip }) => {
+  const { servers, useAt, restartAt } = await setUp(skip)
+  const clients = await Promise.all(servers.map(({ port }) => BareRedis.connect({ port })))
+  onTestFinished(() => {
+    for (const client of clients) client.close()
+  })
+  const { records } = await getRecording(release, 'voters', async () => {
+    await useAt(0, useLease(HOUR_MS), requireRelease(release, '.').createLocksmith)
+    return { records: await Promise.all(clients.map(async (client) => (await readKeys(client))[VOTER_KEY] as Key)) }
+  })
+  for (const [index, client] of clients.entries()) {
+    await load(client, { [VOTER_KEY]: records[index] as Key })
+    // With the recorded run ID, the server would count as restarted.
+    await client.command('HSET', VOTER_KEY, 'run', await readRunId(client))
+  }
+
+  // Versions before 3.4.0 list no leases, and go on using one for a day after they have announced it. Later ones mark such a record.
+  const { leases, marked } = (records[0] as Key).value as Record<string, string>
+  const inUseForMs = leases === undefined || marked !== undefined ? DAY_MS : 0
+  await useAt(HOUR_MS, lockBriefly)
+  expect(await restartAt(inUseForMs + HOUR_MS, [0])).toBe(60)
+  expect(await restartAt(2 * DAY_MS, [1])).toBe(0)
 })
 
 for (const release of SINCE_3_3) {

@@ -1,5 +1,7 @@
+import { createClient } from 'redis-5'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { BareRedis } from '../../../scripts/servers/bare-redis.mjs'
+import { fence } from '../../../src/fence/index.js'
 import * as halocksmith from '../../../src/index.js'
 import { sha1 } from '../../../src/store/redis/protocol/messages.js'
 import { scriptFor } from '../../../src/store/redis/script.js'
@@ -7,8 +9,8 @@ import { systemClock } from '../../../src/util/time/clock.js'
 import { type Keys, load, PREFIX, readKeys, runScenario, SCENARIOS, type Scenario, type Step } from '../../released/operations.mjs'
 import { type Programs, recordLocks, recordV2Locks, recordVoters } from '../../released/programs.mjs'
 import { useLocksmiths } from '../../support/locksmiths.js'
-import { continueFromOwners, getRecording, recordOwners } from '../../support/recorded-data.js'
-import { RELEASES, type ReleasedVersion, requireRelease, SINCE_3_3, SINCE_3_5 } from '../../support/released.js'
+import { continueFromOwners, getRecording, listRecorded, recordOwners } from '../../support/recorded-data.js'
+import { RELEASES, requireRelease } from '../../support/released.js'
 import { startQuorumServers } from '../../support/servers/quorum.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
@@ -119,7 +121,7 @@ describe.each(RELEASES)('compared with $commit, a locksmith', ({ programs, v2, v
   })
 })
 
-test.each(SINCE_3_3)('the current version continues from the recorded data of $commit', async (release) => {
+test.each(listRecorded('redis'))('the current version continues from the recorded data of $commit', async (release) => {
   const client = await redis.connect()
   const { keys, owners } = await getRecording(release, 'redis', async () => {
     await using locksmith = requireRelease(release, '.').createLocksmith({ url: redis.url })
@@ -129,36 +131,55 @@ test.each(SINCE_3_3)('the current version continues from the recorded data of $c
   await continueFromOwners(createTestLocksmith(), owners)
 })
 
-describe.each(SINCE_3_5)('with the recorded data of $commit for a restored lock on a quorum, the current version', (release) => {
-  test('leaves the same tombstone, and ignores a late yield because of it', async ({ skip }) => {
-    const current = await recordRestoredVote(halocksmith, skip)
-    const { id, keys } = await getRecording(release, 'quorum', () => recordRestoredVote(requireRelease(release, '.'), skip))
-    for (const tombstone of [getTombstone(keys, id), getTombstone(current.keys, current.id)]) expect(tombstone).toMatch(/^w\d{13}$/)
-
-    await load(await redis.connect(), keys)
-    const store = openRedisStore(redis, PREFIX)
-    onTestFinished(() => store.close())
-    const claim = {
-      name: 'k',
-      id,
-      mode: 'exclusive',
-      permits: 1,
-      limit: 0,
-      ttlMs: 1_000,
-      priority: 0,
-      ticket: 0,
-      queue: false,
-      info: '[]',
-    } as const
-    const getHolders = async () => (await store.query({ name: 'k' })).held
-    const fencingToken = (await getHolders())[0]?.fencingToken as number
-    await store.releaseGrant(claim, fencingToken)
-    expect(await getHolders()).toMatchObject([{ id, fencingToken }])
-    await redis.command('HDEL', VOTE_KEY, `${id}.yield`)
-    await store.releaseGrant(claim, fencingToken)
-    expect(await getHolders()).toEqual([])
+test.each(listRecorded('fence'))('a fence in the recorded data of $commit refuses only smaller tokens', async (release) => {
+  const client = createClient({ url: redis.url })
+  await client.connect()
+  onTestFinished(() => client.close())
+  const names = ['stock', '{shop}:stock']
+  const { keys } = await getRecording(release, 'fence', async () => {
+    for (const name of names) await requireRelease(release, 'fence').fence(7, client).set(name, 'recorded')
+    return { keys: await readKeys(await redis.connect()) }
   })
+  await load(await redis.connect(), keys)
+  for (const name of names) {
+    expect([await fence(6, client).set(name, 'late'), await client.get(name)]).toEqual([false, 'recorded'])
+    expect([await fence(7, client).set(name, 'next'), await client.get(name)]).toEqual([true, 'next'])
+  }
 })
+
+describe.each(listRecorded('quorum'))(
+  'with the recorded data of $commit for a restored lock on a quorum, the current version',
+  (release) => {
+    test('leaves the same tombstone, and ignores a late yield because of it', async ({ skip }) => {
+      const current = await recordRestoredVote(halocksmith, skip)
+      const { id, keys } = await getRecording(release, 'quorum', () => recordRestoredVote(requireRelease(release, '.'), skip))
+      for (const tombstone of [getTombstone(keys, id), getTombstone(current.keys, current.id)]) expect(tombstone).toMatch(/^w\d{13}$/)
+
+      await load(await redis.connect(), keys)
+      const store = openRedisStore(redis, PREFIX)
+      onTestFinished(() => store.close())
+      const claim = {
+        name: 'k',
+        id,
+        mode: 'exclusive',
+        permits: 1,
+        limit: 0,
+        ttlMs: 1_000,
+        priority: 0,
+        ticket: 0,
+        queue: false,
+        info: '[]',
+      } as const
+      const getHolders = async () => (await store.query({ name: 'k' })).held
+      const fencingToken = (await getHolders())[0]?.fencingToken as number
+      await store.releaseGrant(claim, fencingToken)
+      expect(await getHolders()).toMatchObject([{ id, fencingToken }])
+      await redis.command('HDEL', VOTE_KEY, `${id}.yield`)
+      await store.releaseGrant(claim, fencingToken)
+      expect(await getHolders()).toEqual([])
+    })
+  },
+)
 
 const VOTE_KEY = `${PREFIX}{k}`
 const getTombstone = (keys: Keys, id: string) => (keys[VOTE_KEY]?.value as Record<string, string> | undefined)?.[`${id}.yield`]
@@ -213,7 +234,7 @@ function normalizeString(text: string): unknown {
 }
 
 /** Omits `saved`, which only a later call records, the `day` of the recording, and the TTL, which released versions set but never read. */
-function withoutSaves(voters: ReleasedVersion['voters']): ReleasedVersion['voters'] {
+function withoutSaves(voters: readonly Keys[]): Keys[] {
   return JSON.parse(JSON.stringify(voters, (key, value) => (['saved', 'day', 'expiresInS'].includes(key) ? undefined : value)))
 }
 
