@@ -108,15 +108,13 @@ class Dashboard {
     const store = getStoreLabel(this.locksmith)
     // An empty list would wrongly suggest that no locks are held.
     if (summaries === undefined) return json(503, { error: lastError, store })
-    const form = (['runs', 'grouped'] as const).find((parameter) => query.has(parameter)) ?? 'locks'
-    const listed = summaries[form]
-    const history = this.cache.getHistory(form)
+    const listed = summaries.rows
     const common = { allowRelease: this.settings.allowRelease, store, names: listed.length, problem: lastError, nextInMs }
     const canGuard = supportsGuard(this.locksmith)
     const name = query.get('name')
-    if (name !== null) return json(200, { ...common, ...getLockDetails(summaries, form, name, canGuard) } satisfies NameReply)
+    if (name !== null) return json(200, { ...common, ...getLockDetails(summaries, name, canGuard) } satisfies NameReply)
     const list = await searchLocks(listed, query.get('search') ?? '', query.get('sort') ?? '', canGuard)
-    return json(200, { ...common, ...list, history } satisfies ListReply)
+    return json(200, { ...common, ...list, history: this.cache.getHistory() } satisfies ListReply)
   }
 
   private async handleRelease(request: IncomingMessage, query: URLSearchParams): Promise<HttpReply> {

@@ -3,7 +3,7 @@
 import type { Locksmith } from '../api.js'
 import { monotonicMs } from '../util/time/native-timers.js'
 import type { HistoryPoint } from './reply.js'
-import { type ListForm, type LockSummary, type Summaries, summarizeLocks } from './summaries.js'
+import { type LockSummary, type Summaries, summarizeLocks } from './summaries.js'
 
 const MIN_INTERVAL_MS = 1_000
 /** The interval is at least this multiple of a query's duration, so that a store with many locks is not kept busy. */
@@ -25,7 +25,7 @@ export class QueryCache {
   summaries: Summaries | undefined
   /** The error message of the last query, if it failed. */
   lastError: string | undefined
-  private readonly samples: { atMs: number; totals: Record<ListForm, Totals> }[] = []
+  private readonly samples: { atMs: number; totals: Totals }[] = []
   private inFlight: Promise<void> | undefined
   private nextAtMs = Number.NEGATIVE_INFINITY
   private previousTookMs = 0
@@ -51,9 +51,9 @@ export class QueryCache {
     return Math.max(0, Math.ceil(this.nextAtMs - monotonicMs()))
   }
 
-  getHistory(form: ListForm): HistoryPoint[] {
+  getHistory(): HistoryPoint[] {
     const nowMs = monotonicMs()
-    return this.samples.map(({ atMs, totals }) => [Math.round(nowMs - atMs), ...totals[form]])
+    return this.samples.map(({ atMs, totals }) => [Math.round(nowMs - atMs), ...totals])
   }
 
   private async load(): Promise<void> {
@@ -75,9 +75,9 @@ export class QueryCache {
     }
   }
 
-  private addSample({ locks, grouped, runs }: Summaries): void {
+  private addSample({ rows }: Summaries): void {
     const atMs = monotonicMs()
-    this.samples.push({ atMs, totals: { locks: getTotals(locks), grouped: getTotals(grouped), runs: getTotals(runs) } })
+    this.samples.push({ atMs, totals: getTotals(rows) })
     while ((this.samples[0]?.atMs ?? atMs) < atMs - HISTORY_MS) this.samples.shift()
   }
 }

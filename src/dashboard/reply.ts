@@ -1,4 +1,4 @@
-/** The response bodies of `locks.json`. Field names must not change: a page that an older version served may still be polling. */
+/** The response bodies of `locks.json`. Field names must not change: during a deploy, a page of 3.5.3 may still be polling. */
 
 import type { LockInfo } from '../api.js'
 import type { Turn } from '../labels.js'
@@ -17,8 +17,8 @@ export interface BaseReply {
 }
 
 /**
- * The list of locks, optionally filtered by a search. With the parameter `grouped`, a rate limiter is one row and one of the `names`, and
- * its used quota does not count as holders in `history`. The parameter `runs` also omits the turns of idempotent requests.
+ * The list of locks, optionally filtered by a search. A rate limiter is one row and one of the `names`, and its used quota does not count
+ * as holders in `history`. The turns of idempotent requests are omitted.
  */
 export interface ListReply extends BaseReply {
   /** The number of matching locks. */
@@ -42,8 +42,6 @@ export interface LockListRow {
   readonly waitedMs: number
   /** Set if the row is a rate limiter. It then has no `holder`, and `usage` describes its limits. */
   readonly rateLimiter?: LimiterSummary | undefined
-  /** Set if the lock orders the attempts of an owner to acquire another lock with `idempotent`. */
-  readonly turn?: Turn | undefined
   /** Set if requests wait although the lock has no holder, on a store that supports `guard()`. */
   readonly mayBeGuarded?: boolean
   /** Set if requests wait and the queue has stopped. The details of the name then have a `hint`. */
@@ -60,7 +58,7 @@ export interface NameReply extends BaseReply {
   /** The highest fencing token among the holders, or 0. A force release sends it back, so that it cannot affect a newer holder. */
   readonly newestToken: number
   readonly held: readonly LockInfo[]
-  /** With the parameter `runs`, the requests that wait in their process follow, without a `position`. */
+  /** The requests that wait in their process follow, without a `position`. */
   readonly pending: readonly LockInfo[]
   /** The rate limiter that has this name, if any. The other fields describe the lock of that name. */
   readonly rateLimiter?: LimiterDetails | undefined
@@ -68,7 +66,7 @@ export interface NameReply extends BaseReply {
   readonly partOf?: string | undefined
   /** Whether the holders are a rate limiter's used quota or its pause. */
   readonly isQuota?: boolean
-  /** See {@link LockListRow.turn}. */
+  /** Set if the lock orders the attempts of an owner to acquire another lock with `idempotent`. */
   readonly turn?: Turn | undefined
   /** Set if the store supports `guard()`, whose transaction outlasts a force release. */
   readonly canGuard?: boolean

@@ -27,16 +27,13 @@ export interface LockSummary extends LockGroup {
   readonly waitedMs: number
 }
 
-/** The result of one query, in each form that the list can have. */
+/** The result of one query. */
 export interface Summaries {
+  /** Every lock, also those that the list does not show. */
   readonly locks: readonly LockSummary[]
-  /** Each rate limiter replaces its locks. */
-  readonly grouped: readonly LockSummary[]
-  /** Like `grouped`, and the waiting runs of each lock replace their idempotent turns. */
-  readonly runs: readonly LockSummary[]
+  /** The list. Each rate limiter replaces its locks, and the waiting runs of each lock replace their idempotent turns. */
+  readonly rows: readonly LockSummary[]
 }
-
-export type ListForm = keyof Summaries
 
 /** Response size limits. Users search to find other locks. */
 const MAX_ROWS = 200
@@ -48,11 +45,11 @@ export async function summarizeLocks(snapshot: LimiterEntries): Promise<Summarie
   const locks = await mapYielding(await groupByName(snapshot), summarize)
   const grouped = await mapYielding(await groupByLimiter(locks), (group) => ('waiting' in group ? group : summarize(group)))
   const withRuns = await addWaitingRuns(grouped, snapshot.held)
-  const runs: LockSummary[] = []
+  const rows: LockSummary[] = []
   await forEachYielding(withRuns, (lock) => {
-    if (!isTurn(lock)) runs.push(lock.pending.length === 0 ? lock : summarize(lock))
+    if (!isTurn(lock)) rows.push(lock.pending.length === 0 ? lock : summarize(lock))
   })
-  return { locks, grouped, runs }
+  return { locks, rows }
 }
 
 function summarize({ name, held, pending, limiter }: LockGroup): LockSummary {
@@ -96,7 +93,7 @@ export async function searchLocks(
 }
 
 const toRow = (lock: LockSummary, canGuard: boolean): LockListRow => {
-  const { name, held, pending, waiting, waitedMs, limiter } = lock
+  const { name, held, waiting, waitedMs, limiter } = lock
   const reason = getWaitReason(lock, canGuard)
   const stall = waiting > 0 && reason !== undefined && { isStalled: true }
   if (limiter !== undefined)
@@ -117,7 +114,6 @@ const toRow = (lock: LockSummary, canGuard: boolean): LockListRow => {
     usage: getUsageLabel(held),
     waiting,
     waitedMs,
-    turn: getTurn(held[0] ?? pending[0]),
     ...(reason === 'transaction' && { mayBeGuarded: true }),
     ...stall,
   }
@@ -134,11 +130,10 @@ function matches({ name, held, pending }: LockSummary, term: string): boolean {
 }
 
 /** Returns the first holders and waiters of a lock, and the rate limiter of the same name. */
-export function getLockDetails(summaries: Summaries, form: ListForm, name: string, canGuard = false): Omit<NameReply, keyof BaseReply> {
-  const { locks, grouped } = summaries
-  const limiter = grouped.find((group): group is LockSummary & LimiterGroup => isLimiter(group) && group.name === name)
+export function getLockDetails({ locks, rows }: Summaries, name: string, canGuard = false): Omit<NameReply, keyof BaseReply> {
+  const limiter = rows.find((group): group is LockSummary & LimiterGroup => isLimiter(group) && group.name === name)
   const isMatch = (lock: LockSummary) => lock.name === name && !isLimiter(lock)
-  const { held, pending, waiting } = summaries[form].find(isMatch) ?? locks.find(isMatch) ?? { held: [], pending: [], waiting: 0 }
+  const { held, pending, waiting } = rows.find(isMatch) ?? locks.find(isMatch) ?? { held: [], pending: [], waiting: 0 }
   const hasStalledSlots = limiter !== undefined && getWaitReason(limiter, canGuard) === 'slots'
   return {
     name,

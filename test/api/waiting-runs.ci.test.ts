@@ -37,17 +37,16 @@ describeEachStore(
       expect(JSON.parse(await getOutput('ls', '--json'))).toMatchObject({ held: { length: 4 }, pending: { length: 1 } })
     })
 
-    test('the dashboard lists runs on request, and otherwise their turns', async () => {
+    test('the dashboard lists runs instead of their turns', async () => {
       const url = await serve(createDashboard(await startRuns()))
       const get = async (query: string) => (await send(`${url}/locks.json?${query}`)).body
-      expect(await get('runs=true&search=run-3')).toMatchObject({
+      expect(await get('search=run-3')).toMatchObject({
         names: 1,
         rows: [{ name: 'cart', waiting: 3 }],
         history: [[expect.any(Number), 1, 3]],
       })
-      expect((await get('runs=true&name=cart')).pending).toHaveLength(3)
-      expect((await get('name=cart')).pending).toHaveLength(1)
-      for (const query of ['', 'grouped=true']) expect((await get(query)).rows).toHaveLength(4)
+      expect((await get('name=cart')).pending).toHaveLength(3)
+      expect((await get('')).rows).toHaveLength(1)
     })
   },
   ['machine', 'network'],

@@ -604,12 +604,12 @@ describe('a waiting request', { timeout: 180_000 }, () => {
       const [shown, findings, { body }] = await Promise.all([
         scene.run(`halocksmith show ${NAME}`),
         runDoctor(scene),
-        send(`${dashboard}/locks.json?name=${NAME}&runs`),
+        send(`${dashboard}/locks.json?name=${NAME}`),
       ])
       expect(shown).toMatch(row.show)
       expect(findings).toMatch(row.doctor ?? /^$/)
       expect({ hint: undefined, ...body }).toMatchObject({ hint: undefined, ...row.dashboard })
-      const { rows = [] } = (await send(`${dashboard}/locks.json?runs`)).body
+      const { rows = [] } = (await send(`${dashboard}/locks.json`)).body
       const isStalled = rows.some(({ name, isStalled }: LockListRow) => name === NAME && isStalled)
       expect(isStalled, 'the list marks the locks that have a hint').toBe('hint' in row.dashboard)
       expect(wait.outcome).toBe('waiting')

@@ -16,11 +16,6 @@ export async function request(path, query, options = {}) {
   const token = sessionStorage.getItem(STORAGE_KEY) ?? ''
   // The page's URL may contain credentials for a proxy, and fetch() rejects URLs that are resolved against such a URL.
   const url = new URL(`${path}?${new URLSearchParams(query)}`, location.origin + location.pathname)
-  /** @param {Record<string, string>} header */
-  const send = (header) => fetch(url, { ...options, headers: { ...options.headers, ...header } })
   // Browsers use `Authorization` for those credentials. This header is sent even without a token, to identify requests from the page.
-  const response = await send({ 'x-halocksmith-token': token })
-  const isOlderVersion = response.status === 401 && response.headers.get('www-authenticate') === 'Bearer'
-  // During a rolling deploy, the request may reach an older version that expects the token in `Authorization`.
-  return isOlderVersion && token !== '' ? send({ authorization: `Bearer ${token}` }) : response
+  return fetch(url, { ...options, headers: { ...options.headers, 'x-halocksmith-token': token } })
 }

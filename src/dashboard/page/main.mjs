@@ -26,9 +26,9 @@ async function refresh() {
   clearTimeout(timer)
   lastRequestId += 1
   const requestId = lastRequestId
-  // During a deploy, the request may reach an older server, which knows `grouped` but not `runs`.
   /** @type {Record<string, string>} */
-  const query = name === null ? { search: search.value, sort: sort.value, grouped: 'true' } : { name }
+  const query = name === null ? { search: search.value, sort: sort.value } : { name }
+  // During a deploy, the request may reach a server of 3.5.3, which gives this answer only with `runs`.
   const result = await request('locks.json', { ...query, runs: 'true' })
     .then(async (response) => ({ status: response.status, body: await response.json() }))
     .catch(() => undefined)

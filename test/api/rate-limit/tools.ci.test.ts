@@ -80,13 +80,12 @@ describeEachStore(
       expect([await tryUsing(() => {}), await tryUsing(() => {})]).toMatchObject([{ ran: true }, { ran: false }])
     })
 
-    test('the dashboard lists a limiter as one row on request, and resets it', async () => {
+    test('the dashboard lists a limiter as one row, and resets it', async () => {
       const locksmith = store.create()
       const { waiting } = await exhaust(locksmith)
       const url = await serve(createDashboard(locksmith, { allowRelease: true }))
       const get = async (query: string) => (await send(`${url}/locks.json?${query}`)).body
-      expect((await get('')).rows).toMatchObject([{ name: 'api:calls', usage: '5 of 5 permits', waiting: 1 }])
-      expect(await get('grouped=true')).toMatchObject({
+      expect(await get('')).toMatchObject({
         rows: [{ name: 'api', holders: 0, usage: '5 of 5 calls', waiting: 1, rateLimiter: { calls: 5 } }],
         history: expect.arrayContaining([[expect.any(Number), 0, 1]]),
       })
