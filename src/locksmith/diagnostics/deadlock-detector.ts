@@ -21,8 +21,8 @@ const CONFIRM_MS = 2_500
 /** A cycle may have any length, so a message names only its first holders. */
 const MAX_DESCRIBED_HOLDERS = 10
 /**
- * The newest claim is the victim. It may miss the cycle, for example because it runs an older version, so each older claim gives up
- * this much later. Older versions search about every two seconds, so both finding and confirming may lag by two seconds.
+ * The newest claim is the victim. It may miss the cycle, for example because its event loop is blocked, so each older claim gives up
+ * this much later. That exceeds the time by which the searches of two processes can differ in finding and confirming a cycle.
  */
 const NEXT_VICTIM_DELAY_MS = 5_000
 /** Backdates waiters that have a timeout, so that victim selection (newest first) skips them. */
@@ -122,8 +122,7 @@ export class DeadlockDetector {
       const cycle = pending.slot === undefined ? undefined : graph.findCycle(pending.slot.id)
       const blocksOthers = hasWaiters(enclosing, locks)
       pending.blocksOthers = blocksOthers ?? pending.blocksOthers
-      // Processes of 3.5.2 and earlier confirm a cycle only if the IDs of its slots stay the same.
-      pending.isSlotPinned = cycle !== undefined
+      pending.isSlotPinned = false
 
       if (pending.slot !== undefined) {
         this.handleResult(pending, cycle, startMs)

@@ -1278,13 +1278,6 @@ export const FAULTS = {
       foundBy: { file: 'test/unit/acquire/local-order.test.ts', title: 'a random deadlock is reported' },
     },
     {
-      name: 'a withdrawal restarts the confirmation of a cycle in an earlier version',
-      file: 'src/locksmith/diagnostics/deadlock-detector.ts',
-      code: 'pending.isSlotPinned = cycle !== undefined',
-      replacement: 'pending.isSlotPinned = false',
-      foundBy: { file: 'test/unit/acquire/local-order.test.ts', title: 'runs an earlier version' },
-    },
-    {
       name: 'deadlock detection misses a reader that waits for a writer',
       file: 'src/locksmith/diagnostics/wait-for-graph.ts',
       code: "claim.mode === 'exclusive' || first.mode",

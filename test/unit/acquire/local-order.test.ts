@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest'
 import { createLocksmith } from '../../../src/index.js'
 import { FakeClock, TestStore } from '../../../src/testing/index.js'
 import { createRequests, findOvertakers, type Request, runDeadlock, runRequests } from '../../support/acquire/random-programs.js'
-import { RELEASES, type ReleasedVersion, requireRelease } from '../../support/released.js'
+import { requireRelease, V3_5_3 } from '../../support/released.js'
 import { Random } from '../../support/util/random.mjs'
 
 const HALOCKSMITH = { createLocksmith, FakeClock, TestStore }
@@ -54,16 +54,15 @@ describe.each([
   })
 })
 
-test('a deadlock is reported in time if its other process runs an earlier version', async () => {
-  const released = requireRelease(RELEASES.at(-1) as ReleasedVersion, '.')
+test('a deadlock is reported in time if its other process runs 3.5.3', async () => {
+  const released = requireRelease(V3_5_3, '.')
   for (let seed = 1; seed <= DEADLOCK_COUNT; seed++) {
     seedPolls(seed)
     const factories = [released.createLocksmith, createLocksmith]
     const mixed = { ...HALOCKSMITH, createLocksmith: ((options) => factories.shift()?.(options)) as typeof createLocksmith }
     const delaysMs = await runDeadlock(mixed, seed, NEARBY)
     expect(delaysMs, `seed ${seed}`).toHaveLength(1)
-    // That version starts to confirm the cycle only when the slots keep their IDs, which is after this version's next search.
-    expect(delaysMs[0], `seed ${seed}`).toBeLessThanOrEqual(MAX_REPORT_DELAY_MS + 1_000)
+    expect(delaysMs[0], `seed ${seed}`).toBeLessThanOrEqual(MAX_REPORT_DELAY_MS)
   }
 })
 
