@@ -47,7 +47,7 @@ export function createLocksmithProxy(rotation: LocksmithRotation): Locksmith {
     semaphore: (...args) =>
       Object.freeze({
         ...proxyPrimitive((locksmith) => locksmith.semaphore(...args)),
-        [LIMITER_SERVICES]: () => Reflect.get(rotation.locksmith.semaphore(...args), LIMITER_SERVICES)?.(),
+        [LIMITER_SERVICES]: () => Reflect.get(rotation.locksmith.semaphore(...args), LIMITER_SERVICES)(),
       }),
     readWriteLock: (...args) => proxyPrimitive((locksmith) => locksmith.readWriteLock(...args)),
     locks,

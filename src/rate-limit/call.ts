@@ -6,7 +6,7 @@ import { hasSubscribers, type LockEvents, publish } from '../events.js'
 import type { LimiterServices } from '../limiter-contract.js'
 import { getAbortReason, raceWithSignal } from '../util/async/abort.js'
 import { waitAtMost } from '../util/async/timeout.js'
-import { type Clock, storeClock } from '../util/time/clock.js'
+import type { Clock } from '../util/time/clock.js'
 import { checkCallOptions, type RateLimitCallOptions } from './options.js'
 
 type Outcome = LockEvents['halocksmith:rate-limit']['outcome']
@@ -17,8 +17,8 @@ export class Call<T = unknown> {
   readonly actualWeight: ((result: never) => unknown) | undefined
   readonly priority: number
   readonly signal: AbortSignal | undefined
-  /** For all limits together. With 0, the call makes a single attempt. Undefined leaves the limit to a stub of the locksmith. */
-  readonly waitMs: number | undefined
+  /** For all limits together. With 0, the call makes a single attempt. */
+  readonly waitMs: number
   readonly clock: Clock
   /** Whether the callback has been called. Any later error is the callback's own. */
   hasStarted = false
@@ -30,7 +30,7 @@ export class Call<T = unknown> {
     [first, second]: readonly unknown[],
     isTry: boolean,
     maxWeight: number | undefined,
-    services: LimiterServices | undefined,
+    services: LimiterServices,
   ) {
     // The arguments are either (fn) or (options, fn).
     if (typeof first === 'function' && second !== undefined) throw new LockOptionError('options', second, 'must come before the callback')
@@ -46,8 +46,8 @@ export class Call<T = unknown> {
     this.actualWeight = options.actualWeight
     this.priority = options.priority ?? 0
     this.signal = options.signal
-    this.waitMs = isTry ? 0 : (options.waitMs ?? services?.waitMs)
-    this.clock = services?.clock ?? storeClock
+    this.waitMs = isTry ? 0 : (options.waitMs ?? services.waitMs)
+    this.clock = services.clock
     this.calledAtMs = this.clock.now()
   }
 
@@ -56,7 +56,7 @@ export class Call<T = unknown> {
   }
 
   get remainingMs(): number {
-    return this.calledAtMs + (this.waitMs ?? Number.POSITIVE_INFINITY) - this.clock.now()
+    return this.calledAtMs + this.waitMs - this.clock.now()
   }
 
   /** Returns the options of the next lock request. After the deadline, a call that waits still gets free quota. */

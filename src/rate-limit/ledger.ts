@@ -71,7 +71,7 @@ export class Ledger {
   record(id: string, permits: number, remainingMs: number): Refund {
     const { windowMs } = this
     const endMs = this.services.clock.now() + (isShortWindow(windowMs) ? windowMs * (1 + DRIFT) : remainingMs)
-    const group = this.services.canMerge === false ? this.createSingleGroup(endMs) : this.getGroup(endMs)
+    const group = this.services.canMerge ? this.getGroup(endMs) : this.createSingleGroup(endMs)
     const entry: Entry = { id, permits, unused: 0 }
     group.add(entry, endMs)
 

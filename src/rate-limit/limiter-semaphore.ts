@@ -1,7 +1,9 @@
 /** One of the semaphores of a rate limiter, and its access to the locksmith. */
 
-import type { Locksmith, Semaphore, SemaphoreOptions } from '../api.js'
+import { LockOptionError, type Locksmith, type Semaphore, type SemaphoreOptions } from '../api.js'
 import { LIMITER_REQUEST, LIMITER_SERVICES, type LimiterLockKind, type LimiterRequest, type LimiterServices } from '../limiter-contract.js'
+
+const STUB_REASON = 'must come from createLocksmith(), and return its semaphores unchanged. In a test, use a TestStore'
 
 export class LimiterSemaphore {
   readonly semaphore: Semaphore
@@ -16,9 +18,15 @@ export class LimiterSemaphore {
     this.request = { name, kind, limit: shownLimit }
   }
 
-  /** Undefined for a stub, whose limiter can only make calls. Not cached, because the locksmith of NestJS can be replaced. */
-  get services(): LimiterServices | undefined {
-    return (this.semaphore as { [LIMITER_SERVICES]?(): LimiterServices } | undefined)?.[LIMITER_SERVICES]?.()
+  /**
+   * Not cached, because the locksmith of NestJS can be replaced.
+   *
+   * @throws LockOptionError if the semaphore is a stub
+   */
+  get services(): LimiterServices {
+    const services = (this.semaphore as { [LIMITER_SERVICES]?(): LimiterServices } | undefined)?.[LIMITER_SERVICES]?.()
+    if (services === undefined) throw new LockOptionError('locksmith', 'a stub', STUB_REASON)
+    return services
   }
 
   /** Marks the options of a request as those of this limiter. */

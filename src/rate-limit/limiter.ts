@@ -3,7 +3,7 @@
  * that have quota would pile up while they wait for slots, and then start together.
  */
 
-import { type HeldLock, isLockError, LockOptionError, type Locksmith, type LockTimeoutError } from '../api.js'
+import { type HeldLock, isLockError, type Locksmith, type LockTimeoutError } from '../api.js'
 import { MAX_PERMITS } from '../checks.js'
 import type { LimiterLock, LimiterServices } from '../limiter-contract.js'
 import { getSinceLastStartMs, hasFreeQuota, type LimiterEntries, type LimiterSummary, summarizeLimiter } from '../locks/limiter-summary.js'
@@ -53,11 +53,12 @@ export class Limiter {
     if (hasSlots) this.slots = new LimiterSemaphore(locksmith, name, 'concurrency', concurrency)
     if (maxCalls !== undefined && maxWeight !== undefined) this.turns = new TurnQueue(locksmith, name, maxCalls, maxWeight, windowMs)
     this.pauses = this.quotas.map((quota) => new Pauses(quota))
-    this.usage = new SharedUsage(locksmith, this.locks, windowMs)
+    this.usage = new SharedUsage(locksmith, this.locks, windowMs, () => this.services)
   }
 
-  get services(): LimiterServices | undefined {
-    return this.quotas[0]?.services
+  get services(): LimiterServices {
+    // The options have at least one quota.
+    return (this.quotas[0] as Quota).services
   }
 
   /** Resolves to the callback's result. If `isTry` is set, may resolve to the time until a retry instead. */
@@ -89,9 +90,6 @@ export class Limiter {
     const durationMs = checkPauseMs(ms)
     if (durationMs === 0) return
     const { services } = this
-    if (services === undefined) {
-      throw new LockOptionError('locksmith', 'object', 'must come from createLocksmith() of this version, to pause')
-    }
     try {
       await Promise.all(this.pauses.map((pauses) => pauses.add(services, durationMs)))
     } catch (error) {
@@ -186,7 +184,7 @@ export class Limiter {
 
   /** Whether a slot can outlast a renewal that fails. Its call may have waited for quota through an outage. */
   private isFresh(slot: Slot | undefined): boolean {
-    return slot === undefined || slot.remainingMs > (this.services?.ttlMs ?? 0) / 2
+    return slot === undefined || slot.remainingMs > this.services.ttlMs / 2
   }
 
   private extendUnlessFresh(slot: Slot | undefined): Promise<void> | undefined {
@@ -211,7 +209,7 @@ export class Limiter {
 
       const problem = `Failed to correct the weight of a call of rate limiter ${JSON.stringify(this.name)}, so its estimate counts`
       const key = isLockError(error) ? 'CORRECTION of the store' : 'CORRECTION'
-      this.services?.warnings.warnOnce('CORRECTION', `${problem}: ${Object(error).message ?? 'actualWeight threw'}`, key, this.name)
+      this.services.warnings.warnOnce('CORRECTION', `${problem}: ${Object(error).message ?? 'actualWeight threw'}`, key, this.name)
     }
   }
 

@@ -12,7 +12,7 @@ const CONCURRENT_GRANT_MS = 1_000
 export const describeCall = (name: string): string => `start a call of rate limiter ${JSON.stringify(name)}`
 
 interface Timeout {
-  readonly waitMs: number | undefined
+  readonly waitMs: number
   readonly weight: number
   /** The lock that the call was waiting for. */
   readonly key: string | undefined
@@ -29,12 +29,11 @@ interface Timeout {
 export function createTimeoutError(name: string, limits: RateLimiterOptions, timeout: Timeout): LockTimeoutError {
   const { waitMs, key, holders, summary, cause } = timeout
   const retry = summary?.retryAfterMs ? `Retry in ${formatDuration(summary.retryAfterMs)}` : 'Retry later'
-  const within = waitMs === undefined ? 'in time' : `within ${waitMs} ms`
   const doubt = summary === undefined ? ', or it is paused, or the store was too slow' : ''
   const isStalled = timeout.sinceLastStartMs >= MIN_STALLED_MS && !hasMoved(timeout)
   const mayHang = summary !== undefined && lacksSlot(timeout) && isStalled
   const hint = mayHang ? `. A call that hangs keeps its slot until the lock ${JSON.stringify(key)} is force-released` : ''
-  const message = `Failed to ${describeCall(name)} ${within}: ${describeLimit(limits, timeout)}${doubt}. ${retry}, or increase waitMs${hint}`
+  const message = `Failed to ${describeCall(name)} within ${waitMs} ms: ${describeLimit(limits, timeout)}${doubt}. ${retry}, or increase waitMs${hint}`
   return new LockTimeoutError(message, { key, holders, ...(cause !== undefined && { cause }) })
 }
 
@@ -44,8 +43,7 @@ const lacksTurn = ({ key = '', hasQuota, summary }: Timeout): boolean =>
   hasQuota && summary !== undefined && parseLimiterLockName(key)?.kind === 'queue'
 
 /** Whether another call has started during the wait. Of a short wait, the second half counts. */
-const hasMoved = ({ sinceLastStartMs, waitMs = 0 }: Timeout): boolean =>
-  sinceLastStartMs + Math.min(CONCURRENT_GRANT_MS, waitMs / 2) < waitMs
+const hasMoved = ({ sinceLastStartMs, waitMs }: Timeout): boolean => sinceLastStartMs + Math.min(CONCURRENT_GRANT_MS, waitMs / 2) < waitMs
 
 function describeLimit({ windowMs, maxCalls, maxWeight, concurrency }: RateLimiterOptions, timeout: Timeout): string {
   const { weight, summary } = timeout

@@ -90,14 +90,12 @@ function checkWindowMs(value: unknown, isGap: boolean): number {
 }
 
 /** Without pools, a process that makes only one call cannot merge permits, so the store must have room for one holder per call. */
-export function checkCapacity({ maxCalls = 0 }: RateLimiterOptions, { maxClaims, storeName, warnings, pool }: LimiterServices): void {
+export function checkCapacity({ maxCalls = 0 }: RateLimiterOptions, { maxClaims, pool }: LimiterServices): void {
   const capacity = Math.floor(PERMIT_SHARE * maxClaims)
   if (pool !== undefined || maxCalls <= capacity) return
 
-  const reason = `at most ${capacity} on ${storeName ?? 'this store'}, which may have to keep each call. Use Redis, or divide both maxCalls and windowMs`
-  if (storeName !== undefined) throw new LockOptionError('maxCalls', maxCalls, `must be ${reason}`)
-  // Only a warning, because 3.3.0 accepted any limit on a custom backend.
-  warnings.warnOnce('CAPACITY', `The maxCalls of a rate limiter should be ${reason}`)
+  const reason = `must be at most ${capacity} on this store, which may have to keep each call. Divide both maxCalls and windowMs`
+  throw new LockOptionError('maxCalls', maxCalls, reason)
 }
 
 export function checkCallOptions<T>(

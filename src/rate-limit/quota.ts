@@ -49,8 +49,6 @@ export class Quota extends LimiterSemaphore {
   record(id: string, permits: number, remainingMs: number, isRefundable: boolean): Refund | undefined {
     const { services, request: limiter, windowMs } = this
     const lockName = this.semaphore.name
-    if (services === undefined) return undefined
-
     const pool = isShortWindow(windowMs) ? undefined : services.pool
     const refund = pool?.({ lockName, id, limiter, windowMs, untilMs: services.clock.now() + remainingMs, isRefundable })
     return refund ?? getLedger(services, lockName, limiter, windowMs).record(id, permits, remainingMs)
@@ -60,8 +58,6 @@ export class Quota extends LimiterSemaphore {
   async charge(permits: number): Promise<void> {
     const { services, request: limiter, windowMs } = this
     const lockName = this.semaphore.name
-    if (services === undefined) return
-
     const untilMs = services.clock.now() + windowMs + safetyMarginMs(windowMs)
     const result = await services.replace({
       lockName,
@@ -116,6 +112,6 @@ export class Quota extends LimiterSemaphore {
 }
 
 /** True for the built-in stores, and for custom backends, which have a capacity. Tests rely on the exact times of a store in memory. */
-function mayBeDistant(services: LimiterServices | undefined): boolean {
-  return services?.storeName !== undefined || Number.isFinite(services?.maxClaims)
+function mayBeDistant({ storeName, maxClaims }: LimiterServices): boolean {
+  return storeName !== undefined || Number.isFinite(maxClaims)
 }

@@ -74,7 +74,7 @@ export function createRateLimiter(locksmith: Locksmith, name: string, options: R
 
   const limits = checkLimiterOptions(options)
   const limiter = new Limiter(locksmith, name, limits)
-  if (limiter.services !== undefined) checkCapacity(limits, limiter.services)
+  checkCapacity(limits, limiter.services)
 
   return Object.freeze({
     using: async <T>(...args: unknown[]) => ((await limiter.run<T>(args, false)) as { value: T }).value,

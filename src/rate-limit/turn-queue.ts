@@ -4,7 +4,7 @@
  */
 
 import type { HeldLock, Locksmith } from '../api.js'
-import { type Clock, storeClock } from '../util/time/clock.js'
+import type { Clock } from '../util/time/clock.js'
 import { CallPermits } from './call-permits.js'
 import { LimiterSemaphore } from './limiter-semaphore.js'
 import { getDistantTurnCount, getMinTurnCount, RoundTrip } from './turn-count.js'
@@ -61,14 +61,14 @@ export class TurnQueue extends LimiterSemaphore {
   }
 
   private get shared(): SharedTurns {
-    const key = this.services ?? this.locksmith
-    const shared = sharedTurns.get(key) ?? { roundTrip: new RoundTrip(), requests: new Map() }
-    sharedTurns.set(key, shared)
+    const { services } = this
+    const shared = sharedTurns.get(services) ?? { roundTrip: new RoundTrip(), requests: new Map() }
+    sharedTurns.set(services, shared)
     return shared
   }
 
   private get clock(): Clock {
-    return this.services?.clock ?? storeClock
+    return this.services.clock
   }
 
   /** Resolves to the call's permits if both quotas have room and no call is waiting. Otherwise, resolves to undefined. */
@@ -105,8 +105,7 @@ export class TurnQueue extends LimiterSemaphore {
 
   async takeTurn({ call }: CallPermits): Promise<Turn> {
     const { shared } = this
-    // The semaphore of a stub may have no name.
-    const key = this.semaphore.name ?? this.lockName
+    const key = this.semaphore.name
     const requests = shared.requests.get(key) ?? new TurnRequests(this.createTurns(), this.clock.now())
     shared.requests.set(key, requests)
     requests.callCount += 1

@@ -1,9 +1,9 @@
 /** Reads the holders and waiters of a limiter's locks. */
 
 import type { LockInfo, Locksmith } from '../api.js'
-import { PAUSE_OWNER } from '../limiter-contract.js'
+import { type LimiterServices, PAUSE_OWNER } from '../limiter-contract.js'
 import type { LimiterEntries } from '../locks/limiter-summary.js'
-import { type Clock, storeClock } from '../util/time/clock.js'
+import type { Clock } from '../util/time/clock.js'
 import type { LimiterSemaphore } from './limiter-semaphore.js'
 
 /** A longer list is reused for a millisecond per holder, because reading it takes time in proportion. */
@@ -28,10 +28,11 @@ export class SharedUsage {
     private readonly locksmith: Locksmith,
     private readonly locks: readonly LimiterSemaphore[],
     private readonly windowMs: number,
+    private readonly getServices: () => LimiterServices,
   ) {}
 
   async read(): Promise<LimiterEntries> {
-    const clock = this.locks[0]?.services?.clock ?? storeClock
+    const { clock } = this.getServices()
     const { held, pending, readAtMs } = await (this.snapshot ?? this.query(clock))
     const ageMs = Math.floor(clock.now() - readAtMs)
     return { held: ageMs === 0 ? held : held.flatMap((info) => this.advance(info, ageMs)), pending }
@@ -48,12 +49,11 @@ export class SharedUsage {
       if (this.snapshot === snapshot) this.invalidate()
     }
     snapshot.then(({ held }) => {
-      const services = held.length > MAX_UNCACHED_HOLDERS ? this.locks[0]?.services : undefined
-      if (services === undefined) {
+      if (held.length <= MAX_UNCACHED_HOLDERS) {
         expire()
       } else {
         const reuseMs = Math.min(held.length, MAX_REUSE_SHARE * this.windowMs)
-        services.after(reuseMs, expire)
+        this.getServices().after(reuseMs, expire)
       }
     }, expire)
     this.snapshot = snapshot

@@ -533,18 +533,15 @@ test.each([
   expect(() => create(options as object)).toThrow(advice)
 })
 
-test('warns of more calls than a custom store can hold', () => {
+test('refuses more calls than a custom store can hold', () => {
   Object.assign(removePools(), { maxClaims: 10_000 })
-  create({ maxCalls: 10_000 })
-  expect(warnings).toEqual([{ code: 'CAPACITY', message: expect.stringContaining('at most 9000') }])
+  expect(() => create({ maxCalls: 9_001 })).toThrow('maxCalls must be at most 9000')
+  expect(() => create({ maxCalls: 9_000 })).not.toThrow()
 })
 
-test('a wrapper that hides the members of a semaphore can make calls, but cannot pause', async () => {
-  const locksmith = open({ waitMs: 500 })
+test('refuses a wrapper of the locksmith that hides the members of a semaphore', () => {
+  const locksmith = open()
   const semaphore = (name: string, limit: number) => Object.fromEntries(Object.entries(locksmith.semaphore(name, limit)))
-  const limiter = create({ maxCalls: 1, maxWeight: 5 }, { semaphore, query: locksmith.query.bind(locksmith) } as unknown as Locksmith)
-  expect(await limiter.using({ actualWeight: () => 0 }, now)).toBe(0)
-  expect(await limiter.tryUsing(now)).toMatchObject({ ran: false })
-  expect((await advanceWith(1_000, getRejection(limiter.using(now)))).message).toContain('"api" in time: ')
-  expect(await getRejection(limiter.pause(1_000))).toMatchObject({ code: 'LOCK_OPTION', option: 'locksmith' })
+  const wrapper = { semaphore, query: locksmith.query.bind(locksmith) } as unknown as Locksmith
+  expect(() => create({ maxCalls: 1 }, wrapper)).toThrow(expect.objectContaining({ code: 'LOCK_OPTION', option: 'locksmith' }))
 })
