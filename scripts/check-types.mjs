@@ -21,7 +21,6 @@ const ALL_FILES = [
   'syntax.ts',
   'api.ts',
   'narrowing.ts',
-  'deprecated-names.ts',
   'rate-limit.ts',
   'one-store.ts',
   'one-store.mts',

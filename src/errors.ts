@@ -110,8 +110,6 @@ export class LockOnceFailedError extends LockError {
 export interface LockDeadlockErrorDetails extends LockErrorDetails {
   /** The locks in the deadlock cycle, as returned by `query()`. @default [] */
   cycle?: readonly object[] | undefined
-  /** @deprecated Use `cycle`. */
-  circle?: readonly object[] | undefined
 }
 
 /**
@@ -122,10 +120,10 @@ export class LockDeadlockError extends LockError {
   override readonly name = 'LockDeadlockError'
   readonly code = 'LOCK_DEADLOCK'
 
-  constructor(message: string, { circle = [], cycle = circle, ...details }: LockDeadlockErrorDetails = {}) {
+  constructor(message: string, { cycle = [], ...details }: LockDeadlockErrorDetails = {}) {
     super(message, details)
-    // Declared in locks/lock-info.ts, next to their type. `circle` is a deprecated alias.
-    Object.assign(this, { cycle, circle: cycle })
+    // Declared in locks/lock-info.ts, next to their type.
+    Object.assign(this, { cycle })
   }
 }
 

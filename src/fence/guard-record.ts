@@ -17,10 +17,9 @@ import { createRequestId, toTransactionAdapter } from './transactions.js'
 export interface GuardedRecord extends Required<GuardRow> {
   readonly id: string
   readonly fencingToken: number
-  /** Absent for the locks of earlier versions. */
-  readonly commitKey?: string
-  readonly isFirstOfGrant?: boolean
-  readonly isTransferred?: boolean
+  readonly commitKey: string
+  readonly isFirstOfGrant: boolean
+  readonly isTransferred: boolean
   /**
    * Whether this is a nested call of a reentrant lock. Such calls follow each other without a grant that would raise the guard record, so
    * each transaction writes it. The next one can then tell whether its snapshot is stale.
@@ -97,7 +96,7 @@ function adaptSql(value: object, lock: HeldLock): Transaction {
   return {
     createNotInTransactionError: () => createNotInTransactionError(', on the server that stores the lock'),
     async writeCommitRow({ record, table, commitKey, fencingToken, isFirstOfGrant, isTransferred }) {
-      if (commitKey === undefined || !isFirstOfGrant) return
+      if (!isFirstOfGrant) return
 
       // If the lock was transferred, another process of this grant may have written the commit row, and may be waiting for this
       // transaction. To avoid a deadlock, a locked row is left alone. On a server without `SKIP LOCKED`, the store probes the row: a
@@ -128,7 +127,7 @@ function adaptSql(value: object, lock: HeldLock): Transaction {
 
         // The snapshot predates the version, but the commit row may show that it includes the previous holder's transaction. That does
         // not apply to a version above the token, which is from a transaction of this grant or a later one.
-        const canUseCommitRow = commitKey !== undefined && version <= fencingToken
+        const canUseCommitRow = version <= fencingToken
         return canUseCommitRow && version === (await select(commitKey))
       }
 

@@ -9,12 +9,10 @@ import { createRequestId, type SqlRow, type SqlStatement, type TransactionAdapte
 /** The method that returns the {@link GuardedName} of a held lock. A registered symbol, so that all installed copies share it. */
 const GUARDED = Symbol.for('halocksmith.guarded')
 
-/** The row and token to check for one lock name: see `GuardTarget`. Locks of earlier versions lack the optional members. */
-interface GuardedName extends GuardRow {
-  readonly fencingToken: number
-  readonly id?: string
-  readonly isSealed?: true
-  disableAllHandoffs?(): void
+/** The row and token to check for one lock name: see `GuardTarget`. */
+interface GuardedName extends GuardRow, Pick<GuardedRecord, 'id' | 'fencingToken' | 'commitKey' | 'isFirstOfGrant' | 'isTransferred'> {
+  readonly isSealed: true
+  disableAllHandoffs(): void
 }
 
 /** The lock may come from another version of this package, so these member names and the fields of {@link GuardedName} must not change. */
@@ -142,7 +140,7 @@ const lastNestedXids = new WeakMap<GuardableLock, string>()
 async function checkSnapshot(lock: HeldLock, names: readonly GuardedName[], run: TransactionAdapter['run']): Promise<void> {
   // A holder that calls guard() never hands off, so a predecessor's guarded writes precede this grant. A holder that writes without
   // guard() could still hand off, and a stale snapshot would miss its writes. So from now on, no lock of this store is handed off.
-  for (const name of names) name.disableAllHandoffs?.()
+  for (const name of names) name.disableAllHandoffs()
 
   // The nested calls of a reentrant lock share one grant, so each checks that it sees the transaction of the previous one.
   for (const { hold } of getParts(lock)) {
@@ -164,23 +162,15 @@ function getGuardedNames(lock: HeldLock): GuardedName[] {
 
     const name = single[GUARDED]()
     if (name === undefined) throw new LockOptionError('lock', lock, WRONG_STORE_REASON)
-    if (name.isSealed !== true) disableHandoff(single)
+    // Without these members, the lock could be handed off before the commit, or its transaction could deadlock with another.
+    const isSupported = name.isSealed === true && name.isTransferred !== undefined
+    if (!isSupported) throw new LockOptionError('lock', lock, 'must come from halocksmith 3.5.3 or later: update the copy that acquired it')
     return name
   })
 }
 
 function getParts(lock: HeldLock): readonly GuardableLock[] {
   return (lock as GuardableLock | undefined)?.locks ?? [lock]
-}
-
-/**
- * Keeps a lock from an earlier version of this package from being handed off to a local waiter before the commit. Its `release()` goes
- * through the database whenever `missedMs` is not 0.
- */
-function disableHandoff(lock: GuardableLock): void {
-  if (!('missedMs' in lock) || Object.hasOwn(lock, 'missedMs')) return
-  const getInherited = () => Reflect.get(Object.getPrototypeOf(lock), 'missedMs', lock)
-  Object.defineProperty(lock, 'missedMs', { get: () => Math.max(getInherited(), Number.MIN_VALUE) })
 }
 
 const WRONG_STORE_REASON =

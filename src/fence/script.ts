@@ -14,12 +14,13 @@ const PROLOGUE = 'local run = function(KEYS, ARGV, ...) '
  * When out of memory, Redis rejects the first write of a script unless the command allocates nothing, like `PEXPIRE`, and after that allows
  * all writes. A script that allocates no memory therefore starts with `PEXPIRE`. Other scripts must not, or they could write without limit.
  */
-const createEpilogue = (firstWrite: string, takeId: string, returnId: string): string => `
+const createEpilogue = (firstWrite: string): string => `
 end
-${takeId}local count, keys, args = #KEYS / 2, {}, {}
+local id = table.remove(ARGV)
+local count, keys, args = #KEYS / 2, {}, {}
 for i = 1, count do
   keys[i] = KEYS[i]
-  if tonumber(ARGV[1]) < tonumber(redis.call('GET', KEYS[count + i]) or 0) then return { ${returnId}0 } end
+  if tonumber(ARGV[1]) < tonumber(redis.call('GET', KEYS[count + i]) or 0) then return { id, 0 } end
 end
 for i = 2, #ARGV do args[i - 1] = ARGV[i] end
 ${firstWrite}for i = 1, count do redis.call('SET', KEYS[count + i], ARGV[1], 'PX', ${YEAR_MS}) end
@@ -29,7 +30,7 @@ for i = 1, count do
   if left ~= -1 then redis.call('PEXPIRE', KEYS[count + i], math.max(left, 0) + ${WEEK_MS}) end
 end
 if type(reply) == 'table' and reply.err then return reply end
-return { ${returnId}1, reply }`
+return { id, 1, reply }`
 
 const DAY_MS = 24 * 3_600_000
 /** The maximum lease duration, so no earlier holder remains after this time. */
@@ -46,23 +47,9 @@ export function hasNoWritesFlag(script: string): boolean {
   return NO_WRITES.test(SHEBANG.exec(script)?.[0] ?? '')
 }
 
-/** The two forms of a fenced script. */
-export interface FencedScript {
-  readonly withId: string
-  /**
-   * The script of 3.5.2 and earlier, which neither takes nor returns a call ID. It must not change by a single character: a user who may
-   * not call EVAL finds it by its hash, once a process of another user has cached it.
-   */
-  readonly withoutId: string
-}
-
 /** A shebang line stays first, as the server requires. @param allowsOom whether the wrapped script allocates no memory */
-export function wrapWithFence(script: string, allowsOom = false): FencedScript {
+export function wrapWithFence(script: string, allowsOom = false): string {
   const [shebang] = SHEBANG.exec(script) ?? []
   const body = shebang === undefined ? PROLOGUE + script : `${shebang}\n${PROLOGUE}${script.slice(shebang.length + 1)}`
-  const firstWrite = allowsOom ? OOM_FIRST_WRITE : ''
-  return {
-    withId: body + createEpilogue(firstWrite, 'local id = table.remove(ARGV)\n', 'id, '),
-    withoutId: body + createEpilogue(firstWrite, '', ''),
-  }
+  return body + createEpilogue(allowsOom ? OOM_FIRST_WRITE : '')
 }

@@ -3,6 +3,7 @@
  * session that acquired a lock, and only of a forced release.
  */
 
+import { poolingStores } from '../store/pools.js'
 import type { Timer } from '../util/time/clock.js'
 import type { Lease } from './lease.js'
 import type { SessionContext } from './session-context.js'
@@ -64,7 +65,8 @@ export class LeasePoller {
     if (this.isPostponed) return
 
     this.watchers?.delete(this.restart)
-    this.watchers = this.context.store.leaseWatchers?.add(this.restart)
+    const { store } = this.context
+    this.watchers = poolingStores.has(store) ? store.leaseWatchers?.add(this.restart) : undefined
     if (this.watchers === undefined || ++this.idlePollCount < MAX_IDLE_POLLS) this.schedule()
     for (const lease of [...this.leases]) {
       this.verify(lease.id)

@@ -131,7 +131,7 @@ export async function groupByLimiter<Lock extends LockGroup>(locks: readonly Loc
   const groups: (Lock | LimiterGroup)[] = []
   await forEachYielding(locks, (lock) => {
     const parsed = parseLimiterLockName(lock.name)
-    // The limiter of 3.3.0 marks only the entries of its quotas.
+    // Of the entries that 3.3.0 has stored, only those of quotas are marked.
     const isCandidate = parsed !== undefined && (!isQuotaKind(parsed.kind) || getLimiterName(lock) !== undefined)
     const target = (isCandidate && locksByLimiter.get(parsed.name)) || groups
     target.push(lock)

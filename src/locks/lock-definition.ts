@@ -32,11 +32,7 @@ export interface LockMode {
 export type CriticalSection<T> = (lock: HeldLock) => T | Promise<T>
 
 /** The result of `tryUsing` and `tryOnce`: the callback's value, or `ran: false` if it was skipped. */
-export type TryResult<T, Skipped = SkippedResult> = { ran: true; value: T } | Skipped
-
-/** What a stub of `tryUsing` or `tryOnce` must return for a skipped callback. Callers see a {@link SkippedResult}. */
-// biome-ignore lint/suspicious/noExplicitAny: only `any` lets a stub omit the holders, and other code read them without a check
-export type SkippedStub = { ran: false; value?: undefined; holders?: any }
+export type TryResult<T> = { ran: true; value: T } | SkippedResult
 
 /** A named lock with default options. Creating one does not contact the store, and any number of them can share a name. */
 export interface LockDefinition<Options extends AcquireOptions = AcquireOptions> {
@@ -58,13 +54,9 @@ export interface LockDefinition<Options extends AcquireOptions = AcquireOptions>
   /** Acquires the lock, runs `fn`, then releases the lock, even if `fn` throws. `options` override the lock's defaults for this call. */
   using<T>(this: void, options: Options, fn: CriticalSection<T>): Promise<T>
   /** Runs `fn` under the lock if it is free, and skips `fn` otherwise. See {@link Locksmith.tryUsing}. */
-  tryUsing<T, Skipped extends SkippedStub = SkippedResult>(this: void, fn: CriticalSection<T>): Promise<TryResult<T, Skipped>>
+  tryUsing<T>(this: void, fn: CriticalSection<T>): Promise<TryResult<T>>
   /** Runs `fn` under the lock if it is free, and skips `fn` otherwise. `options` override the lock's defaults for this call. */
-  tryUsing<T, Skipped extends SkippedStub = SkippedResult>(
-    this: void,
-    options: Options,
-    fn: CriticalSection<T>,
-  ): Promise<TryResult<T, Skipped>>
+  tryUsing<T>(this: void, options: Options, fn: CriticalSection<T>): Promise<TryResult<T>>
 }
 
 /** Executes the acquire calls (claims) of a mutex, semaphore or read-write lock on its behalf. Implemented by `LockManager`. */

@@ -16,7 +16,7 @@ export interface SerializedLock extends Pick<LeaseTerms, 'name' | 'ttlMs' | 'aut
   readonly maxHoldMs?: number
   /** The remainder of `minHoldMs`. Absent if it has elapsed. */
   readonly minHoldMs?: number
-  /** Present for a semaphore, and for a read lock, whose limit is 0. Versions before 3.1.0 neither write nor read it. */
+  /** Present for a semaphore, and for a read lock, whose limit is 0. A text that 3.0.0 has written lacks it. */
   readonly shared?: Pick<LockMode, 'permits' | 'limit'>
 }
 

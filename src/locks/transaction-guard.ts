@@ -34,7 +34,7 @@ export interface GuardTarget extends GuardRow {
   readonly isTransferred: boolean
   /** See {@link toCommitKey}. */
   readonly commitKey: string
-  /** Signals to `guard()` that this lock has disabled local handoff, which locks of earlier versions do not. */
+  /** Tells `guard()`, which may come from another installed copy, that this lock has disabled local handoff. */
   readonly isSealed: true
   /** Makes the database grant every later lock of the store. */
   disableAllHandoffs(): void

@@ -3,10 +3,10 @@
 import { checkBoolean, checkObject, checkWellFormed, readOption } from '../checks.js'
 import { LockOptionError, REDACTED } from '../errors.js'
 import type { Warnings } from '../warnings.js'
-import { adaptStore } from './deprecated-names.js'
 import { findMissingStoreMethod } from './misplaced-options.js'
 import { checkNamespace } from './namespace-check.js'
 import type { StoreProvider, WorkerStart } from './provider.js'
+import { rejectRenamedMembers } from './renamed-members.js'
 import type { LockStore } from './store.js'
 import type { StoreOptions } from './store-options.js'
 import { findUrlProvider, type StoreSet } from './store-set.js'
@@ -34,7 +34,7 @@ export function resolveStoreOptions(stores: StoreSet, options: StoreOptions, war
   const [source, other] = SOURCES.filter((name) => options[name] !== undefined)
   if (other !== undefined) throw new LockOptionError(other, 'both', `cannot be combined with ${source}: use only one of them`)
   const { url, client, store, prefix } = options
-  if (store !== undefined) return resolveStoreInstance(stores, store, options, warnings)
+  if (store !== undefined) return resolveStoreInstance(stores, store, options)
   const selected =
     client === undefined ? findUrlProvider(stores, url) : readOption('client', client, () => findClientProvider(stores, client))
   const provider = selected ?? getDefaultProvider(stores, url)
@@ -77,17 +77,15 @@ function findSetOptions(options: StoreOptions, names: readonly string[]): (keyof
 }
 
 /** Validates the `store` option. @throws {LockOptionError} if it is not a store, or an option is set that cannot affect it */
-function resolveStoreInstance(stores: StoreSet, store: LockStore, options: StoreOptions, warnings: Warnings): StoreConfig {
-  const [option] = findSetOptions(options, ['protocol', 'pollMs', 'batchLimit', 'prefix', 'redis'])
-  if (option !== undefined) throw new LockOptionError(option, options[option], 'cannot be combined with store, which is already configured')
+function resolveStoreInstance(stores: StoreSet, store: LockStore, options: StoreOptions): StoreConfig {
+  const option = findSetOptions(options, stores.options).find((name) => name !== 'store')
+  const reason = 'cannot be combined with store, which is already configured. Remove it'
+  if (option !== undefined) throw new LockOptionError(option, options[option], reason)
   checkObject('store', store)
   const missing = findMissingStoreMethod(store)
   if (missing !== undefined) throw new LockOptionError('store', store, `must be a LockStore: it has no ${missing}() method`)
-  // Only a warning, because 3.0.0 accepted these options.
-  const ignored = findSetOptions(options, stores.options).filter((name) => name !== 'store')
-  if (ignored.length > 0)
-    warnings.warnOnce('NO_EFFECT', `These options have no effect with the store option: ${ignored.join(', ')}. Remove them`)
-  return { provider: { name: 'custom', open: adaptStore, describe: () => ({}) }, settings: store, ownsStore: false }
+  rejectRenamedMembers('store', store)
+  return { provider: { name: 'custom', open: () => store, describe: () => ({}) }, settings: store, ownsStore: false }
 }
 
 export function checkPrefix(value: unknown): string {

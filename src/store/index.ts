@@ -3,7 +3,6 @@
 import { preloadInJest } from '../util/lazy.js'
 
 export type { Clock, Timer } from '../util/time/clock.js'
-export type { Life, SectionOutcome, StoreOverview, Successor } from './deprecated-names.js'
 export type { RecordBackend, RecordReservation, RecordWrite, StoredRecord } from './engine/records/backend.js'
 export { createRecordStore, type RecordStoreOptions } from './engine/records/record-store.js'
 export type {

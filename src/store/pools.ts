@@ -38,7 +38,10 @@ export const PROCESS_SLOTS = 'abcdefghijklmnopqrst'
 export const OTHERS_SLOT = 'u'
 export const POOL_PREFIX = 'pool.'
 
-/** The stores that implement pools themselves. A wrapper around one may change the requests that it knows, such as their names. */
+/**
+ * The built-in stores that an application can pass as `store`. A wrapper around one forwards `hasPools` and `leaseWatchers`, although it may
+ * change the requests that it knows, such as their names, or the replies. Those members therefore count only on these objects themselves.
+ */
 export const poolingStores = new WeakSet<object>()
 
 /** The token only identifies the share, for `forceRelease()`. It is far below the tokens of grants, which count microseconds. */

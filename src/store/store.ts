@@ -52,8 +52,6 @@ export interface ClaimRequest {
    * @default false
    */
   readonly acceptCachedResult?: boolean | undefined
-  /** @deprecated Use `acceptCachedResult`. */
-  readonly orOutcome?: boolean | undefined
   /**
    * Whether to take the lock from its holders, which receive `changed`, and grant it ahead of all waiters. Only for exclusive requests that
    * do not queue. A store that does not support this rejects with {@link OptionFailure}.
@@ -78,8 +76,6 @@ export interface Grant {
    * @default false
    */
   readonly allowsHandoff?: boolean | undefined
-  /** @deprecated Use `allowsHandoff`. */
-  readonly canHandOn?: boolean | undefined
   /** If true, an exclusive grant also reserves only {@link SPARE_TOKENS} tokens, because independent servers have no common clock. */
   readonly spareTokensOnly?: boolean | undefined
 }
@@ -112,8 +108,6 @@ export type ClaimDecision =
       readonly newTicket?: number | undefined
       /** A factor for the poll interval of a request that has others ahead of it. Absent: 1. */
       readonly pollMultiplier?: number | undefined
-      /** @deprecated Use `pollMultiplier`. */
-      readonly patience?: number | undefined
     }
   /** Not enough permits are free, and `queue` was false. */
   | { readonly status: 'busy' }
@@ -351,15 +345,11 @@ export interface LockStore {
   readonly lastPartialReplyAtMs?: number | undefined
   /** Why the store is currently unreachable, for error messages. Undefined if it is reachable or the cause is unknown. */
   readonly lastError?: StoreFailure | undefined
-  /** @deprecated Use `lastError`. */
-  readonly problem?: StoreFailure | undefined
   /**
    * Whether the store detects that a process has exited, and then releases its locks and removes its waiters. Such a store receives
    * {@link ClaimRequest.keepForMs}, and an {@link OwnerBinding} in `renew()`. Absent: false.
    */
   readonly detectsProcessExit?: boolean | undefined
-  /** @deprecated Use `detectsProcessExit`. */
-  readonly knowsDeath?: boolean | undefined
   /** How many holders and waiters the store can keep for one lock. Absent: there is no limit. */
   readonly maxClaims?: number | undefined
   /** Declares which optional arguments the store supports. An undeclared one is supported if its method has at least two parameters. */
@@ -378,8 +368,6 @@ export interface LockStore {
    * subscription. Absent: false.
    */
   readonly canAcquireBeforeSubscribe?: boolean | undefined
-  /** @deprecated Use `canAcquireBeforeSubscribe`. */
-  readonly listensLater?: boolean | undefined
   /** Whether each request has taken effect when its method returns, as in the memory of this process. Absent: false. */
   readonly isSynchronous?: boolean | undefined
   /** Whether {@link poolPermits} can be used. @internal */

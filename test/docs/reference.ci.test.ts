@@ -6,7 +6,6 @@ import { findCodeBlocks } from '../support/doc-examples.js'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { replaceInExample } from '../support/guides.js'
 import { useCli } from '../support/processes/cli.js'
-import { usePostgres } from '../support/servers/postgres.js'
 import { useRedis } from '../support/servers/redis.js'
 import { V2Lock } from '../support/v2/v2-lock.js'
 
@@ -93,18 +92,5 @@ describe('upgrading.md', () => {
     expect(await oldProcess.tryAcquire()).toBe(true)
     expect(await locksmith.tryAcquire('report')).toBeNull()
     await oldProcess.release()
-  })
-})
-
-describe('internals/early-builds.md', () => {
-  const postgres = usePostgres()
-
-  test('the statement moves the lock table with its locks', async () => {
-    const database = await postgres.createDatabase()
-    const lock = await open(database.url()).acquire('report')
-    await database.query(findBlock('internals/early-builds', 'ALTER TABLE'))
-    await using olderProcess = createLocksmith({ url: database.url(), postgres: { table: 'public.halocksmith' } })
-    expect(await olderProcess.tryAcquire('report')).toBeNull()
-    expect(await lock.release()).toEqual({ released: true })
   })
 })

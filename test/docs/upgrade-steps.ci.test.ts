@@ -16,6 +16,7 @@ import pg from 'pg'
 import postgresJs3 from 'postgres-3-4-9'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { HalocksmithOptions, HeldLock, LockFunction, Locksmith, LocksmithOptions } from '../../src/index.js'
+import { createCustomAdapter } from '../support/clients/custom-adapter.js'
 import { connectNodeRedis, type RawClient } from '../support/clients/libraries.js'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { CliProcess, useCli } from '../support/processes/cli.js'
@@ -298,6 +299,87 @@ describe('callbacks', () => {
     expect(await before.run(program, flags)).toBe('ran')
     expect(await after.run(program, flags)).toBe('LOCK_OPTION')
     expect(await after.run(program, [...flags, flag])).toBe('ran')
+  })
+})
+
+describe('code for earlier builds', () => {
+  testRow('Pass `postgres`, `mysql`', async () => {
+    const store = new (before.load('/memory').MemoryStore)()
+    const options = { store, onWarning: () => {} }
+    await expectSameLocks({ ...options, postgres: { table: 'locks' } }, options)
+    for (const name of ['mysql', 'mongodb', 'sentinelName', 'failover', 'failoverAfterMs']) {
+      expect(() => after.open({ store, [name]: 'any' })).toThrow(`${name} cannot be combined with store`)
+    }
+  })
+
+  testRow('Have a member that 3.5.3 marks', async () => {
+    const raw = await connectClient()
+    const uses: Record<string, (version: Version, members: object) => unknown> = {
+      RedisClient: (version, members) => version.open({ client: Object.assign(createCustomAdapter(raw), members) }),
+      LockStore: (version, members) => version.open({ store: Object.assign(new (after.load('/memory').MemoryStore)(), members) }),
+      StoreHarness: (version, members) => version.load('/testing').storeConformance(members),
+    }
+    const renames = [...read('docs/upgrading.md').matchAll(/^\| `(\w+)` \| `(\w+)` \| `(\w+)` \|$/gm)]
+    expect(renames).toHaveLength(11)
+    for (const [, type = '', oldName = '', name = ''] of renames) {
+      const use = (version: Version, member: string) => () => uses[type]?.(version, { [member]: () => {} })
+      expect(use(before, oldName)).not.toThrow()
+      expect(use(after, oldName)).toThrow(
+        expect.objectContaining({ ...REFUSED, message: expect.stringContaining(`${oldName} to ${name}`) }),
+      )
+      for (const version of [before, after]) expect(use(version, name)).not.toThrow()
+    }
+
+    const adapter = before.load('/clients').toRedisClient(raw)
+    expect(() => after.open({ client: adapter })).toThrow('pass the Redis client that it was created from')
+    await adapter.close()
+  })
+
+  testRow('Read `circle`', async (code) => {
+    const cycle = [{ name: 'a' }]
+    const createError = (version: Version) => new (version.load().LockDeadlockError)('deadlock', { cycle })
+    expect([createError(before).circle, createError(after).circle]).toEqual([cycle, undefined])
+    expect(new Function('error', `return ${code}`)(createError(after))).toBe(cycle)
+  })
+
+  testRow('Pass a stub of a locksmith', async (code) => {
+    const grant = async () => ({ remainingMs: Number.POSITIVE_INFINITY, release: async () => {} })
+    const stub = { semaphore: (name: string) => ({ name, acquire: grant }) }
+    const call = async (version: Version, locksmith: unknown) =>
+      version
+        .load('/rate-limit')
+        .createRateLimiter(locksmith, 'api', { windowMs: 60_000, maxCalls: 1 })
+        .using(() => 'called')
+    expect(await call(before, stub)).toBe('called')
+    await expect(call(after, stub)).rejects.toMatchObject(REFUSED)
+    const create = new Function('createLocksmith', 'TestStore', `return ${code}`)
+    expect(await call(after, create(after.open.bind(after), after.load('/testing').TestStore))).toBe('called')
+  })
+
+  testRow('Get the warning `CAPACITY`', async () => {
+    const call = async (version: Version, divisor: number) => {
+      const store = Object.defineProperties(new (version.load('/memory').MemoryStore)(), { maxClaims: { value: 100 }, hasPools: {} })
+      const limits = { windowMs: 60_000 / divisor, maxCalls: 120 / divisor }
+      const locksmith = version.open({ store, onWarning: () => {} })
+      return version
+        .load('/rate-limit')
+        .createRateLimiter(locksmith, 'api', limits)
+        .using(() => 'called')
+    }
+    expect(await call(before, 1)).toBe('called')
+    await expect(call(after, 1)).rejects.toMatchObject(REFUSED)
+    expect(await call(after, 2)).toBe('called')
+  })
+
+  testRow('Call `fence()` as a Redis user', async (permission) => {
+    await redis.command('ACL', 'SETUSER', 'no-eval', 'reset', 'on', '>secret', '~*', '+@all', '-eval')
+    const [full, restricted] = [await connectClient(), await connectClient({ username: 'no-eval', password: 'secret' })]
+    const run = (version: Version, client: RawClient) => version.load('/fence').fence(1, client).eval('return 1', ['stock'], [])
+    for (const version of [before, after]) await run(version, full)
+    expect(await run(before, restricted)).toMatchObject({ applied: true })
+    await expect(run(after, restricted)).rejects.toMatchObject({ replyCode: 'NOPERM' })
+    await redis.command('ACL', 'SETUSER', 'no-eval', permission)
+    expect(await run(after, restricted)).toMatchObject({ applied: true })
   })
 })
 

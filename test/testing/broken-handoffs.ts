@@ -1,6 +1,6 @@
 /** Faults in the store features that local handoff depends on: contention reports, reserved tokens and holder updates. */
 
-import type { ClaimReply, ClaimRequest, ReleaseOptions, ReleaseReply, RenewReply, SessionListener, Successor } from '../../src/memory.js'
+import type { ClaimReply, ClaimRequest, HolderUpdate, ReleaseOptions, ReleaseReply, RenewReply, SessionListener } from '../../src/memory.js'
 import { type BrokenStore, bindListener, DelegatingStore } from './delegating-store.js'
 
 class WaiterCountExcludesSelf extends DelegatingStore {
@@ -130,19 +130,19 @@ class RenewalIgnoresHolderUpdate extends DelegatingStore {
 }
 
 class RenewalTrimsHolderInfo extends DelegatingStore {
-  override renew(name: string, id: string, ttlMs: number, holder?: Successor): Promise<RenewReply> {
+  override renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate): Promise<RenewReply> {
     return super.renew(name, id, ttlMs, holder && { ...holder, info: holder.info.trim() })
   }
 }
 
 class HolderUpdateDoesNotRenew extends DelegatingStore {
-  override renew(name: string, id: string, ttlMs: number, holder?: Successor): Promise<RenewReply> {
+  override renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate): Promise<RenewReply> {
     return super.renew(name, id, holder === undefined ? ttlMs : 1, holder)
   }
 }
 
 class HolderUpdateRecreatesLostLock extends DelegatingStore {
-  override async renew(name: string, id: string, ttlMs: number, holder?: Successor): Promise<RenewReply> {
+  override async renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate): Promise<RenewReply> {
     const reply = await super.renew(name, id, ttlMs, holder)
     if (reply.status === 'held' || holder === undefined) return reply
     const claim = { name, id, mode: 'exclusive', permits: 1, limit: 0, info: holder.info } as const
@@ -168,11 +168,10 @@ class TokensAreConsecutive extends DelegatingStore {
   }
 }
 
-/** Sets both the current and the deprecated field, because either one can turn handoff off. */
 class AlwaysAllowsHandoff extends DelegatingStore {
   override async acquire(request: ClaimRequest): Promise<ClaimReply> {
     const reply = await super.acquire(request)
-    return reply.status === 'granted' ? { ...reply, allowsHandoff: true, canHandOn: true } : reply
+    return reply.status === 'granted' ? { ...reply, allowsHandoff: true } : reply
   }
 }
 

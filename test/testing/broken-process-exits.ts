@@ -1,6 +1,6 @@
 /** Faults of locks that are bound to their holder's process: they are released too early, or never. */
 
-import type { ClaimReply, ClaimRequest, Life, RenewReply, SessionListener, Successor } from '../../src/memory.js'
+import type { ClaimReply, ClaimRequest, HolderUpdate, OwnerBinding, RenewReply, SessionListener } from '../../src/memory.js'
 import { type BrokenStore, DelegatingStore } from './delegating-store.js'
 
 class OwnerBindingIgnored extends DelegatingStore {
@@ -34,14 +34,21 @@ class EveryLockIsBoundToItsProcess extends DelegatingStore {
 }
 
 class TransferredLockStaysBound extends DelegatingStore {
-  override renew(name: string, id: string, ttlMs: number, holder?: Successor, minReplicas?: number, binding?: Life): Promise<RenewReply> {
+  override renew(
+    name: string,
+    id: string,
+    ttlMs: number,
+    holder?: HolderUpdate,
+    minReplicas?: number,
+    binding?: OwnerBinding,
+  ): Promise<RenewReply> {
     const session = binding?.session ?? id.slice(0, id.lastIndexOf('.'))
     return super.renew(name, id, ttlMs, holder, minReplicas, binding && { ...binding, session })
   }
 }
 
 class RenewalIgnoresOwnerBinding extends DelegatingStore {
-  override renew(name: string, id: string, ttlMs: number, holder?: Successor, minReplicas?: number): Promise<RenewReply> {
+  override renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate, minReplicas?: number): Promise<RenewReply> {
     return super.renew(name, id, ttlMs, holder, minReplicas)
   }
 }

@@ -4,11 +4,11 @@ import {
   type ClaimReply,
   type ClaimRequest,
   type DowngradeReply,
+  type HolderUpdate,
   type ReleaseOptions,
   type ReleaseReply,
   type RenewReply,
   StoreFailure,
-  type Successor,
 } from '../../src/memory.js'
 import { type BrokenStore, DelegatingStore } from './delegating-store.js'
 
@@ -77,7 +77,7 @@ class TicketsFollowWallClock extends DelegatingStore {
 const rejectOutOfMemory = () => Promise.reject(new StoreFailure('refused', "OOM command not allowed when used memory > 'maxmemory'."))
 
 class HolderUpdatesNeedMemory extends DelegatingStore {
-  override renew(name: string, id: string, ttlMs: number, holder?: Successor): Promise<RenewReply> {
+  override renew(name: string, id: string, ttlMs: number, holder?: HolderUpdate): Promise<RenewReply> {
     return this.isOutOfMemory && holder !== undefined ? rejectOutOfMemory() : super.renew(name, id, ttlMs, holder)
   }
 }

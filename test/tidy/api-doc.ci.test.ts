@@ -25,9 +25,6 @@ const sources = listFiles('src', '.ts')
 const captureInSources = (pattern: RegExp, dir = 'src/'): string[] =>
   sources.filter((file) => file.startsWith(dir)).flatMap((file) => captureAll(read(file), pattern))
 
-const deprecated = captureInSources(/@deprecated.*\n\s*(?:export type |declare |readonly )*(\w+)/g)
-const isCurrent = (name: string): boolean => !deprecated.includes(name)
-
 function getBody(file: string, name: string): string {
   const body = new RegExp(`^export (?:interface|class) ${name}\\b.*\\{\\n([\\s\\S]*?)^\\}`, 'm').exec(read(`src/${file}.ts`))?.[1]
   if (body === undefined) throw new Error(`src/${file}.ts does not declare ${name}`)
@@ -57,7 +54,7 @@ const errors = Object.values<unknown>(main)
 
 /** Codes passed to `warn`, codes from the client adapters, and the errors that `using` emits as warnings when it cannot throw them. */
 const warnings = [
-  ...captureInSources(/\b(?:warn|warnOnce|adviseOnce|warning|onWarning)\(\s*'([A-Z_]+)'/g),
+  ...captureInSources(/\b(?:warn|warnOnce|warning|onWarning)\(\s*'([A-Z_]+)'/g),
   ...captureInSources(/\{ code: '([A-Z_]+)'/g, 'src/store/redis/clients/'),
   ...['LOCK_LOST', 'LOCK_UNAVAILABLE'],
 ]
@@ -170,7 +167,7 @@ const CHECKS: Record<string, Check[]> = {
     ],
     [
       'error properties',
-      errors.flatMap(Object.getOwnPropertyNames).filter((name) => name !== 'stack' && isCurrent(name)),
+      errors.flatMap(Object.getOwnPropertyNames).filter((name) => name !== 'stack'),
       cells('Error properties', 'Property'),
     ],
     ['error codes', ERROR_CODES, codeHeadings('Error codes')],

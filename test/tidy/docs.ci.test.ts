@@ -16,7 +16,6 @@ const pages = projectFiles().filter((file) => file.endsWith('.md'))
 /** The error and warning codes of released versions that still exist. `doctor` links a code to its heading in errors.md. */
 const RELEASED_CODES = [
   'BACKUP',
-  'CAPACITY',
   'CORRECTION',
   'DIRECTORY_NAME',
   'EVICTION',

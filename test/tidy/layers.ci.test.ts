@@ -56,7 +56,7 @@ const OUTER_RING = ['dashboard/', 'fence/', 'nestjs/', 'opentelemetry/', 'rate-l
 /** The only import of the outer ring: the CLI serves the dashboard. */
 const CLI_EXCEPTIONS = ['dashboard/index.ts']
 const PUBLIC_API = ['index.ts', 'api.ts', 'memory.ts', 'store/index.ts', 'store/redis/clients/index.ts']
-/** Internals that the outer ring may also import: timers, yielding, validation and labels (for consistent messages), the version, aliases, the Redis adapters and the checks of their replies. */
+/** Internals that the outer ring may also import: timers, yielding, validation and labels (for consistent messages), the version, the checks of custom stores, the Redis adapters and the checks of their replies. */
 const SHARED_INTERNALS = [
   'util/time/native-timers.ts',
   'util/time/clock.ts',
@@ -75,7 +75,8 @@ const SHARED_INTERNALS = [
   'locks/run-summary.ts',
   'locks/wait-reason.ts',
   'version.generated.ts',
-  'store/deprecated-names.ts',
+  'store/capabilities.ts',
+  'store/renamed-members.ts',
   'store/redis/clients/detect.ts',
   'store/redis/clients/shared/call-id.ts',
   'store/redis/clients/shared/library-errors.ts',

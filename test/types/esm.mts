@@ -28,7 +28,7 @@ try {
 // The default export also has the named exports as properties, with the same types.
 export const same: Locksmith = halocksmith.createLocksmith(options)
 // The argument is optional, because code that uses an adapter directly may not have the server's error.
-clients.toRedisClient({}).lookAgain?.()
+clients.toRedisClient({}).refreshTopology?.()
 export const paths = [typeof clients, typeof dashboards, typeof fencing, typeof memory, typeof testing]
 
 // @ts-expect-error no such option

@@ -58,13 +58,8 @@ describe.each(Object.entries(CLASSES))('%s', (name, Class) => {
 describe('LockDeadlockError', () => {
   const locks = [{ name: 'a' }, { name: 'b' }]
 
-  test.each([
-    ['cycle', { cycle: locks }, locks],
-    ['circle', { circle: locks }, locks],
-    ['both, preferring cycle', { cycle: locks, circle: [] }, locks],
-    ['neither', undefined, []],
-  ])('has cycle and its deprecated alias circle when constructed with %s', (_, details, expected) => {
-    expect({ ...new LockDeadlockError('x', details) }).toMatchObject({ cycle: expected, circle: expected })
+  test('has the given cycle, which is empty by default', () => {
+    expect([new LockDeadlockError('x', { cycle: locks }).cycle, new LockDeadlockError('x').cycle]).toEqual([locks, []])
   })
 })
 

@@ -2,8 +2,8 @@
  * Encodes the result of `once()` for the store. The first character is a tag: `r` is followed by the result as JSON, `u` means undefined,
  * `x` is followed by the reason why the result has no JSON form, and `e` by an error message. A {@link RunStamp} may follow `u`.
  *
- * Trailing whitespace, which build 2 of 3.0.0 ignores, encodes the rest: type annotations for the JSON, the full value (value-codec.ts), or
- * the error's name, code and status. The format cannot change: 3.2.0 and earlier read an unknown tag as an error, and `forget(name, seen)`
+ * Trailing whitespace, which a stored result may lack, encodes the rest: type annotations for the JSON, the full value (value-codec.ts), or
+ * the error's name, code and status. The format cannot change: 3.5.3 reads an unknown tag as an error, and `forget(name, seen)`
  * compares encoded results across versions. The wording of the reasons after `x` is therefore part of the format.
  */
 
@@ -28,7 +28,7 @@ const MAX_JSON_BYTES = 1_048_576
 const MAX_WHITESPACE_BYTES = 8 * MAX_JSON_BYTES
 /** Follows the JSON if the type information was too large to store. */
 const INCOMPLETE = ' '
-/** Matches the stored reason of an oversized result. 3.2.0 and earlier write and match the same words. */
+/** Matches the stored reason of an oversized result. 3.5.3 writes and matches the same words. */
 const TOO_LONG = /^it has \d+ bytes/
 
 /** All whitespace characters that JSON allows. Each encodes two bits. */
@@ -177,7 +177,7 @@ function decodeJson(text: string): DecodedResult {
   return { value: hasAnnotations ? applyTypeAnnotations(JSON.parse(json), JSON.parse(extra).leaves) : decodeValue(extra) }
 }
 
-/** Splits a message from the data encoded in the whitespace of its last line. Messages from older versions have no such data. */
+/** Splits a message from the data encoded in the whitespace of its last line. A message that 3.0.0 has stored may have no such data. */
 function decodeMessage(text: string): [message: string, extra?: string] {
   const end = text.lastIndexOf('\n')
   const whitespace = text.slice(end + 1)

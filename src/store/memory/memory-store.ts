@@ -6,7 +6,6 @@ import { keepInTick, TickBudget } from '../../util/async/yielding.js'
 import { getSessionId } from '../../util/claim-id.js'
 import { type Clock, MemoryClock } from '../../util/time/clock.js'
 import { wallMs } from '../../util/time/native-timers.js'
-import { addDeprecatedReplyFields, builtinStores, defineDeprecatedNames, normalizeRequest } from '../deprecated-names.js'
 import { getUnexpectedLeaseEnd } from '../engine/rules/lease-end.js'
 import { createSharedState } from '../engine/rules/lock-state.js'
 import { LockStateMachine, type RulesContext } from '../engine/rules/lock-state-machine.js'
@@ -102,12 +101,11 @@ export class MemoryStore implements LockStore {
       getSession: getSessionId,
       isLocal: (id) => this.listeners.get(getSessionId(id))?.isLocal?.() === true,
       isListening: (id) => this.listeners.has(getSessionId(id)),
-      notifyGranted: (id, grant) => this.notify(id, (listener) => listener.granted(id, addDeprecatedReplyFields(grant))),
+      notifyGranted: (id, grant) => this.notify(id, (listener) => listener.granted(id, grant)),
       notifyChanged: (id) => this.notify(id, (listener) => listener.changed(id)),
       notifyOthersWait: (id) => this.notify(id, (listener) => listener.othersWait(id)),
     }
     poolingStores.add(this)
-    if (new.target === MemoryStore) builtinStores.add(this)
   }
 
   /** The number of locks in memory: those that are held, are waited for, or were used in the last hour. */
@@ -138,7 +136,7 @@ export class MemoryStore implements LockStore {
     const nowMs = this.beginChange()
     rejectMinReplicas(request.minReplicas)
     const lock = this.getOrCreateLock(request.name)
-    const reply = addDeprecatedReplyFields(this.watchLeaseEnd(lock, nowMs, () => lock.acquire(normalizeRequest(request), nowMs)))
+    const reply = this.watchLeaseEnd(lock, nowMs, () => lock.acquire(request, nowMs))
     const yielding = this.tickBudget.yieldIfExhausted(this.clock)
     if (yielding !== undefined) await yielding
     return reply
@@ -269,8 +267,6 @@ export class MemoryStore implements LockStore {
 }
 
 const BUILTIN_METHODS = { renew: MemoryStore.prototype.renew, replacePermits: MemoryStore.prototype.replacePermits }
-
-defineDeprecatedNames(MemoryStore.prototype, 'store')
 
 function checkOptions(options: MemoryStoreOptions): MemoryStoreOptions {
   checkObject('options', options)

@@ -21,7 +21,7 @@ async function expectOneVictim(backend: LocksmithOptions): Promise<void> {
   const victim = results.findIndex(({ value }) => value === 'LOCK_DEADLOCK')
   const [{ outer, inner }, other] = [orders[victim] as (typeof orders)[0], workers[1 - victim]]
   expect(results[1 - victim], JSON.stringify(backend)).toMatchObject({ value: 'has both' })
-  expect(results[victim]?.circle, JSON.stringify(backend)).toEqual([
+  expect(results[victim]?.cycle, JSON.stringify(backend)).toEqual([
     { name: inner, pid: other?.pid },
     { name: outer, pid: workers[victim]?.pid },
   ])

@@ -30,8 +30,6 @@ test.each([
   const [, hash, ...args] = sent.args
   await sent.fail(replyError(errorReply))
   expect(hash).toMatch(/^[0-9a-f]{40}$/)
-  // This one only caches the script without a call ID.
-  await client.take('EVAL').reply([0])
   const retry = client.take('EVAL')
   expect(retry.args.slice(2)).toEqual(args)
   await retry.reply(['', 1, 'OK'])

@@ -38,6 +38,17 @@ test('checks the row in one statement, with the name and token as parameters', a
   expect(sent[0]![0]).not.toContain(lock.name)
 })
 
+test.each(['isSealed', 'isTransferred'])('refuses the lock of an earlier copy of the package, which lacks %s', async (member) => {
+  await using lock = await locksmith.acquire(uniqueName())
+  const GUARDED = Symbol.for('halocksmith.guarded')
+  const earlier = { [GUARDED]: () => ({ ...Reflect.get(lock, GUARDED).call(lock), [member]: undefined }) } as unknown as HeldLock
+  await expect(guard(earlier, transaction)).rejects.toMatchObject({
+    code: 'LOCK_OPTION',
+    message: expect.stringContaining('3.5.3 or later'),
+  })
+  expect(sent).toEqual([])
+})
+
 test('checks every name of a multi-name lock against its own token', async () => {
   const names = [uniqueName(), uniqueName()]
   await using lock = await locksmith.acquire(names)

@@ -33,7 +33,6 @@ describe('warnings', () => {
     ['ttlMs option has no effect in locks.request()', () => untyped.locks.request('a', { ttlMs: 5_000 }, work)],
     ['renewInThread option has no effect', () => resolve({ url: 'file:locks', renewInThread: true })],
     ['handOverMs option has no effect', () => resolve({ store, handOverLimit: 0, handOverMs: 10 })],
-    ['with the store option: postgres', () => resolve({ store, postgres: { table: 'locks' } })],
     ['write file:/no/such/directory', () => resolve({ url: '/no/such/directory' })],
   ])('warns once: %s', async (message, call) => {
     await call()

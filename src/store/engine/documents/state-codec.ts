@@ -28,7 +28,7 @@ const CLAIM_FIELD_COUNT = 8
 /** The session to which a holder is bound: its ID, 1 for the session of the claim's ID, or 0 for none. */
 type BoundTo = string | 0 | 1
 type HolderFields = [fencingToken: number, sinceMs: number, expiresAtMs: number, isRetained: 0 | 1, boundTo: BoundTo, ...ClaimFields]
-/** `lastSeenMs` is 0 for `isMonitored`. A `connectionKey` comes last, after all fields of the claim. Older versions ignore it. */
+/** `lastSeenMs` is 0 for `isMonitored`. A `connectionKey` comes last, after all fields of the claim. */
 type WaiterFields = [ticket: number, sinceMs: number, lastSeenMs: number, ...ClaimFields]
 
 /**

@@ -13,7 +13,7 @@ const MAX_LOSSES = 100
 const MIN_RESERVATION_MS = 50
 /**
  * The longest time for which a process that pauses or dies can delay the others. A reservation with more time left was made before the
- * backend's clock was set back, and does not count. All versions since 3.1.0 have this limit.
+ * backend's clock was set back, and does not count. Processes of 3.5.3 apply the same limit.
  */
 export const RESERVATION_HORIZON_MS = 4_000
 /** Leaves room for the uncertainty of that clock. */

@@ -12,7 +12,10 @@ import { buildCreateSql, buildOidSql, qualify, TABLE_FORMAT, type TableLocation 
 import { buildIsAlteredSql, probeTable } from './table-probe.js'
 import { isUnlogged, UNLOGGED } from './unlogged-table.js'
 
-/** For a role that may not create schemas. It takes precedence in all versions: another order would give two holders during a deploy. */
+/**
+ * Created by a role that may not create schemas. It takes precedence, also in 3.5.3: processes with another order would use the other table,
+ * and a lock could have two holders.
+ */
 const IN_PUBLIC: TableLocation = { schema: 'public', name: 'halocksmith', createsSchema: false }
 /** Migration tools and web APIs do not look in this schema. */
 const IN_OWN_SCHEMA: TableLocation = { schema: 'halocksmith', name: 'halocksmith', createsSchema: true }
@@ -33,7 +36,7 @@ const SECOND_TABLE_REASON =
   'names halocksmith.halocksmith, but the default table of this database is public.halocksmith, and a second one would not share its ' +
   "locks. Use postgres: { table: 'public.halocksmith' }, or --table public.halocksmith on the command line"
 
-/** SQLSTATEs which mean that the table was created concurrently without the advisory lock, by a migration or an older version. */
+/** SQLSTATEs which mean that the table was created concurrently without the advisory lock, such as by a migration. */
 const CONCURRENT_CREATE_CODES = new Set([
   '23505', // unique_violation
   '42P06', // duplicate_schema
@@ -55,7 +58,7 @@ export class TableSetup {
   databaseId: string | undefined
   /** Where to look for the table, in order of precedence. */
   private readonly locations: readonly TableLocation[]
-  /** Where the table was found last. A dropped table is created in the same place, where older versions may expect it. */
+  /** Where the table was found last. A dropped table is created in the same place, where other processes expect it. */
   private location: TableLocation
   private hadTwoTables = false
 

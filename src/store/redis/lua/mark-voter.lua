@@ -3,7 +3,8 @@
 --
 -- KEYS[1]   the voter record, a hash with these fields:
 --             until    the server time in ms at which the quarantine ends; all zeros if it has ended
---             longest  the longest lease that was ever announced, in ms. halocksmith 3.3 and earlier base a quarantine on it
+--             longest  the longest lease that was ever announced, in ms. It caps every quarantine: without it, a restarted node
+--                      could vote during a lease that it has forgotten
 --             leases   the announced leases, as `<lease in ms>:<server time by which all such leases have ended>`, separated by spaces
 --             marked   see includes/voter-expiry.lua
 --             day      the day on which an operation last refreshed the record's TTL
@@ -86,7 +87,7 @@ local function format_leases(origin)
 end
 local stored = redis.call('HMGET', KEYS[1], 'leases', 'marked')
 add_leases(stored[1] or '', 0)
--- After any announcement, halocksmith 3.3 and earlier use all leases that they have ever announced for another 24 hours.
+-- A record that halocksmith 3.3 or earlier wrote lists no leases. Its longest one could be granted for 24 hours after `marked`.
 if stored[2] then add_lease(longest, stored[2] + DAY_MS + 3600000 + longest) end
 local previous_leases = format_leases(now)
 if ARGV[3] ~= '' then

@@ -25,7 +25,7 @@ export interface VoterRecord {
   readonly state: 'present' | 'former' | 'blank' | 'lost'
   /** Identifies this record. It changes after each data loss. */
   readonly name: string
-  /** The longest lease that was ever announced to the node. halocksmith 3.3 and earlier need it. */
+  /** The longest lease that was ever announced to the node. The scripts cap every quarantine by it, also those of 3.5.3. */
   readonly maxLeaseMs: number
   readonly leases: readonly AnnouncedLease[]
   /** How long the node has certainly granted nothing. 0 if unknown. */

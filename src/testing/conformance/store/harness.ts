@@ -1,7 +1,6 @@
 /** The interface between the store conformance suite and the store under test. */
 
 import type { LockStore } from '../../../memory.js'
-import { adaptStore, createView } from '../../../store/deprecated-names.js'
 import type { RecordBackend } from '../../../store/index.js'
 
 /** An opened store for one test case. No other code may use its locks. */
@@ -31,20 +30,14 @@ export interface StoreHarness {
   readonly waiterLifeMs?: number
   /** Whether the store immediately detects that a waiter's session has unsubscribed, and skips that waiter. */
   readonly detectsDeadWaiters?: boolean
-  /** @deprecated Use `detectsDeadWaiters`. */
-  readonly seesWhoIsGone?: boolean
   /** If the store rejects semaphores with more than one permit, the reason. The semaphore cases are then skipped. */
   readonly refusesLimits?: string
   /** Whether a pushed grant may be missing or unusable, so that waiters must poll every `checkEveryMs`, as a locksmith does. */
   readonly polls?: boolean
-  /** @deprecated Use `polls`. */
-  readonly asksRegularly?: boolean
   /** Whether the store only notifies a waiter to poll instead of pushing the grant, as on Redis Cluster. */
   readonly hintsOnly?: boolean
   /** Whether the store has `forget()` and returns cached results to requests with `acceptCachedResult`. */
   readonly cachesResults?: boolean
-  /** @deprecated Use `cachesResults`. */
-  readonly knowsOutcomes?: boolean
   /** Whether the store supports `steal`. */
   readonly canSteal?: boolean
   /** Whether `forceRelease()` accepts the id of a holder. */
@@ -57,8 +50,6 @@ export interface StoreHarness {
   readonly canChangeLimit?: boolean
   /** Whether the store sets `detectsProcessExit`. */
   readonly detectsProcessExit?: boolean
-  /** @deprecated Use `detectsProcessExit`. */
-  readonly knowsDeath?: boolean
   /** Sets the server's wall clock `aheadMs` milliseconds ahead of the actual time. 0 resets it. */
   setClock?(aheadMs: number): Promise<void>
   /** Simulates a server that is out of memory and rejects writes that need more. Resolves to a function that ends the condition. */
@@ -68,15 +59,4 @@ export interface StoreHarness {
    * directly and close it. Their records have random keys, and expire within ten minutes.
    */
   openBackend?(): RecordBackend | Promise<RecordBackend>
-}
-
-/** Returns a view of the harness, and of the stores that it opens, that also accepts deprecated names. */
-export function adaptHarness(harness: StoreHarness): StoreHarness {
-  return createView(harness, 'harness', {
-    async open() {
-      const opened = await harness.open()
-      const store = adaptStore(opened.store)
-      return createView(opened, undefined, { store, peer: opened.peer ? adaptStore(opened.peer) : store })
-    },
-  })
 }

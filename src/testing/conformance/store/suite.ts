@@ -3,6 +3,7 @@
  * process would see it. No case depends on a sleep being long enough.
  */
 
+import { rejectRenamedMembers } from '../../../store/renamed-members.js'
 import { backendConformance } from '../backend/suite.js'
 import type { ConformanceCase } from '../case.js'
 import { batchCases } from './cases/batches.js'
@@ -27,7 +28,7 @@ import { stealCases } from './cases/steals.js'
 import { stressCases } from './cases/stress.js'
 import { tokenCases } from './cases/tokens.js'
 import { type StoreCase, StoreFixture } from './fixture.js'
-import { adaptHarness, type StoreHarness } from './harness.js'
+import type { StoreHarness } from './harness.js'
 import { TooSlowError } from './session.js'
 
 export type { StoreHarness, StoreUnderTest } from './harness.js'
@@ -64,6 +65,7 @@ const GROUPS = {
  * Returns the conformance test cases for a custom `LockStore`. They work with any test runner.
  *
  * @param harness opens the store under test and declares its optional capabilities
+ * @throws {LockOptionError} if the harness has a member under its name of version 3
  * @example
  * const cases = storeConformance({
  *   async open() {
@@ -74,7 +76,7 @@ const GROUPS = {
  * for (const { name, skip, run } of cases) test(name, { skip }, run) // node:test
  */
 export function storeConformance(harness: StoreHarness): ConformanceCase[] {
-  harness = adaptHarness(harness)
+  rejectRenamedMembers('harness', harness)
   const storeCases = Object.entries(GROUPS).flatMap(([group, cases]) =>
     cases.map((storeCase) => ({
       name: `${group}: ${storeCase.name}`,
@@ -82,13 +84,14 @@ export function storeConformance(harness: StoreHarness): ConformanceCase[] {
       run: () => runCase(storeCase, harness),
     })),
   )
-  return harness.openBackend ? [...backendConformance(harness.openBackend), ...storeCases] : storeCases
+  return harness.openBackend ? [...backendConformance(harness.openBackend.bind(harness)), ...storeCases] : storeCases
 }
 
 /** Leases that expire during a case are short, to save time. If the machine is too slow for them, retries with leases twice as long. */
 async function runCase(storeCase: StoreCase, harness: StoreHarness, leaseScale = 1): Promise<void> {
   const fixture = new StoreFixture(await harness.open(), harness, leaseScale)
   try {
+    rejectRenamedMembers('store', fixture.store)
     await storeCase.run(fixture)
     await fixture.clear()
   } catch (error) {

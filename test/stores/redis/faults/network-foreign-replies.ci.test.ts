@@ -7,7 +7,7 @@ import { slotOf } from '../../../../src/store/redis/clients/index.js'
 import { ONE_PER_ADAPTER } from '../../../support/clients/adapters.js'
 import { createCustomAdapter } from '../../../support/clients/custom-adapter.js'
 import { CLUSTER_LIBRARIES, type ConnectedClient, getLibrary, LIBRARIES, type RawClient } from '../../../support/clients/libraries.js'
-import { RELEASES, requireRelease, SINCE_3_5 } from '../../../support/released.js'
+import { RELEASES, requireRelease } from '../../../support/released.js'
 import { useCluster } from '../../../support/servers/cluster.js'
 import { startProxy } from '../../../support/servers/proxy.js'
 import { useRedis } from '../../../support/servers/redis.js'
@@ -243,11 +243,6 @@ describe('on a Cluster', () => {
 })
 
 describe('a user who may not call EVAL', () => {
-  const versions = { released: requireRelease(SINCE_3_5.at(-1)!, 'fence').fence, current: fence }
-  const pairs = Object.keys(versions).flatMap((loader) =>
-    Object.keys(versions).map((user) => [loader, user]),
-  ) as (keyof typeof versions)[][]
-
   async function connectWithoutEval(): Promise<RawClient> {
     const client = await connect()
     await redis.command('ACL', 'SETUSER', 'no-eval', 'reset', 'on', '>secret', '~*', '&*', '+@all', '-eval')
@@ -255,19 +250,6 @@ describe('a user who may not call EVAL', () => {
     await client.auth({ username: 'no-eval', password: 'secret' })
     return client
   }
-
-  test.for(pairs)('finds the fenced scripts that the %s version has cached, with the %s version', async ([loader, user]) => {
-    const [loading, using] = [versions[loader!](7, await connect()), versions[user!](7, await connectWithoutEval())]
-    for (const value of ['before a restart', 'after it']) {
-      await redis.command('SCRIPT', 'FLUSH')
-      await expect(using.set('stock', 'none')).rejects.toMatchObject({ replyCode: 'NOPERM' })
-      await Promise.all([loading.set('stock', 'loaded'), loading.del('old'), loading.eval(INCREMENT, [value], [])])
-
-      expect([await using.set('stock', value), await using.del('old')]).toEqual([true, true])
-      expect(await using.eval(INCREMENT, [value], [])).toEqual({ applied: true, reply: 2 })
-      expect(await redis.command('GET', 'stock')).toBe(value)
-    }
-  })
 
   test('can force a release with the cached script, and is denied EVAL only once for that', async () => {
     const { locksmith: other } = open({ url: redis.url })

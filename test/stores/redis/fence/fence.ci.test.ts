@@ -235,10 +235,11 @@ describe('a script', () => {
     }
   })
 
-  test('is sent in full with each call, so that no error reply repeats it, but only in one form', async () => {
+  test('is sent in full with each call, so that no error reply repeats it', async () => {
     await run('return 1')
     const { calls } = await redis.countCommands(() => run('return 1'))
-    expect(calls).toMatchObject({ eval: 1, evalsha: 1 })
+    expect(calls).toMatchObject({ eval: 1 })
+    expect(calls).not.toHaveProperty('evalsha')
     await redis.command('SCRIPT', 'FLUSH')
     expect(await run('return 1')).toEqual({ applied: true, reply: 1 })
   })

@@ -182,10 +182,10 @@ describe("an application's own adapter", () => {
     await waitUntilBatched(makeLocksmith({ client: createAdapter(relay.port) }), relay)
   })
 
-  test.each(['isShardingProxy', 'hidesServers'])('with %s is never batched, and sends no script without keys', async (member) => {
+  test('with isShardingProxy is never batched, and sends no script without keys', async () => {
     const relay = await startProxy(redis)
     const otherCalls = relay.onCommand(({ name, args }) => name.startsWith('EVAL') && args[1] !== '1', 'pass')
-    const locksmith = makeLocksmith({ client: createAdapter(relay.port, { [member]: true }) })
+    const locksmith = makeLocksmith({ client: createAdapter(relay.port, { isShardingProxy: true }) })
     for (const prefix of ['order', 'invoice', 'report']) await acquireAtOnce(locksmith, createNames(prefix))
     expect(otherCalls.hits).toBe(0)
   })

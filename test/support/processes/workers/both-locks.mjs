@@ -16,8 +16,8 @@ try {
   })
   send({ type: 'outcome', value })
 } catch (/** @type {any} */ error) {
-  const cycle = error.circle?.map((/** @type {any} */ { name, pid }) => ({ name, pid }))
-  send({ type: 'outcome', value: error.code, message: error.message, circle: cycle })
+  const cycle = error.cycle?.map((/** @type {any} */ { name, pid }) => ({ name, pid }))
+  send({ type: 'outcome', value: error.code, message: error.message, cycle })
 }
 await locksmith.close()
 disconnect()

@@ -47,10 +47,9 @@ describe('a deadlock cycle is broken by rejecting one claim', () => {
     await clock.advance(10_000)
     expect((await done).filter((value) => value !== undefined)).toHaveLength(1)
     expect(errors).toHaveLength(1)
-    const [{ code, key, cycle, circle, message }] = errors
+    const [{ code, key, cycle, message }] = errors
     const outer = key === 'a' ? 'b' : 'a'
     expect([code, cycle.map(({ name }: { name: string }) => name)]).toEqual(['LOCK_DEADLOCK', [key, outer]])
-    expect(circle).toBe(cycle)
     expect(message).toMatch(
       `Failed to acquire lock "${key}": deadlock detected ("${key}" -> "${outer}" -> "${key}"), where "${key}" is held by this process and "${outer}" is held by`,
     )

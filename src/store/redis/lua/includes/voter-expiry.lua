@@ -1,7 +1,8 @@
 -- Defines `refresh_voter`, which lets the voter record outlast the longest lease that is allowed, which is a year.
 --
--- halocksmith 3.3 and earlier do not record when they announce a lease, but they set the record's TTL to 30 days each time. Such a TTL
--- therefore gives the time of their last announcement, which is saved as `marked`. Without permission for PTTL, that time is now.
+-- A record that halocksmith 3.3 or earlier wrote can still stand for such a lease. It does not say when that was announced, but each
+-- announcement set its TTL to 30 days. Such a TTL therefore gives the time, which is saved as `marked`. Without permission for PTTL, that
+-- time is now.
 local DAY_MS = 86400000
 local function refresh_voter(key, ttl)
   ttl = tonumber(ttl) or -1

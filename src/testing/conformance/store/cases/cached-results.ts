@@ -1,7 +1,7 @@
 /** Conformance cases for the cached results of `once`: a claim with `acceptCachedResult` receives a result instead of the lock. */
 
 import assert from 'node:assert/strict'
-import { supportsConditionalForget } from '../../../../store/deprecated-names.js'
+import { supportsConditionalForget } from '../../../../store/capabilities.js'
 import { type StoreFixture, skipUnless } from '../fixture.js'
 import type { SentClaim, TestSession, WaitingReply } from '../session.js'
 
