@@ -10,7 +10,7 @@ import { Actor } from './actor.js'
 import { DIRECTORIES, disturb } from './disturb.js'
 import { type Action, type Fault, Participant, type World } from './participant.js'
 
-const CURRENT = fileURLToPath(new URL('../../../dist/lockfile/index.js', import.meta.url))
+export const CURRENT = fileURLToPath(new URL('../../../dist/lockfile/index.js', import.meta.url))
 const require = createRequire(import.meta.url)
 const PEER = require.resolve('proper-lockfile')
 const EVENTS_PER_SEED = 30

@@ -1,7 +1,27 @@
+import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { type ReleasedVersion, SINCE_3_1, unpackRelease } from '../../support/released.js'
-import { compare } from './compare.js'
+import { createTempDir } from '../../support/file/temp-dir.js'
+import { CURRENT, compare } from './compare.js'
+
+/** Code that runs before `lockSync()`. One replaces any lock directory that has no claim, and the other takes any claim for a holder. */
+const FAULTS = {
+  needsClaim: "if (fs.existsSync(file + '.lock') && !fs.existsSync(file + '.lock.owner')) fs.rmdirSync(file + '.lock')",
+  trustsClaim: "if (fs.existsSync(file + '.lock.owner')) throw Object.assign(new Error('held'), { code: 'ELOCKED' })",
+}
+
+/** Returns the path of a module that adds a fault to the current version. */
+function plant(fault: keyof typeof FAULTS): string {
+  const module = join(createTempDir('fault'), 'index.cjs')
+  const code = `const fs = require('node:fs'), library = require(${JSON.stringify(CURRENT)})
+    exports.checkSync = library.checkSync
+    exports.lockSync = (file, options) => {
+      ${FAULTS[fault]}
+      return library.lockSync(file, options)
+    }`
+  writeFileSync(module, code)
+  return module
+}
 
 // Only Linux shows that a thread has ended.
 describe.runIf(process.platform === 'linux')('the comparison with proper-lockfile', () => {
@@ -9,14 +29,13 @@ describe.runIf(process.platform === 'linux')('the comparison with proper-lockfil
     expect((await compare(1, 60)).join('\n\n')).toBe('')
   })
 
-  // After a change to the events, run `compare()` on this version to find new seeds.
-  test.each([
-    ['two holders after a claim was deleted', 42, /: 2 holders.*delete a\/data.lock.owner\n/s],
-    ['a refused lock after a claim was copied', 26, /: ELOCKED without a holder.*copy b\/data.lock.owner to a/s],
-    ['a refused lock after a claim was renamed', 78, /: ELOCKED without a holder.*rename b\/data.lock.owner to a/s],
-    ['a refused lock after a failed unlink', 27, /: ELOCKED without a holder.*unlink \S+ INJECTED/s],
-  ])('finds in version 3.1.0 %s', async (_, seed, report) => {
-    const module = join(unpackRelease(SINCE_3_1[0] as ReleasedVersion), '../lockfile/index.js')
-    expect(await compare(seed, 1, module)).toEqual([expect.stringMatching(report)])
+  // After a change to the events, run `compare()` with these faults to find new seeds.
+  test.each<[string, keyof typeof FAULTS, number, RegExp]>([
+    ['two holders after a claim was deleted', 'needsClaim', 42, /: 2 holders.*delete a\/data.lock.owner\n/s],
+    ['a refused lock after a claim was copied', 'trustsClaim', 26, /: ELOCKED without a holder.*copy b\/data.lock.owner to a/s],
+    ['a refused lock after a claim was renamed', 'trustsClaim', 18, /: ELOCKED without a holder.*rename a\/data.lock.owner to b/s],
+    ['a refused lock after a failed removal', 'trustsClaim', 28, /: ELOCKED without a holder.*rmdir data.lock.owner INJECTED/s],
+  ])('finds in a faulty version %s', async (_, fault, seed, report) => {
+    expect(await compare(seed, 1, plant(fault))).toEqual([expect.stringMatching(report)])
   })
 })

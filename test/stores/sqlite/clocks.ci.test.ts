@@ -8,7 +8,7 @@ import { createTempDir } from '../../support/file/temp-dir.js'
 import { type LockWorker, spawnLockWorker } from '../../support/processes/lock-worker.js'
 import { type ClockOffsets, useMachineClocks } from '../../support/processes/machine-clocks.js'
 import { useWorkers } from '../../support/processes/processes.js'
-import { ON_ALL_STORES, type ReleasedVersion, unpackRelease } from '../../support/released.js'
+import { unpackRelease, V3_5_3 } from '../../support/released.js'
 
 /** Processes with different clocks and boot ids share one time. `test/package` repeats the basics on Bun and Deno themselves. */
 
@@ -25,7 +25,7 @@ const KINDS = {
   'own origin': { execArgv: preload('process-relative-hrtime') },
   'no boot id': { execArgv: preload('hidden-boot-id') },
   'other boot id': { execArgv: preload('other-boot-id') },
-  '28a67e6': { module: unpackRelease(ON_ALL_STORES[0] as ReleasedVersion) },
+  '3.5.3': { module: unpackRelease(V3_5_3) },
 } satisfies Record<string, { execArgv?: string[]; module?: string }>
 type Kind = keyof typeof KINDS
 
@@ -61,10 +61,10 @@ test.each<[Kind, Kind]>([
   ['Node.js', 'own origin'],
   ['own origin', 'own origin'],
   ['Node.js', 'no boot id'],
-  ['own origin', '28a67e6'],
-  ['no boot id', '28a67e6'],
-  ['28a67e6', 'own origin'],
-  ['28a67e6', 'no boot id'],
+  ['own origin', '3.5.3'],
+  ['no boot id', '3.5.3'],
+  ['3.5.3', 'own origin'],
+  ['3.5.3', 'no boot id'],
 ])('%s holds, %s opens the store: locks stay held, and both agree on the time', async (firstKind, secondKind) => {
   const directory = createTempDir()
   const [first, second] = await Promise.all([start(firstKind, directory), start(secondKind, directory)])
@@ -200,30 +200,31 @@ describe('with no process running in between, a daily job', () => {
   })
 })
 
-describe('with 28a67e6', () => {
-  test('its leases do not expire during a sleep, which it cannot detect', async () => {
+describe('with 3.5.3', () => {
+  test.each<[Kind, Kind]>([
+    ['3.5.3', 'Node.js'],
+    ['Node.js', '3.5.3'],
+  ])('%s holds, %s runs beside it: a sleep counts once', async (firstKind, secondKind) => {
     const directory = createTempDir()
-    const [older, running, later] = await Promise.all([
-      start('28a67e6', directory),
-      start('Node.js', directory),
-      start('own origin', directory),
-    ])
-    await older.acquire({ name: 'leased', options: LEASE })
-    await nextToken(running)
-    clocks.set(asleep(25 * HOUR_MS))
-    for (const worker of [later, running]) expect(await worker.tryAcquire({ name: 'leased' })).toBeNull()
-    await expectIncreasingTokens([older, running, later])
+    const [first, second] = await Promise.all([start(firstKind, directory), start(secondKind, directory)])
+    await first.acquire({ name: 'leased', options: LEASE })
+    await first.tryOnce('job', DAILY)
+    await nextToken(second)
+    clocks.set(asleep(23 * HOUR_MS))
+    expect(await second.tryAcquire({ name: 'leased' })).not.toBeNull()
+    for (const worker of [first, second]) expect(await worker.tryOnce('job', DAILY)).toBe(false)
+    await expectIncreasingTokens([first, second])
   })
 
   test("each version continues from the other's time, even after a sleep", async () => {
     const directory = createTempDir()
-    expect(await runJob('28a67e6', directory)).toBe(true)
+    expect(await runJob('3.5.3', directory)).toBe(true)
     expect(await runJob('Node.js', directory)).toBe(false)
     clocks.set(asleep(25 * HOUR_MS))
     expect(await runJob('Node.js', directory)).toBe(true)
-    clocks.set({ ...asleep(25 * HOUR_MS), paused: -48 * HOUR_MS, wall: 48 * HOUR_MS })
-    expect(await runJob('28a67e6', directory)).toBe(false)
-    clocks.set({ ...asleep(25 * HOUR_MS), paused: -50 * HOUR_MS, wall: 50 * HOUR_MS })
-    expect(await runJob('28a67e6', directory)).toBe(true)
+    clocks.set(asleep(48 * HOUR_MS))
+    expect(await runJob('3.5.3', directory)).toBe(false)
+    clocks.set(asleep(50 * HOUR_MS))
+    expect(await runJob('3.5.3', directory)).toBe(true)
   })
 })

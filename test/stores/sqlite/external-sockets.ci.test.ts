@@ -8,7 +8,7 @@ import { spawnLockWorkers, useFileLocksmiths } from '../../support/file/locks.js
 import { createTempDir } from '../../support/file/temp-dir.js'
 import { LockWorker, spawnLockWorker } from '../../support/processes/lock-worker.js'
 import { useWorkers } from '../../support/processes/processes.js'
-import { ON_ALL_STORES, unpackRelease } from '../../support/released.js'
+import { unpackRelease, V3_5_3 } from '../../support/released.js'
 import { until } from '../../support/util/until.js'
 
 /** The sockets in /tmp, and the cases in which they move into the lock directory. */
@@ -92,9 +92,9 @@ test('after a reboot has emptied /tmp, the lock is free and sockets stay externa
   expect(listMarkerAndRequests()).toEqual([])
 })
 
-test.each(ON_ALL_STORES)('a process of $commit follows the link to a holder without a file lock', async (release) => {
+test('a process of 3.5.3 follows the link to a holder without a file lock', async () => {
   unlockLivenessFile((await startHolder()).link)
-  const older = await spawnLockWorker({ locksmith: { url: `file:${dir}` }, module: unpackRelease(release) })
+  const older = await spawnLockWorker({ locksmith: { url: `file:${dir}` }, module: unpackRelease(V3_5_3) })
   expect(await older.tryAcquire({ name: 'k' })).toBeNull()
   expect(filterProcessFiles(readdirSync(dir))).toHaveLength(4)
 })

@@ -8,7 +8,7 @@ import { type LockWorker, spawnLockWorker } from '../../support/processes/lock-w
 import { useMachineClocks } from '../../support/processes/machine-clocks.js'
 import { stopPolling } from '../../support/processes/polling.js'
 import { useWorkers } from '../../support/processes/processes.js'
-import { ON_ALL_STORES, type ReleasedVersion, unpackRelease } from '../../support/released.js'
+import { unpackRelease, V3_5_3 } from '../../support/released.js'
 import { settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 
@@ -56,15 +56,34 @@ describe.each(SOCKET_LOCATIONS)('with sockets in %s', (location) => {
     expect([dir, ...tempDirs].flatMap((path) => readdirSync(path)).filter((file) => /^halocksmith-|\.sock$/.test(file))).toEqual([])
   })
 
-  test('processes of 28a67e6 and of this version can each connect to the other', async () => {
+  test('processes of 3.5.3 and of this version can each connect to the other', async () => {
     const [dir, tempDir] = [createLongPath(location), createTempDir('t')]
-    const module = unpackRelease(ON_ALL_STORES[0] as ReleasedVersion)
+    const module = unpackRelease(V3_5_3)
     const [older, newer, otherNewer] = await Promise.all([start(dir, tempDir, module), start(dir, tempDir), start(dir, tempDir)])
     await stopPolling(older, newer, otherNewer)
     // The waiter opens the connection. It is then reused, so each direction needs its own pair.
     await handOff(newer, older)
     await handOff(older, otherNewer)
   })
+})
+
+test.each([
+  ['this version', undefined],
+  ['3.5.3', unpackRelease(V3_5_3)],
+])('a process of %s that cannot link to the directory still finds the socket of a holder without a file lock', async (_, module) => {
+  const [dir, tempDir] = [createLongPath('the directory'), createTempDir('t')]
+  const [unlinked, holder] = await Promise.all([start(dir, tempDir, module), start(dir, tempDir)])
+  await unlinked.query()
+  const link = readdirSync(tempDir).find((name) => !name.endsWith('.sock')) as string
+  await holder.acquire({ name: 'k', handle: 'mine' })
+  // An empty file takes the place of the link, and of each liveness file.
+  const livenessFiles = readdirSync(dir).filter((name) => name.endsWith('.life'))
+  for (const path of [join(tempDir, link), ...livenessFiles.map((name) => join(dir, name))]) {
+    rmSync(path)
+    writeFileSync(path, '')
+  }
+  expect(await unlinked.tryAcquire({ name: 'k' })).toBeNull()
+  expect(await holder.release('mine')).toMatchObject({ released: true })
 })
 
 test('a process that cannot listen emits NO_WAKE_UP once, and only if it waits', async () => {

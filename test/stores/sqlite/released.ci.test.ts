@@ -6,16 +6,16 @@ import { createTempDir, useLockDir } from '../../support/file/temp-dir.js'
 import { getRejection } from '../../support/locksmiths.js'
 import { testHandoff, testSharedFeatures, testStoredData, useMixedFleet } from '../../support/mixed-fleet.js'
 import { useObserver } from '../../support/observer.js'
-import { continueFromOwners, getRecording, recordOwners } from '../../support/recorded-data.js'
-import { limitInCi, ON_ALL_STORES, requireRelease, SINCE_3_3 } from '../../support/released.js'
+import { continueFromOwners, getRecording, listRecorded, recordOwners } from '../../support/recorded-data.js'
+import { requireRelease, V3_5_3 } from '../../support/released.js'
 
-/** Processes of a released version and of the current version share a lock directory. */
+/** Processes of 3.5.3 and of the current version share a lock directory. */
 
 const storeOptions = { url: `file:${useLockDir()}` }
 const observer = useObserver(storeOptions)
 
-describe.each(limitInCi(ON_ALL_STORES, 2))('$commit and the current version', (release) => {
-  const sides = useMixedFleet(release, storeOptions)
+describe('3.5.3 and the current version', () => {
+  const sides = useMixedFleet(V3_5_3, storeOptions)
   testHandoff(sides, observer)
   testSharedFeatures(sides, observer)
   testStoredData(sides, async () => `file:${createTempDir()}`)
@@ -36,17 +36,16 @@ describe.each(limitInCi(ON_ALL_STORES, 2))('$commit and the current version', (r
   })
 })
 
-test.each(SINCE_3_3)('the current version continues from the recorded data of $commit', async (release) => {
+test.each(listRecorded('sqlite'))('the current version continues from the recorded data of $commit', async (release) => {
   const dir = createTempDir()
-  const createReleased = (lockDir: string) => requireRelease(release, '.').createLocksmith({ url: `file:${lockDir}` })
   const { rows, owners } = await getRecording(release, 'sqlite', async () => {
     const recordedDir = createTempDir()
-    await using locksmith = createReleased(recordedDir)
+    await using locksmith = requireRelease(release, '.').createLocksmith({ url: `file:${recordedDir}` })
     const owners = await recordOwners(release, locksmith, { url: `file:${recordedDir}` })
     // The other tables describe the machine and its processes.
     return { owners, rows: await new RemoteDatabase(join(recordedDir, 'locks.db')).read('SELECT * FROM names') }
   })
-  const creator = createReleased(dir)
+  const creator = requireRelease(V3_5_3, '.').createLocksmith({ url: `file:${dir}` })
   await creator.using('creates the database', () => {})
   await creator.close()
   const values = rows.map(({ name, state, ends_ms }) => `('${name}', '${state}', ${ends_ms})`)

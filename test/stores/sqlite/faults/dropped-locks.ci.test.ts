@@ -8,13 +8,18 @@ import { createTempDir } from '../../../support/file/temp-dir.js'
 import { getRejection } from '../../../support/locksmiths.js'
 import { type LockWorker, spawnLockWorker } from '../../../support/processes/lock-worker.js'
 import { useWorkers } from '../../../support/processes/processes.js'
-import { THIRD_RELEASE, unpackRelease } from '../../../support/released.js'
 import { settles } from '../../../support/util/settles.js'
 
 /** A process reads the files in its own lock directory, which releases all of its POSIX locks on them. */
 
 const createLocksmith = useFileLocksmiths()
 useWorkers()
+
+const READ_AND_CLOSE = `
+const sqlite = process.getBuiltinModule('node:sqlite') ?? require('@photostructure/sqlite')
+const db = new sqlite.DatabaseSync(process.argv[1])
+db.exec('SELECT * FROM names')
+db.close()`
 
 let dir: string
 beforeEach(() => {
@@ -26,8 +31,8 @@ function readAllFiles(): void {
 }
 
 /** Starts a process that finds a lock busy and closes the store. To SQLite, it is both the first and the last connection. */
-async function visit(name: string, module?: string): Promise<void> {
-  const visitor = await spawnLockWorker({ locksmith: { url: `file:${dir}` }, ...(module === undefined ? {} : { module }) })
+async function visit(name: string): Promise<void> {
+  const visitor = await spawnLockWorker({ locksmith: { url: `file:${dir}` } })
   expect(await visitor.tryAcquire({ name })).toBeNull()
   await visitor.close()
 }
@@ -61,13 +66,12 @@ test('survives a process that was killed after truncating the WAL index', async 
   expect(await lock.release()).toEqual({ released: true })
 })
 
-test.each([THIRD_RELEASE])('reopens the database after a process of $commit has deleted the WAL', async (release) => {
+test('reopens the database after another SQLite program has deleted the WAL', async () => {
   const locksmiths = [createLocksmith(dir), createLocksmith(dir)]
   for (const [index, locksmith] of locksmiths.entries()) await locksmith.acquire(`before ${index}`)
   readAllFiles()
-  // The old version closes its connection only on exit if the driver is @photostructure/sqlite, so the program has to end by itself.
-  const program = `require(${JSON.stringify(unpackRelease(release))}).createLocksmith({ url: ${JSON.stringify(`file:${dir}`)} }).query()`
-  execFileSync(process.execPath, ['--eval', program])
+  // Nothing may run in this process meanwhile, because the other program does not take the mutex.
+  execFileSync(process.execPath, ['--eval', READ_AND_CLOSE, join(dir, 'locks.db')])
   expect(readdirSync(dir)).not.toContain('locks.db-wal')
   await Promise.all(locksmiths.map((locksmith, index) => locksmith.acquire(`after ${index}`)))
   const [other] = (await spawnLockWorkers(dir, 1)) as [LockWorker]
