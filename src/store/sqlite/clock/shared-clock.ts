@@ -13,15 +13,7 @@ import { hrtimeMs, uptimeMs, wallMs } from '../../../util/time/native-timers.js'
 import { type ClockReading, readClocks } from '../../../util/time/suspend-aware-time.js'
 import type { SqliteConnection, SqliteStatement } from '../driver.js'
 import type { BootIdentity } from './boot-identity.js'
-import {
-  getExactLegacyOffsetMs,
-  getLegacySchemaSql,
-  isLegacyProcess,
-  LEGACY_RESERVATION_GRACE_MS,
-  type MachineRow,
-  RESERVATION_MS,
-  toMachineRowValues,
-} from './legacy-compat.js'
+import { getExactOffsetMs, type MachineRow, RESERVATION_MS, toMachineRowValues } from './machine-row.js'
 
 /** Clocks within this difference count as equal, since the system clock has whole milliseconds. Less than a lease's safety margin. */
 const TOLERANCE_MS = 5
@@ -35,7 +27,7 @@ CREATE TABLE ${schema}.clock (
   time_ms REAL NOT NULL, checkpoint_ms REAL NOT NULL, min_token_ms REAL NOT NULL, wall_offset_ms REAL NOT NULL,
   uptime_offset_ms REAL, uptime_resolution_ms REAL NOT NULL, uptime_origin TEXT NOT NULL, has_older INTEGER NOT NULL);
 INSERT INTO clock VALUES (0, 0, 0, 0, NULL, 0, '', 1);
-${getLegacySchemaSql(schema)}`
+INSERT INTO machine SELECT '', 0, 0 WHERE NOT EXISTS (SELECT 1 FROM machine)`
 
 interface UptimeRecord {
   /** The store's time minus the uptime, or null if the uptime could not be read. */
@@ -54,16 +46,14 @@ interface ClockRow extends MachineRow, UptimeRecord {
   readonly min_token_ms: number
   /** The store's time minus the system clock. */
   readonly wall_offset_ms: number
-  /** 1 if a legacy process (see `legacy-compat.ts`) may have used the store since the last checkpoint. */
+  /** 1 if build 3 of 3.0.0, which wrote only the `machine` row, may have used the store since the last checkpoint. */
   readonly has_older: number
 }
 
 export interface SharedClockContext {
   readonly boot: BootIdentity
-  /** Whether another operating system may use the directory too. */
-  readonly isShared: boolean
-  /** Whether any live process with an id that passes the filter has the store open. */
-  readonly isAnyAlive: (filter?: (id: string) => boolean) => boolean
+  /** Whether any live process has the store open. */
+  readonly isAnyAlive: () => boolean
 }
 
 export class SharedClock {
@@ -95,7 +85,7 @@ export class SharedClock {
       read: db.prepare('SELECT * FROM clock, machine'),
       record: db.prepare('UPDATE clock SET time_ms = max(time_ms, ?)'),
       checkpoint: db.prepare(`UPDATE clock SET time_ms = ?, checkpoint_ms = ?, min_token_ms = ?, wall_offset_ms = ?,
-        uptime_offset_ms = ?, uptime_resolution_ms = ?, uptime_origin = ?, has_older = ?`),
+        uptime_offset_ms = ?, uptime_resolution_ms = ?, uptime_origin = ?, has_older = 0`),
       machine: db.prepare('UPDATE machine SET boot = ?, base_ms = ?, reserved_ms = ?'),
     }
     this.synchronize(this.read())
@@ -149,11 +139,7 @@ export class SharedClock {
 
   /** Advances this process's time to the latest time that other processes have recorded, and returns it. */
   private catchUp(row: ClockRow): number {
-    const legacyOffsetMs = row.has_older === 1 ? getExactLegacyOffsetMs(row, this.context.boot) : undefined
-    const isExact = legacyOffsetMs !== undefined && legacyOffsetMs > this.offsetMs - TOLERANCE_MS
-    if (isExact) this.offsetMs = legacyOffsetMs
-    // The legacy version records no time when it deletes a state. Without its exact time, only its reservation bounds its tokens.
-    this.minTokenMs = Math.max(this.minTokenMs, row.min_token_ms, row.has_older === 1 && !isExact ? row.reserved_ms : 0)
+    this.minTokenMs = Math.max(this.minTokenMs, row.min_token_ms)
     const localMs = hrtimeMs()
     this.offsetMs = Math.max(this.offsetMs, row.time_ms - localMs, row.reserved_ms - RESERVATION_MS - localMs)
     return Math.max(localMs + this.offsetMs, row.time_ms)
@@ -161,13 +147,10 @@ export class SharedClock {
 
   /** Derives this process's offset from the recorded ones, and writes a checkpoint. Returns the store's time. */
   private synchronize(row: ClockRow): number {
-    const { boot, isShared } = this.context
+    const { boot } = this.context
     const clocks = readClocks({ monotonicMs: hrtimeMs, wallMs, uptimeMs })
-    // The search reads the whole directory. A legacy process without a session matters only if the time departs from its own.
-    const isUnaffected = row.has_older === 0 && this.deriveOffsetMs(row, clocks, false) === getExactLegacyOffsetMs(row, boot)
-    const hasLegacy = !isUnaffected && this.context.isAnyAlive(isLegacyProcess)
-    this.offsetMs = Math.max(this.offsetMs, this.deriveOffsetMs(row, clocks, hasLegacy))
-    const nowMs = this.catchUp(hasLegacy ? { ...row, has_older: 1 } : row)
+    this.offsetMs = Math.max(this.offsetMs, this.deriveOffsetMs(row, clocks))
+    const nowMs = this.catchUp(row)
     // Round down, and keep the recorded offset while it is accurate. The rounding errors of many processes would otherwise accumulate.
     const measuredMs = this.offsetMs - clocks.wallOffsetMs - 1
     this.wallOffsetMs = Math.abs(measuredMs - row.wall_offset_ms) < TOLERANCE_MS - 1 ? row.wall_offset_ms : measuredMs
@@ -175,26 +158,25 @@ export class SharedClock {
     this.uptime = { uptime_offset_ms: uptimeOffsetMs, uptime_resolution_ms: clocks.resolutionMs, uptime_origin: boot.uptimeOrigin }
     this.checkpointMs = nowMs
     this.clearCache()
-    this.sql.checkpoint.run(nowMs, nowMs, this.minTokenMs, this.wallOffsetMs, ...Object.values(this.uptime), hasLegacy ? 1 : 0)
-    if (!hasLegacy) this.sql.machine.run(...toMachineRowValues(nowMs, this.offsetMs, boot, isShared))
+    this.sql.checkpoint.run(nowMs, nowMs, this.minTokenMs, this.wallOffsetMs, ...Object.values(this.uptime))
+    this.sql.machine.run(...toMachineRowValues(nowMs, this.offsetMs, boot))
     return nowMs
   }
 
-  /** @param hasLegacy whether a legacy process is alive */
-  private deriveOffsetMs(row: ClockRow, clocks: ClockReading, hasLegacy: boolean): number {
+  private deriveOffsetMs(row: ClockRow, clocks: ClockReading): number {
     const { boot, isAnyAlive } = this.context
     const isOpening = this.uptime === undefined
-    const legacyOffsetMs = getExactLegacyOffsetMs(row, boot)
-    // The legacy version cannot skip suspended time. Its clock applies while it is in use, or its leases would expire early.
-    if (hasLegacy && !isOpening) return this.offsetMs
-    if (isOpening && (hasLegacy || row.has_older === 1) && legacyOffsetMs !== undefined) return legacyOffsetMs
+    const exactOffsetMs = getExactOffsetMs(row, boot)
+    const followsBuild3 = isOpening && row.has_older === 1
+    if (followsBuild3 && exactOffsetMs !== undefined) return exactOffsetMs
 
     const { timeMs, errorMs } = estimateTime({ ...row, ...this.uptime }, clocks, boot.uptimeOrigin, () => !isOpening || isAnyAlive())
     if (isOpening && errorMs > 0) this.minTokenMs = row.checkpoint_ms + RESERVATION_MS
-    const isAheadOfLegacy = hasLegacy && timeMs > row.reserved_ms + LEGACY_RESERVATION_GRACE_MS
-    const offsetMs = (isAheadOfLegacy ? row.reserved_ms - RESERVATION_MS : timeMs) - clocks.monotonicMs
+    // Build 3 recorded no time when it deleted a state. Without its exact time, only its reservation bounds its tokens.
+    if (followsBuild3) this.minTokenMs = Math.max(this.minTokenMs, row.reserved_ms)
+    const offsetMs = timeMs - clocks.monotonicMs
     // Processes that have the same monotonic clock get exactly the same time.
-    if (legacyOffsetMs !== undefined && Math.abs(legacyOffsetMs - offsetMs) <= Math.max(TOLERANCE_MS, errorMs)) return legacyOffsetMs
+    if (exactOffsetMs !== undefined && Math.abs(exactOffsetMs - offsetMs) <= Math.max(TOLERANCE_MS, errorMs)) return exactOffsetMs
     // A running process already has a precise time, and skips only what has certainly passed.
     return isOpening ? offsetMs : offsetMs - errorMs
   }

@@ -4,8 +4,8 @@
  *
  * - The next one to connect truncates and rebuilds the WAL index, and any of them may write at any time. `database-mutex.ts` keeps both from
  *   happening during an access.
- * - The last one to disconnect deletes the WAL and its index. {@link DatabaseGuard.close} prevents that. Legacy processes and other
- *   programs still do it, so each access checks the index first.
+ * - The last one to disconnect deletes the WAL and its index. {@link DatabaseGuard.close} prevents that. Other programs, such as the
+ *   `sqlite3` shell, still do it, so each access checks the index first.
  */
 
 import { appendFileSync, type Stats, statSync } from 'node:fs'

@@ -6,7 +6,7 @@
 import { existsSync } from 'node:fs'
 import { hrtimeMs, wallMs } from '../../../util/time/native-timers.js'
 import { type BootIdentity, readBootIdentity } from '../clock/boot-identity.js'
-import type { MachineRow } from '../clock/legacy-compat.js'
+import type { MachineRow } from '../clock/machine-row.js'
 import { SharedClock, type SharedClockContext } from '../clock/shared-clock.js'
 import type { DirectoryKind } from '../directory/directory.js'
 import { createDirectoryFailure } from '../directory/failures.js'
@@ -160,13 +160,20 @@ function initialize(db: SqliteConnection, dir: string, kind: DirectoryKind, boot
   // Another process may have created the tables in the meantime.
   if (isEmpty && checkFormat(db, dir)) db.exec(getSchemaSql(db.schema))
   const livenessFiles = new LivenessFiles(dir, '')
-  const context: SharedClockContext = {
-    boot,
-    isShared: kind === 'shared',
-    isAnyAlive: (filter) => livenessFiles.isAnyAlive(filter),
-  }
-  if (context.isShared) rejectOtherSystem(db, dir, context)
+  const context: SharedClockContext = { boot, isAnyAlive: () => livenessFiles.isAnyAlive() }
+  if (kind === 'shared') rejectOtherSystem(db, dir, context)
+  dropSessionTriggers(db)
   return new SharedClock(db, context)
+}
+
+/**
+ * Versions up to 3.5.3 create three triggers and a session with an empty id. They delete that session after a reboot, and `keep_sessions`
+ * then ignores every deletion of a session. They work without all four, and create them only together with the `clock` table.
+ */
+function dropSessionTriggers(db: SqliteConnection): void {
+  if (db.prepare(`SELECT 1 FROM ${db.schema}.sqlite_schema WHERE name = 'keep_sessions'`).get() === undefined) return
+  for (const name of ['keep_sessions', 'after_reset', 'older_session']) db.exec(`DROP TRIGGER IF EXISTS ${db.schema}.${name}`)
+  db.exec("DELETE FROM sessions WHERE session = ''")
 }
 
 function prepareStatements(db: SqliteConnection): TransactionStatements {

@@ -41,7 +41,7 @@ function checkFileSystem(dir: string, existing: string): DirectoryKind {
   return isHostMount(existing) ? 'shared' : 'local'
 }
 
-/** Only a warning, because 3.0.0 accepted such a name. */
+/** Only a warning: the locks in such a directory are as safe as in any other, and a deploy may create it anew on each machine. */
 function warnAboutLockFileName(dir: string, warnings: Warnings): void {
   if (extname(dir) !== '.lock' || existsSync(join(dir, DATABASE_FILE))) return
   const effect = 'It becomes a permanent directory for all locks, and blocks programs that use this path as their lock file'

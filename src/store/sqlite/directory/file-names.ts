@@ -8,9 +8,11 @@ export const FILE_PATTERNS = [`${DATABASE_FILE}*`, '*.life', '*.sock']
 
 /** If this empty file exists, all processes keep their sockets in the directory. See `external-sockets.ts`. */
 export const MARKER_FILE = `${DATABASE_FILE}-sockets`
-/** An id is a prefix and 11 characters, or 12 characters for a legacy process (see `legacy-compat.ts`). */
+/** 3.5.3 takes a process whose id lacks this prefix for build 3 of 3.0.0, and then stops counting the time of a suspend. */
+export const PROCESS_ID_PREFIX = '2.'
+/** An id is the prefix and 11 characters. In the files that a killed process of build 3 has left, it is 12 characters. */
 const PROCESS_FILE = /^(2\.[\w-]{11}|[\w-]{12})\.(life|sock)$/
-/** Except for a legacy process, the socket is created before the liveness file. */
+/** A process with the prefix creates its socket before its liveness file. */
 const EARLY_SOCKET_FILE = /^2\.[\w-]{11}\.sock$/
 
 export function getSocketFileName(id: string): string {

@@ -57,9 +57,8 @@ export class LivenessFiles {
     }
   }
 
-  /** Whether any process whose id passes the filter is alive. */
-  isAnyAlive(filter: (id: string) => boolean = () => true): boolean {
-    return this.list().some((id) => filter(id) && this.getStatus(id) === 'alive')
+  isAnyAlive(): boolean {
+    return this.list().some((id) => this.getStatus(id) === 'alive')
   }
 
   /** Returns the ids of all processes that have a liveness file. */

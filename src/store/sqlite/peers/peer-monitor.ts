@@ -2,8 +2,7 @@
 
 import { randomBytes } from 'node:crypto'
 import { readdirSync } from 'node:fs'
-import { PROCESS_ID_PREFIX } from '../clock/legacy-compat.js'
-import { getProcessId } from '../directory/file-names.js'
+import { getProcessId, PROCESS_ID_PREFIX } from '../directory/file-names.js'
 import { LivenessFiles } from './liveness-files.js'
 import { PeerSockets } from './peer-sockets.js'
 

@@ -61,7 +61,7 @@ export class PeerSockets {
       this.bind(path, onError)
       if (this.paths.usesFiles) copyDirectoryPermissions(this.dir, path)
     }
-    this.paths.linkLegacyPath()
+    this.paths.linkFallbackPath()
     this.inode = this.paths.readOwnInode()
   }
 

@@ -36,7 +36,7 @@ export class SocketPaths {
         const link = this.getDirectoryLink(this.id)
         const isInDirectory = id === this.id || existsSync(this.getFile(id))
         // The link is checked each time, because temporary files may be deleted at any time.
-        return isInDirectory && ensureLink(link, this.dir) ? join(link, getSocketFileName(id)) : getLegacyPath(id)
+        return isInDirectory && ensureLink(link, this.dir) ? join(link, getSocketFileName(id)) : getFallbackPath(id)
       }
     }
   }
@@ -46,9 +46,9 @@ export class SocketPaths {
     return lstatSync(this.getFile(this.id), { throwIfNoEntry: false })?.ino
   }
 
-  /** Lets legacy processes (see `legacy-compat.ts`) find the socket of this process. */
-  linkLegacyPath(): void {
-    if (this.getRoute(this.id) === 'link') ensureLink(getLegacyPath(this.id), this.getFile(this.id))
+  /** Lets a peer that cannot create its link to the directory find the socket of this process. */
+  linkFallbackPath(): void {
+    if (this.getRoute(this.id) === 'link') ensureLink(getFallbackPath(this.id), this.getFile(this.id))
   }
 
   /** Deletes the socket file and the links of a process, as far as this user may. */
@@ -64,7 +64,7 @@ export class SocketPaths {
   }
 
   private removeLinks(id: string): void {
-    if (this.getRoute(id) === 'link') for (const path of [this.getDirectoryLink(id), getLegacyPath(id)]) tryRemoveFile(path)
+    if (this.getRoute(id) === 'link') for (const path of [this.getDirectoryLink(id), getFallbackPath(id)]) tryRemoveFile(path)
   }
 
   private getRoute(id: string): SocketRoute {
@@ -83,8 +83,8 @@ export class SocketPaths {
   }
 }
 
-/** Where legacy processes listen and connect instead of using a link. */
-function getLegacyPath(id: string): string {
+/** Where a process listens and connects if it cannot create its link to the directory. A socket there also shows that it is alive. */
+function getFallbackPath(id: string): string {
   return join(tmpdir(), `halocksmith-${id}.sock`)
 }
 
