@@ -105,10 +105,10 @@ export class Claim {
     return names?.some((name) => name.endsWith(CLAIM_SUFFIX) && name !== this.#name && !this.#removed.includes(name)) === true
   }
 
-  /** Returns whether there still is a claim. */
-  *touch(): Steps<boolean> {
+  /** Never fails: without its claim, the holder still has the lease of the lock directory. */
+  *touch(): Steps<void> {
     const timeSeconds = this.#directory.nowMs / 1_000
-    return this.isPublished && (yield* orNull(call('utimes', this.#path, timeSeconds, timeSeconds))) !== null
+    if (this.isPublished) yield* orNull(call('utimes', this.#path, timeSeconds, timeSeconds))
   }
 
   /** Without `O_CREAT`, because the directory may have a new owner. The first newline ends a line that a failed write has left. */

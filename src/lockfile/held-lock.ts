@@ -153,7 +153,8 @@ export class HeldLock {
     try {
       const loss = yield* this.#directory.findLoss()
       if (loss) return yield* this.#lose(loss)
-      yield* this.#directory.touch(yield* this.#claim.touch())
+      yield* this.#claim.touch()
+      yield* this.#directory.touch()
       this.#renewedAtMs = startedAtMs
       this.#scheduleRenewal(updateMs)
     } catch (error) {

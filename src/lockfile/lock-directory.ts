@@ -8,8 +8,8 @@ import { dirname, join } from 'node:path'
 import { createError } from './options.js'
 import { call, hasCode, orNull, retryOnce, type Steps } from './steps.js'
 
-/** Version 3.1.0 has no tags. It recognizes a holder with a claim by an mtime that is an odd multiple of 1/16 s: the *mark*. */
-const MARK_PERIOD_MS = 125
+/** The claims that version 3.1.0 has left have no tag. It gave their directories an mtime in the middle of this period: the *mark*. */
+const PERIOD_MS = 125
 /** Windows rounds times. */
 const TOLERANCE_MS = 0.005
 /** A tag is one to two times this far in the future, because listing a directory replaces an atime that is in the past. */
@@ -17,7 +17,9 @@ const TAG_RANGE_SECONDS = 2 ** 25
 /** The types of Linux's SMB client. See statfs(2). */
 const SMB_FILE_SYSTEMS = [0xff534d42, 0xfe534d42]
 
-const toMarkMs = (timeMs: number): number => (Math.floor(timeMs / MARK_PERIOD_MS) + 0.5) * MARK_PERIOD_MS
+const toMarkMs = (timeMs: number): number => (Math.floor(timeMs / PERIOD_MS) + 0.5) * PERIOD_MS
+/** Exact in binary, so that `utimes` does not round it. It is neither the mark nor a whole second, which indicates truncation. */
+const toLeaseMs = (timeMs: number): number => (Math.floor(timeMs / PERIOD_MS) + 0.75) * PERIOD_MS
 const isSameTime = (aMs: number, bMs: number): boolean => Math.abs(aMs - bMs) < TOLERANCE_MS
 const isTagged = ({ atimeMs, ctimeMs }: Stats): boolean => (atimeMs - ctimeMs) / 1_000 > TAG_RANGE_SECONDS / 2
 
@@ -44,7 +46,7 @@ export class LockDirectory {
   ) {}
 
   /** Creates the directory, in place of an abandoned one. Returns false if the lock is held. Only a claim makes the replacement safe. */
-  *tryCreate(claim: { readonly isPublished: boolean; hasRival(): Steps<boolean> }): Steps<boolean> {
+  *tryCreate(claim: { hasRival(): Steps<boolean> }): Steps<boolean> {
     if ((yield* orNull(call('mkdir', this.path), 'EEXIST')) === null) {
       if (yield* claim.hasRival()) return false
       const { stats, isFresh } = yield* this.read()
@@ -57,7 +59,7 @@ export class LockDirectory {
     }
     try {
       // Another process that found the same stale directory may have removed the new one.
-      return (yield* retryOnce(() => orNull(this.#access(this.touch(claim.isPublished)), 'ENOENT'))) !== null
+      return (yield* retryOnce(() => orNull(this.#access(this.touch()), 'ENOENT'))) !== null
     } catch (error) {
       yield* orNull(this.remove())
       throw error
@@ -98,10 +100,8 @@ export class LockDirectory {
     return Date.now() + this.#aheadMs
   }
 
-  /** @param hasClaim version 3.1.0 would take over a marked directory that has none */
-  *touch(hasClaim: boolean): Steps<void> {
-    // Never a whole second, which indicates truncation.
-    const mtimeMs = toMarkMs(this.nowMs) - (hasClaim ? 0 : 0.5)
+  *touch(): Steps<void> {
+    const mtimeMs = toLeaseMs(this.nowMs)
     yield* call('utimes', this.path, this.tagSeconds, mtimeMs / 1_000)
     // The first assignment stands if the times cannot be read back.
     this.#mtimeMs = mtimeMs
@@ -113,7 +113,7 @@ export class LockDirectory {
     this.#isExact = isSameTime(this.#mtimeMs, mtimeMs)
     if (this.#mtimeMs % 1_000 !== 0 || this.#aheadMs > 0) return
     this.#aheadMs = 1_000
-    yield* this.touch(hasClaim)
+    yield* this.touch()
   }
 
   *remove(): Steps<void> {

@@ -399,6 +399,16 @@ describe('the claim of a living holder', () => {
   })
 })
 
+test('a dead claim without a tag, as 3.1.0 left it, does not end the lease of a holder that has no claim', () => {
+  plantClaim({ pid: 2 ** 22 + 1, tag: undefined, dir: undefined }, 0)
+  fs.renameSync(`${file}.lock.owner`, `${file}.aside`)
+  using _ = lockfile.lockSync(file, { fs: replace('writeFile', fail('ENOSPC')) })
+  fs.renameSync(`${file}.aside`, `${file}.lock.owner`)
+  // Some file systems keep no atime, and thus no tag.
+  fs.utimesSync(`${file}.lock`, Date.now() / 1_000, fs.statSync(`${file}.lock`).mtimeMs / 1_000)
+  expect(() => lockfile.lockSync(file)).toThrow('already being held')
+})
+
 test('replaces no stale lock if a rename has merged its claim with another', () => {
   fs.mkdirSync(`${file}.lock`)
   setAge(`${file}.lock`, 60)
