@@ -4,4 +4,4 @@ import { VERSION } from './version.generated.js'
 export const LIBRARY = { name: 'halocksmith', version: VERSION }
 
 /** The renewal worker must have the same value as the main thread. Increase the suffix when the data that they exchange changes. */
-export const WORKER_VERSION = `${VERSION}+5`
+export const WORKER_VERSION = `${VERSION}+6`

@@ -8,7 +8,7 @@ import * as current from '../../src/lockfile/index.js'
 import { getIdentity } from '../../src/lockfile/liveness.js'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { getRecording, listRecorded } from '../support/recorded-data.js'
-import { limitInCi, type ReleasedVersion, requireRelease, SINCE_3_1, unpackRelease } from '../support/released.js'
+import { type ReleasedVersion, requireRelease, unpackRelease, V3_5_3 } from '../support/released.js'
 
 /** Processes of a released version and of the current version lock the same file. */
 
@@ -39,8 +39,8 @@ async function startHolder(distDir: string) {
   return child
 }
 
-describe.each(limitInCi(SINCE_3_1, 2))('$commit and the current version', (release) => {
-  const older = { name: 'released', lockfile: requireRelease(release, 'lockfile'), distDir: dirname(unpackRelease(release)) }
+describe('3.5.3 and the current version', () => {
+  const older = { name: 'released', lockfile: requireRelease(V3_5_3, 'lockfile'), distDir: dirname(unpackRelease(V3_5_3)) }
   const newer = { name: 'current', lockfile: current, distDir: fileURLToPath(new URL('../../dist', import.meta.url)) }
 
   describe.each([

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest'
-import { THIRD_RELEASE, unpackRelease } from '../support/released.js'
+import { unpackRelease, V3_5_3 } from '../support/released.js'
 import { requirePostgres, requireRedis } from './required-servers.js'
 import { runNode } from './run.js'
 
@@ -60,8 +60,8 @@ export function testBundlers(rows: [tool: string, format: 'cjs' | 'esm'][]): voi
       expect(await runNode(dir, file)).toBe('held\n')
     })
 
-    test.each([THIRD_RELEASE])('refuses locks if the renewal worker was bundled from $commit', async (release) => {
-      await bundle(inject('app'), join(unpackRelease(release), '../lease/halocksmith-thread.js'), 'halocksmith-thread')
+    test('refuses locks if the renewal worker was bundled from 3.5.3', async () => {
+      await bundle(inject('app'), join(unpackRelease(V3_5_3), '../lease/halocksmith-thread.js'), 'halocksmith-thread')
       const { file } = await bundle(inject('app'), 'stale-worker.mjs', 'stale')
       expect(await runNode(dir, file)).toMatch(/^LOCK_OPTION .*bundle it again/)
     })

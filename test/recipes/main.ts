@@ -22,7 +22,7 @@ const { values } = parseArgs({
     stores: text,
     recipes: text,
     disturbances: text,
-    release: text,
+    released: { type: 'boolean', default: false },
     mixed: { type: 'boolean', default: false },
   },
 })
@@ -58,7 +58,7 @@ const dir = realpathSync(mkdtempSync(join(tmpdir(), 'halocksmith-recipes-')))
 const projects = await createProjects(
   dir,
   RECIPES.filter(({ name }) => recipeNames.includes(name)),
-  values.release,
+  values.released,
 )
 const verdicts: string[] = []
 

@@ -75,21 +75,12 @@ function createHttpRecipe(name: string, heading: string, pinned: string): Recipe
 
 /** Returns the example for node-cron, with a job that fills the queue of the workers. */
 function createScheduler(getExample: GetExample): string {
-  const getScheduler = (replacements: Record<string, string>) =>
-    getExample('scheduled-jobs', 'Scheduling with node-cron', {
-      '86_400_000': `${INTERVAL_MS}`,
-      '0 3 * * *': `*/${INTERVAL_MS / 1_000} * * * * *`,
-      'console.error(error)': 'fleet.recordError(error)',
-      ...replacements,
-    })
   const work = "await fleet.work('cron:exports', { locksmith })"
   const customers = "['ann', 'ann', 'ann', 'ann', 'bob']"
-
-  // In the manuals up to 3.5.1, the example fills the queue itself. Its job IDs contain the date, which all runs of a fleet share.
-  if (getScheduler({}).includes('bullmq')) {
-    return getScheduler({ 'const jobs =': `${work}\n  const jobs =`, "['ann', 'bob']": customers }).replace(/opts: \{ jobId.*/, '')
-  }
-  return getScheduler({
+  return getExample('scheduled-jobs', 'Scheduling with node-cron', {
+    '86_400_000': `${INTERVAL_MS}`,
+    '0 3 * * *': `*/${INTERVAL_MS / 1_000} * * * * *`,
+    'console.error(error)': 'fleet.recordError(error)',
     'const shutdown =': `import { Queue } from 'bullmq'
       const queue = new Queue('exports', { connection: { url: process.env.REDIS_URL } })
       const shutdown =`,

@@ -148,9 +148,8 @@ async function runStep({ redis, subscriber }, scriptFor, { script, sharded, oper
   const messages = []
   for (const inbox of inboxes) await subscriber.subscribe(inbox, (text) => messages.push(`${inbox} ${text}`), kind)
   const operation = String(operations[index])
-  // Since 3.5.3, the script takes a call ID from its last argument.
-  const callId = source.includes('table.remove(ARGV)') ? ['id:'] : []
-  const returned = await redis.command('EVAL', parts.join(`{'${START_S + index}', '0'}`), 1, KEY, operation, ...callId)
+  const callId = 'id:'
+  const returned = await redis.command('EVAL', parts.join(`{'${START_S + index}', '0'}`), 1, KEY, operation, callId)
   // The reply arrives after all earlier messages.
   await subscriber.command('PING')
   for (const inbox of inboxes) await subscriber.unsubscribe(inbox, end)

@@ -37,9 +37,6 @@ export function unpack(packed, parentDir) {
   const dir = mkdtempSync(join(parentDir, 'released-'))
   extract(packed, dir)
   symlinkSync(MODULES, join(dir, 'node_modules'))
-  // On Node.js 20, 28a67e6 looks only for better-sqlite3, which has to be compiled. The prebuilt driver has the same methods.
-  mkdirSync(join(dir, 'dist/node_modules'))
-  writeFileSync(join(dir, 'dist/node_modules/better-sqlite3.js'), "module.exports = require('@photostructure/sqlite').DatabaseSync")
   return join(dir, 'dist/index.mjs')
 }
 

@@ -48,7 +48,7 @@ export async function recordLocks({ createLocksmith }, { redis, port }) {
       const { held, pending } = await other.query()
       // A serialized lock may be written once more.
       if (!isDeepStrictEqual(keys, await readKeys(redis))) continue
-      // Some versions subscribe only after their first request, and then update the waiter's record.
+      // A waiter may subscribe only after its first request, and then update its record.
       const channels = /** @type {string[]} */ (await redis.command('PUBSUB', 'CHANNELS', '*')).sort()
       if (channels.length < 2 || !JSON.stringify(keys).includes(' p [')) continue
       return {

@@ -57,8 +57,6 @@ export function useMixedFleet(release: ReleasedVersion, location: { readonly url
       ([older, newer]) => ({ older, newer }),
     )
     versions = await versionsPromise
-    // On PostgreSQL, the released version finds the lock table only if it has created it.
-    if (location.url.startsWith('postgres')) await versions.older.createLocksmith().query()
   })
   afterEach(async () => void (await Promise.all(locksmiths.splice(0).map((locksmith) => locksmith.close()))))
   afterAll(killWorkers)
@@ -78,7 +76,7 @@ const RECIPES: [string, LockSpec, LockSpec][] = [
   ['a writer to a reader', { kind: 'write' }, { kind: 'read' }],
 ]
 
-/** Tests lock handoff and transfer, which every released version supports. */
+/** Tests lock handoff and transfer. */
 export function testHandoff(getVersions: () => FleetVersions, observer: Observer): void {
   describe.each(ORDERS)('%s first', (_first, inOrder) => {
     test.each(RECIPES)('hands off %s by notification', async (_label, recipe, other) => {
@@ -111,7 +109,7 @@ export function testHandoff(getVersions: () => FleetVersions, observer: Observer
   })
 }
 
-/** Tests the additional features of the versions in which all stores have the same feature set. */
+/** Tests queries, queues, permits, results, downgrades and steals. */
 export function testSharedFeatures(getVersions: () => FleetVersions, observer: Observer): void {
   test('a waiter of either version receives a current-version result that exceeds 1 MiB only with its type annotations', async () => {
     const { older, newer } = getVersions()
@@ -264,19 +262,12 @@ const CONTENDED: [string, (older: boolean) => LockSpec, number][] = [
   ['a mutex', () => ({ kind: 'mutex' }), 1],
   ['a semaphore', () => ({ kind: 'semaphore', limit: 2 }), 2],
   ['a read-write lock', (older) => ({ kind: older ? 'read' : 'write' }), Number.POSITIVE_INFINITY],
+  // Its limit changes during the deploy.
+  ['a semaphore with two limits', (older) => ({ kind: 'semaphore', limit: older ? 2 : 4 }), 4],
 ]
-/** A semaphore whose limit changes during the deploy. */
-const WITH_TWO_LIMITS: typeof CONTENDED = [['a semaphore with two limits', (older) => ({ kind: 'semaphore', limit: older ? 2 : 4 }), 4]]
 
-/** @param canChangeLimit whether the released version queues claims that have a different limit */
-export function testContention(
-  getVersions: () => FleetVersions,
-  observer: Observer,
-  canChangeLimit: boolean,
-  expectClean = async (): Promise<void> => {},
-): void {
-  const contended = canChangeLimit ? [...CONTENDED, ...WITH_TWO_LIMITS] : CONTENDED
-  test.each(contended)('preserves mutual exclusion when both versions contend for %s', async (name, getRecipe, limit) => {
+export function testContention(getVersions: () => FleetVersions, observer: Observer, expectClean = async (): Promise<void> => {}): void {
+  test.each(CONTENDED)('preserves mutual exclusion when both versions contend for %s', async (name, getRecipe, limit) => {
     const { older, newer } = getVersions()
     const workers = [older.worker, newer.worker]
     const historyFile = createTempFile('witness')
@@ -305,8 +296,7 @@ export function testProcessExit(getVersions: () => FleetVersions, observer: Obse
   test.each(ORDERS)('%s killed as holder and as waiter: the other version acquires the lock', async (_first, inOrder) => {
     const [first, { worker: nextWaiter }] = inOrder(getVersions())
     const [holder, waiter] = (await Promise.all([first.spawn(), first.spawn()])) as [LockWorker, LockWorker]
-    // 4ea823e needs its long timers: it waits for 1 s if an exiting process resets its connection. The lease still outlasts the test.
-    if (detectsProcessExit && first === getVersions().older) await stopPolling(nextWaiter)
+    if (detectsProcessExit) await stopPolling(nextWaiter)
     const claim = { name: 'k', options: { ttlMs: detectsProcessExit ? 600_000 : 2_000 } }
     const { fencingToken } = await holder.acquire(claim)
     const [, next] = await enqueueInOrder(

@@ -5,7 +5,7 @@ import { createLocksmith, type LockInfo, type LocksmithOptions } from '../../src
 import { createRateLimiter } from '../../src/rate-limit/index.js'
 import { createRecordStore } from '../../src/store/index.js'
 import { getPoolStartMs, getSlot, queryShares } from './pool-shares.js'
-import { type ReleasedVersion, requireRelease } from './released.js'
+import { requireRelease, V3_5_3 } from './released.js'
 
 const LOCK = 'api:weight'
 const CURRENT = { createLocksmith, createRateLimiter, createRecordStore }
@@ -59,14 +59,14 @@ async function expectPools(one: Caller, other: Caller, ...pools: string[][]): Pr
 }
 
 /** @param getOptions those of a store that is empty before each test */
-export function testMixedPools(release: ReleasedVersion, getOptions: GetOptions): void {
+export function testMixedPools(getOptions: GetOptions): void {
   describe.each(['released', 'current'])('share pools that the %s version has created', (creator) => {
     let windowsMs: number[]
     beforeEach(() => void (windowsMs = [600_000, 1_200_000].map(findWindowMs)))
     const loadReleased = () => ({
-      ...requireRelease(release, '.'),
-      ...requireRelease(release, 'rate-limit'),
-      ...requireRelease(release, 'store'),
+      ...requireRelease(V3_5_3, '.'),
+      ...requireRelease(V3_5_3, 'rate-limit'),
+      ...requireRelease(V3_5_3, 'store'),
     })
     const openWith = (isReleased: boolean) => (name: string) => {
       const version = isReleased ? loadReleased() : CURRENT

@@ -5,7 +5,7 @@ import { guard } from '../../src/fence/index.js'
 import type { LocksmithOptions } from '../../src/index.js'
 import { testContention, testHandoff, testProcessExit, testSharedFeatures, testStoredData, useMixedFleet } from './mixed-fleet.js'
 import { useObserver } from './observer.js'
-import { type ReleasedVersion, requireRelease } from './released.js'
+import { requireRelease, V3_5_3 } from './released.js'
 import type { TestServer } from './servers/record-servers.js'
 import { type GuardSubject, testGuard } from './store/guard-suite.js'
 
@@ -14,18 +14,17 @@ import { type GuardSubject, testGuard } from './store/guard-suite.js'
  * @param getGuardOptions for the locksmiths in the tests of `guard()`, which all run in this process
  */
 export function testRecordFleet(
-  release: ReleasedVersion,
   target: TestServer,
   createStore: () => Promise<string>,
   getLibrary: () => Pick<GuardSubject, 'transact' | 'outside'>,
   getGuardOptions?: () => LocksmithOptions,
 ): void {
   const observer = useObserver(target)
-  const getVersions = useMixedFleet(release, target)
+  const getVersions = useMixedFleet(V3_5_3, target)
   testHandoff(getVersions, observer)
   testSharedFeatures(getVersions, observer)
   testStoredData(getVersions, createStore)
-  testContention(getVersions, observer, true)
+  testContention(getVersions, observer)
   testProcessExit(getVersions, observer, false)
 
   // Each `guard()` also receives the locks of the other version.
@@ -38,7 +37,7 @@ export function testRecordFleet(
     testGuard(() => {
       let count = 0
       const create = () => getVersions()[count++ === 0 ? first : second].createLocksmith(getGuardOptions?.())
-      return { ...getLibrary(), create, guard: guardVersion === 'older' ? requireRelease(release, 'fence').guard : guard }
+      return { ...getLibrary(), create, guard: guardVersion === 'older' ? requireRelease(V3_5_3, 'fence').guard : guard }
     }, first === 'newer')
   })
 }

@@ -7,11 +7,14 @@ import { guard } from '../../src/fence/index.js'
 import { createLocksmith, type HeldLock, type Locksmith, type LocksmithOptions } from '../../src/index.js'
 import { createRateLimiter } from '../../src/rate-limit/index.js'
 import { createRecordStore } from '../../src/store/index.js'
+import type { Keys, Step } from '../released/operations.mjs'
+import type { Programs } from '../released/programs.mjs'
 import { getSlot, queryShares } from './pool-shares.js'
 import { type ReleasedVersion, requireRelease } from './released.js'
 import { until } from './util/until.js'
 
-const STORED_DIR = new URL('../released/stored/', import.meta.url)
+const RELEASED_DIR = new URL('../released/', import.meta.url)
+const STORED_DIR = new URL('stored/', RELEASED_DIR)
 /** Longer than any retention. Other numbers of 13 digits are random. */
 const TIME_RANGE_MS = 40 * 86_400_000
 const KEEP_MS = 3_600_000
@@ -42,10 +45,30 @@ interface RecordedOwners {
   readonly shares?: readonly string[]
 }
 
+/** What `test/released/make.mjs` has recorded of a version on Redis. */
+interface RedisRecording extends ReleasedVersion {
+  readonly operations: Readonly<Record<string, readonly Step[]>>
+  readonly programs: Programs
+  readonly v2: { readonly api: Keys; readonly protocol: Keys }
+  readonly voters: readonly Keys[]
+  readonly promoterChannel: string
+}
+
+export function readRedisRecording({ commit }: ReleasedVersion): RedisRecording {
+  return { commit, ...JSON.parse(readFileSync(new URL(`${commit}.json`, RELEASED_DIR), 'utf8')) }
+}
+
+export function readAllRedisRecordings(): RedisRecording[] {
+  return listCommits(RELEASED_DIR, '.json').map((commit) => readRedisRecording({ commit }))
+}
+
+function listCommits(dir: URL, suffix: string): string[] {
+  return readdirSync(dir).flatMap((file) => (file.endsWith(suffix) ? file.slice(0, -suffix.length) : []))
+}
+
 /** Returns the versions that have a recording with this name, and the one that `HALOCKSMITH_RECORD` names. */
 export function listRecorded(name: string): ReleasedVersion[] {
-  const suffix = `.${name}.json`
-  const commits = new Set(readdirSync(STORED_DIR).flatMap((file) => (file.endsWith(suffix) ? file.slice(0, -suffix.length) : [])))
+  const commits = new Set(listCommits(STORED_DIR, `.${name}.json`))
   if (process.env.HALOCKSMITH_RECORD) commits.add(process.env.HALOCKSMITH_RECORD)
   if (commits.size === 0) throw new Error(`test/released/stored has no recording "${name}"`)
   return Array.from(commits, (commit) => ({ commit }))

@@ -13,66 +13,6 @@ const MAX_EXAMPLE_COLUMNS = 92
 const root = fileURLToPath(new URL('../..', import.meta.url))
 const pages = projectFiles().filter((file) => file.endsWith('.md'))
 
-/** The error and warning codes of released versions that still exist. `doctor` links a code to its heading in errors.md. */
-const RELEASED_CODES = [
-  'BACKUP',
-  'CORRECTION',
-  'DIRECTORY_NAME',
-  'EVICTION',
-  'FAILOVER',
-  'KEY_PREFIX',
-  'LOCK_CLOSED',
-  'LOCK_CONFLICT',
-  'LOCK_DEADLOCK',
-  'LOCK_LOST',
-  'LOCK_ONCE_FAILED',
-  'LOCK_OPTION',
-  'LOCK_TIMEOUT',
-  'LOCK_UNAVAILABLE',
-  'MISSING_SCHEME',
-  'NESTED',
-  'NODES',
-  'NO_CHANNEL_RIGHT',
-  'NO_EFFECT',
-  'NO_THREAD',
-  'NO_WAKE_UP',
-  'ONCE_RESULT',
-  'TWO_TABLES',
-  'UNIT',
-  'UNLOGGED',
-  'UNREACHABLE',
-  'WAITING',
-]
-
-/** The pages that messages and comments of released versions cite, except those whose contents have all moved. */
-const CITED_BY_RELEASES = [
-  'api.md',
-  'cli.md',
-  'custom-stores.md',
-  'errors.md',
-  'errors.md#an-open-transaction',
-  'fencing.md',
-  'fencing.md#privileges',
-  'internals/databases.md#write-deadlines',
-  'internals/decisions.md',
-  'mongodb.md',
-  'mysql.md',
-  'mysql.md#altered-tables',
-  'mysql.md#backups',
-  'mysql.md#lock-table',
-  'mysql.md#login',
-  'mysql.md#versions',
-  'performance.md',
-  'postgres.md',
-  'postgres.md#privileges',
-  'redis-acl.md',
-  'redis.md',
-  'sqlite.md',
-  'stores.md#damaged-rows',
-  'upgrading.md',
-  ...RELEASED_CODES.map((code) => `errors.md#${code.toLowerCase()}`),
-]
-
 test.each(pages)('%s has no dead links', (page) => {
   expect(findDeadLinks(page, read(page), (path) => existsSync(`${root}/${path}`))).toEqual([])
 })
@@ -102,11 +42,6 @@ test('the pages and anchors that the sources cite exist', () => {
   const links = cited.map((target) => `[](${target})`).join()
   expect(cited).not.toEqual([])
   expect(findDeadLinks('README.md', links, (path) => existsSync(`${root}/${path}`))).toEqual([])
-})
-
-test('the pages and anchors that released versions cite exist', () => {
-  const links = CITED_BY_RELEASES.map((target) => `[](${target})`).join()
-  expect(findDeadLinks('docs/README.md', links, (path) => existsSync(`${root}/${path}`))).toEqual([])
 })
 
 describe('the check detects', () => {

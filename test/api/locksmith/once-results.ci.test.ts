@@ -1,6 +1,5 @@
 import { createHash } from 'node:crypto'
 import { EventEmitter } from 'node:events'
-import { createRequire } from 'node:module'
 import { setTimeout as delay } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { describe, expect, test, vi } from 'vitest'
@@ -8,7 +7,7 @@ import type { HeldLock, Locksmith } from '../../../src/index.js'
 import { load, readKeys } from '../../released/operations.mjs'
 import { collectEvents, getRejection, waitForWaiters } from '../../support/locksmiths.js'
 import { getRecording, listRecorded } from '../../support/recorded-data.js'
-import { limitInCi, ON_ALL_STORES, type ReleasedVersion, unpackRelease, WITH_PLAIN_RESULTS } from '../../support/released.js'
+import { type ReleasedVersion, requireRelease, V3_5_3 } from '../../support/released.js'
 import { describeEachStore } from '../../support/stores.js'
 import { until } from '../../support/util/until.js'
 
@@ -185,11 +184,10 @@ describeEachStore((store) => {
     })
   })
 
-  const createReleasedLocksmith = (release: ReleasedVersion): Locksmith =>
-    createRequire(import.meta.url)(unpackRelease(release)).createLocksmith({ url: store.url })
+  const createReleasedLocksmith = (release: ReleasedVersion): Locksmith => requireRelease(release, '.').createLocksmith({ url: store.url })
 
   if (redis)
-    describe('results that JSON.stringify() accepts are shared with all versions', () => {
+    describe('results that JSON.stringify() accepts are shared with both versions', () => {
       class Job extends EventEmitter {
         readonly at = new Date(1)
       }
@@ -216,16 +214,14 @@ describeEachStore((store) => {
           await reader.close()
         }
         await expectResult(create(), expected, 'this version')
-        for (const release of ON_ALL_STORES) await expectResult(createReleasedLocksmith(release), expected, release.commit)
-        for (const release of WITH_PLAIN_RESULTS)
-          await expectResult(createReleasedLocksmith(release), JSON.parse(JSON.stringify(value)), release.commit)
+        await expectResult(createReleasedLocksmith(V3_5_3), expected, '3.5.3')
       })
     })
 
   if (redis)
-    describe.each(limitInCi(ON_ALL_STORES, 2))('$commit and the current version', (release) => {
+    describe('3.5.3 and the current version', () => {
       test.each(RESULTS)('exchange %s', async (_what, value, expected = value) => {
-        const [older, newer, name] = [createReleasedLocksmith(release), create(), uniqueName()]
+        const [older, newer, name] = [createReleasedLocksmith(V3_5_3), create(), uniqueName()]
         await older.once(name, { keepMs: 60_000 }, () => value)
         expect(await newer.once(name, () => 'never')).toStrictEqual(expected)
         await newer.once(`${name} back`, { keepMs: 60_000 }, () => value)
@@ -252,54 +248,5 @@ describeEachStore((store) => {
         if (release.commit === WITHOUT_TYPES) await expectPlainJson(reading, value)
         else expect(await reading, what).toStrictEqual(expected)
       }
-    })
-
-  if (redis)
-    describe.each(WITH_PLAIN_RESULTS)('processes of $commit', (release) => {
-      const released = () => createReleasedLocksmith(release)
-
-      test.each(RESULTS)('read %s as plain JSON, as before', async (_what, value) => {
-        const [older, name] = [released(), uniqueName()]
-        await create().once(name, { keepMs: 60_000 }, () => value)
-        const result = older.once(name, () => 'never')
-        let json: string | undefined
-        try {
-          json = JSON.stringify(value)
-        } catch {
-          expect(await getRejection(result)).toMatchObject({
-            code: 'LOCK_ONCE_FAILED',
-            message: expect.stringContaining("can't be written as JSON"),
-          })
-        }
-        if (json !== undefined) expect(await result).toStrictEqual(JSON.parse(json))
-        await older.close()
-      })
-
-      test('exchange errors and results with the current version', async () => {
-        const [older, newer] = [released(), create()]
-        for (const [runner, follower] of [
-          [older, newer],
-          [newer, older],
-        ] as const) {
-          const name = uniqueName()
-          let finish = () => {}
-          const gate = new Promise<void>((resolve) => {
-            finish = resolve
-          })
-          const first = getRejection(runner.once(name, () => gate.then(() => Promise.reject(createError({ status: 404 })))))
-          await until(async () => (await follower.query({ name })).held.length === 1)
-          const other = getRejection(follower.once(name, () => 'never'))
-          await waitForWaiters(newer, name, 1)
-          finish()
-          await first
-          const { message } = (await other) as Error
-          const prefix =
-            follower === older ? `"${name}" was run by another caller, and` : `Another caller ran once("${name}"), and its callback`
-          expect(message.trimEnd()).toBe(`${prefix} failed: there is no such page`)
-          await runner.once(name, { keepMs: 60_000 }, () => ({ a: [1, 'x'] }))
-          expect(await follower.once(name, () => 'never')).toEqual({ a: [1, 'x'] })
-        }
-        await older.close()
-      })
     })
 })

@@ -7,7 +7,7 @@ import { getRejection } from '../../support/locksmiths.js'
 import { spawnLockWorker } from '../../support/processes/lock-worker.js'
 import { useWorkers } from '../../support/processes/processes.js'
 import { usePrograms } from '../../support/processes/programs.js'
-import { limitInCi, ON_ALL_STORES, RELEASES, SINCE_3_1, unpackRelease } from '../../support/released.js'
+import { unpackRelease, V3_5_3 } from '../../support/released.js'
 import { describeEachStore } from '../../support/stores.js'
 
 const LIMITS = { windowMs: 3_600_000, maxCalls: 1 }
@@ -38,13 +38,10 @@ describeEachStore(
       expect(await createRateLimiter(store.create(), 'api', LIMITS).tryUsing(() => {})).toMatchObject({ ran: false })
     })
 
-    const releases = store.name === 'redis' ? RELEASES : ['sqlite', 'postgres'].includes(store.name) ? ON_ALL_STORES : SINCE_3_1
-    test.each(limitInCi(releases, 2))('$commit excludes, lists and force-releases the lock of an owner', async (release) => {
+    test('3.5.3 excludes, lists and force-releases the lock of an owner', async () => {
       const locksmith = store.create()
       await locksmith.acquire('cart', { owner: 'run', metadata: { step: 'one' } })
-      // The oldest version with PostgreSQL has another default table.
-      const postgres = store.name === 'postgres' ? { postgres: { table: 'halocksmith.halocksmith' } } : {}
-      const released = await spawnLockWorker({ locksmith: { url: store.url, ...postgres }, module: unpackRelease(release) })
+      const released = await spawnLockWorker({ locksmith: { url: store.url }, module: unpackRelease(V3_5_3) })
       expect(await released.tryAcquire({ name: 'cart' })).toBeNull()
       expect((await released.query({ name: 'cart' })).held).toMatchObject([{ pid: process.pid, metadata: { step: 'one' } }])
       expect(await released.forceRelease('cart')).toBe(1)

@@ -6,13 +6,11 @@ import { createDashboard } from '../../../src/dashboard/index.js'
 import type { Locksmith } from '../../../src/index.js'
 import { createRateLimiter } from '../../../src/rate-limit/index.js'
 import { send, useHttpServer } from '../../support/dashboard/http.js'
-import { getGuideBlock } from '../../support/guides.js'
 import { waitForWaiters } from '../../support/locksmiths.js'
 import { useCli } from '../../support/processes/cli.js'
 import { usePrograms } from '../../support/processes/programs.js'
-import { requireRelease, SINCE_3_3 } from '../../support/released.js'
+import { requireRelease, V3_5_3 } from '../../support/released.js'
 import { describeEachStore } from '../../support/stores.js'
-import { until } from '../../support/util/until.js'
 
 const LIMITS = { windowMs: 3_600_000, maxCalls: 5 }
 const root = fileURLToPath(new URL('../../..', import.meta.url))
@@ -52,32 +50,16 @@ describeEachStore(
       expect(await getOutput('release', '--yes', '--holder', 'run', 'api')).toBe('released api from owner run\n')
     })
 
-    test.each(SINCE_3_3)('the slots and the queue of $commit belong to its limiter', async (release) => {
-      await using released = requireRelease(release, '.').createLocksmith({ url: store.url })
+    test('the slots and the queue of 3.5.3 belong to its limiter', async () => {
+      await using released = requireRelease(V3_5_3, '.').createLocksmith({ url: store.url })
       const limits = { ...LIMITS, maxCalls: 1, maxWeight: 50, concurrency: 3 }
-      const { using } = requireRelease(release, 'rate-limit').createRateLimiter(released, 'api', limits)
+      const { using } = requireRelease(V3_5_3, 'rate-limit').createRateLimiter(released, 'api', limits)
       await Promise.all([using(() => {}), released.acquire('mail:queue')])
       for (let i = 0; i < 2; i++) using({ waitMs: Number.POSITIVE_INFINITY }, () => {}).catch(() => undefined)
       await Promise.all([waitForWaiters(released, 'api:calls'), waitForWaiters(released, 'api:queue')])
       expect(await getOutput('ls')).toMatch(
         /^NAME.*\napi +1 of 1 call, 2 of 50 weight, 2 of 3 slots, 2 waiting, next in .*\nmail:queue .*\n$/,
       )
-    })
-
-    test.each(SINCE_3_3)("after a rollback to $commit, the manual's command frees the expired calls, and no others", async (release) => {
-      const [, command = ''] = /^halocksmith (.*)/.exec(getGuideBlock('upgrading', 'Rolling back with a rate limiter', 'sh')) ?? []
-      const limits = { ...LIMITS, maxCalls: 2 }
-      const [locksmith, observer] = [store.create(), store.create()]
-      await createRateLimiter(locksmith, 'api', limits).using(() => {})
-      // Stands for a call that started almost a window ago.
-      await createRateLimiter(locksmith, 'api', { ...limits, windowMs: 1_000 }).using(() => {})
-      await locksmith.close()
-      await until(async () => (await observer.query({ name: 'api:calls' })).held.length === 1)
-      const run = cli.shell(`halocksmith ${command.replace('NAME', 'api')}`, { env: { STORE_URL: store.url } })
-      expect(await run.exited).toMatchObject({ code: 1 })
-      await using released = requireRelease(release, '.').createLocksmith({ url: store.url })
-      const { tryUsing } = requireRelease(release, 'rate-limit').createRateLimiter(released, 'api', limits)
-      expect([await tryUsing(() => {}), await tryUsing(() => {})]).toMatchObject([{ ran: true }, { ran: false }])
     })
 
     test('the dashboard lists a limiter as one row, and resets it', async () => {

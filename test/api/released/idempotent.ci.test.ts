@@ -6,18 +6,16 @@ import { FakeClock, TestStore } from '../../../src/testing/index.js'
 import { load, readKeys } from '../../released/operations.mjs'
 import { getRejection, waitForWaiters } from '../../support/locksmiths.js'
 import { getRecording, listRecorded } from '../../support/recorded-data.js'
-import { limitInCi, requireRelease, SINCE_3_4 } from '../../support/released.js'
+import { requireRelease, V3_5_3 } from '../../support/released.js'
 import { describeEachStore } from '../../support/stores.js'
 import { until } from '../../support/util/until.js'
 
 const STEP = { owner: 'run', idempotent: true, ttlMs: 600_000 }
-const ORDERS = limitInCi(SINCE_3_4, 2).flatMap((release) => {
-  const createReleased = requireRelease(release, '.').createLocksmith
-  return [
-    { order: `${release.commit}, then the current version`, createFirst: createReleased, createSecond: createLocksmith },
-    { order: `the current version, then ${release.commit}`, createFirst: createLocksmith, createSecond: createReleased },
-  ]
-})
+const createReleased = requireRelease(V3_5_3, '.').createLocksmith
+const ORDERS = [
+  { order: '3.5.3, then the current version', createFirst: createReleased, createSecond: createLocksmith },
+  { order: 'the current version, then 3.5.3', createFirst: createLocksmith, createSecond: createReleased },
+]
 
 function closeAfterTest(locksmith: Locksmith): Locksmith {
   onTestFinished(() => locksmith.close())

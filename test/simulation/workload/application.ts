@@ -9,7 +9,7 @@ import type { Dice } from '../world/dice.js'
 import type { Link } from '../world/network.js'
 import type { Package } from '../world/package.js'
 import type { SimulatedProcess } from '../world/process.js'
-import { createLimiter, type Limiter } from './limiter.js'
+import { createLimiter } from './limiter.js'
 
 /** What all applications of a run share. */
 export interface Deployment {
@@ -35,7 +35,7 @@ export class Application implements Participant {
   readonly scenario: Scenario
   readonly dice: Dice
   readonly locksmith: Locksmith
-  readonly limiter: Limiter | undefined
+  readonly limiter: ReturnType<typeof createLimiter>
   readonly warnings: { code: string; atMs: number }[] = []
   readonly slotLossesMs: number[] = []
   closedAtMs = NEVER

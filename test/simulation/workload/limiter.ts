@@ -1,7 +1,7 @@
 /** What an application does with its rate limiter. */
 
 import type { Locksmith } from '../../../src/index.js'
-import type { ControllableRateLimiter, RateLimiter, RateLimiterOptions } from '../../../src/rate-limit/index.js'
+import type { ControllableRateLimiter, RateLimiterOptions } from '../../../src/rate-limit/index.js'
 import { type LimitedCall, NEVER } from '../history.js'
 import type { Package } from '../world/package.js'
 import type { Application } from './application.js'
@@ -10,20 +10,11 @@ import { createOptions } from './options.js'
 
 const NAME = 'api'
 const QUOTA_NAMES = [`${NAME}:calls`, `${NAME}:weight`]
-/** Builds before 3.4.0 refuse a shorter window. */
-const OLD_MIN_WINDOW_MS = 100
-
-/** Builds before 3.4.0 have no `pause()`, `status()` or `actualWeight`, and do not merge permits. */
-export type Limiter = RateLimiter | ControllableRateLimiter
-
-const isControllable = (limiter: Limiter | undefined): limiter is ControllableRateLimiter => limiter !== undefined && 'pause' in limiter
 
 const halt = (): Promise<never> => new Promise(() => {})
 
-/** Returns undefined if the build does not support these options. */
-export function createLimiter({ createRateLimiter }: Package, locksmith: Locksmith, options: RateLimiterOptions): Limiter | undefined {
-  const create = (windowMs: number): Limiter | undefined => createRateLimiter?.(locksmith, NAME, { ...options, windowMs })
-  return options.windowMs >= OLD_MIN_WINDOW_MS || isControllable(create(OLD_MIN_WINDOW_MS)) ? create(options.windowMs) : undefined
+export function createLimiter({ createRateLimiter }: Package, locksmith: Locksmith, options: RateLimiterOptions): ControllableRateLimiter {
+  return createRateLimiter(locksmith, NAME, options)
 }
 
 export function useLimiter(application: Application): Promise<unknown> {
@@ -59,7 +50,6 @@ export function reset(application: Application): Promise<unknown> {
 
 /** Records the holders of each quota, as the result of a call. */
 export async function countHolders(application: Application): Promise<void> {
-  if (!isControllable(application.limiter)) return
   for (const name of QUOTA_NAMES)
     await application.call('listPermits', [name], async () => (await application.locksmith.query({ name })).held)
 }
@@ -67,7 +57,6 @@ export async function countHolders(application: Application): Promise<void> {
 /** @param disruptionRate scales the probability that the callback blocks the event loop, pauses the limiter or is killed */
 export async function callOnce(application: Application, maxWorkMs: number, disruptionRate: number): Promise<void> {
   const { dice, process, deployment, limiter } = application
-  if (limiter === undefined) return
   const { waitMs, signal, priority } = createOptions(application, application.uses('try'))
   const weight = dice.pick([0, 1, 1, 1, 1, 2, 2, 5, 5])
   const method = waitMs === 0 && dice.chance(0.8) ? 'tryUsing' : 'using'
@@ -111,7 +100,7 @@ export async function callOnce(application: Application, maxWorkMs: number, disr
     priority,
     signal,
     waitMs,
-    ...(isControllable(limiter) && application.uses('actualWeight', 0.6) && { actualWeight }),
+    ...(application.uses('actualWeight', 0.6) && { actualWeight }),
   }
   await application.record(
     call,
@@ -122,13 +111,11 @@ export async function callOnce(application: Application, maxWorkMs: number, disr
 
 export async function pause(application: Application, minMs = 30, maxMs = 10_000): Promise<void> {
   const { dice, deployment, limiter } = application
-  if (!isControllable(limiter)) return
   const call = { ...application.createCall('pause', [NAME]), durationMs: Math.ceil(dice.logUniform(minMs, maxMs)) }
   deployment.history.pauses.push(call)
   await application.record(call, () => limiter.pause(call.durationMs), ` for ${call.durationMs} ms`)
 }
 
 export async function readStatus(application: Application): Promise<void> {
-  const { limiter } = application
-  if (isControllable(limiter)) await application.call('status', [NAME], () => limiter.status())
+  await application.call('status', [NAME], () => application.limiter.status())
 }

@@ -61,7 +61,7 @@ export const OPERATIONS: Record<Operation, (application: Application) => Promise
     hold(application, application.dice.pick([selectMutex, selectNames])(application), (holder) =>
       holder.work().then(() => transfer(application, holder)),
     ),
-  owner: async (application) => application.deployment.halocksmith.createRateLimiter && new Workflow(application).execute(),
+  owner: async (application) => new Workflow(application).execute(),
   rateLimit: useLimiter,
   async transaction(application) {
     const { dice } = application

@@ -46,7 +46,7 @@ export class Workflow {
     const { names, share } = type === 'severalNames' ? selectNames(engine) : this.select(engine, [mutex?.name ?? dice.pick(scenario.names)])
     const ttlMs = mutex?.ttlMs ?? dice.pick(scenario.leasesMs)
     const longestLeaseMs = engine.uses('extend', 0.5) ? 2 * ttlMs : ttlMs
-    const isIdempotent = deployment.halocksmith.hasIdempotent && dice.chance(0.8)
+    const isIdempotent = dice.chance(0.8)
     this.run = {
       owner: `run ${runs.length}`,
       names,

@@ -49,7 +49,6 @@ async function workUntil(application: Application, holder: Holder, endMs: number
 async function runWorkflow(engine: Application): Promise<void> {
   const { dice, process, scenario, deployment } = engine
   const { longLeaseMs, longLeasesEndMs } = scenario.calendar
-  if (deployment.halocksmith.createRateLimiter === undefined) return
   // A step may extend the lock by twice as much.
   const ttlMs = longLeaseMs / 2
   const workflow = new Workflow(engine, { name: 'order', ttlMs })

@@ -12,8 +12,7 @@ export type Package = Pick<typeof import('../../../src/index.js'), 'createLocksm
   Pick<typeof import('../../../src/fence/index.js'), 'guard'> &
   Pick<typeof import('../../../src/store/index.js'), 'createRecordStore'> &
   typeof import('../../../src/store/postgres/open.js') &
-  // Builds before 3.3.0 have neither rate limits nor owners.
-  Partial<typeof import('../../../src/rate-limit/index.js')> & { readonly hasIdempotent: boolean }
+  typeof import('../../../src/rate-limit/index.js')
 
 type SystemClock = Required<Clock> & { missedMsFor(clock: Clock, sinceMs: number): number }
 
@@ -115,16 +114,15 @@ function readSources(entryPaths: readonly string[], transform: (code: string) =>
   return sources
 }
 
-function isAtLeast(dist: string, minVersion: string): boolean {
-  const { version }: { version: string } = JSON.parse(readFileSync(resolve(dist, '../package.json'), 'utf8'))
-  return version.localeCompare(minVersion, 'en', { numeric: true }) >= 0
-}
-
-function getEntryPaths(dist: string): string[] {
-  const files = ['index.js', 'fence/index.js', 'store/index.js', 'store/postgres/open.js', 'store/engine/records/record-engine.js']
-  if (isAtLeast(dist, '3.3.0')) files.push('rate-limit/index.js')
-  return files.map((file) => resolve(dist, file))
-}
+const ENTRY_FILES = [
+  'index.js',
+  'fence/index.js',
+  'store/index.js',
+  'store/postgres/open.js',
+  'store/engine/records/record-engine.js',
+  'rate-limit/index.js',
+]
+const getEntryPaths = (dist: string): string[] => ENTRY_FILES.map((file) => resolve(dist, file))
 
 /** Returns all code that {@link loadPackage} passes to its `transform`, without running it. */
 export function readPackageCode(dist: string): string {
@@ -133,7 +131,7 @@ export function readPackageCode(dist: string): string {
 }
 
 /**
- * @param dist a build, next to its `package.json`. The version decides which features are simulated, so moving a file disables none
+ * @param dist the directory of a build
  * @param transform changes the code of each file before this function returns, to plant a fault
  */
 export function loadPackage(dist: string, transform = (code: string) => code): Package {
@@ -154,7 +152,7 @@ export function loadPackage(dist: string, transform = (code: string) => code): P
   World.current = new SimulatedProcess(new World(new Dice(0), false), 0, 1)
   const loaded = Object.assign({}, ...entryPaths.map(load))
   separateByProcess(loaded.openRecordStore({}, '').clock)
-  return { ...loaded, hasIdempotent: isAtLeast(dist, '3.4.0') }
+  return loaded
 }
 
 /**

@@ -1,16 +1,14 @@
 import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
-import { describe } from 'vitest'
 import { DocumentStore } from '../../../src/store/engine/documents/document-store.js'
 import type { LockStore } from '../../../src/store/store.js'
-import { limitInCi, ON_ALL_STORES, THIRD_RELEASE, unpackRelease, WITH_SPLIT_DOCUMENTS } from '../../support/released.js'
+import { unpackRelease, V3_5_3 } from '../../support/released.js'
 import { documentSuite } from '../../support/store/document-suite.js'
-import { addReleasedMembers, openReleasedStore, type ReleasedDocumentStoreClass } from '../../support/store/released-document-store.js'
 import { testCases } from '../../support/store/store-cases.js'
 
 /**
- * The SQLite and PostgreSQL stores keep a serialized state per lock name that all versions write, so every operation must be able to
- * continue from state written by another version. Here consecutive calls go to different versions.
+ * The SQLite and PostgreSQL stores keep a serialized state per lock name that 3.5.3 writes too, so every operation must be able to
+ * continue from state written by the other version. Here consecutive calls go to different versions.
  */
 
 /** Returns a store that alternates its calls between the two stores. A method that the older one lacks goes to the newer one. */
@@ -37,26 +35,13 @@ function alternate(older: LockStore, newer: LockStore): LockStore {
   return new Proxy(newer, { get } as ProxyHandler<LockStore>)
 }
 
-describe.each(limitInCi(ON_ALL_STORES, 2))('$commit alternating with the current version', (release) => {
-  const module = join(
-    dirname(unpackRelease(release)),
-    release === THIRD_RELEASE ? 'store/documents/document-store.js' : 'chunks/documents.js',
-  )
-  const { DocumentStore: Older } = createRequire(import.meta.url)(module) as { DocumentStore: ReleasedDocumentStoreClass }
-  const adapt: typeof addReleasedMembers = WITH_SPLIT_DOCUMENTS.includes(release) ? (backend) => backend : addReleasedMembers
+const module = join(dirname(unpackRelease(V3_5_3)), 'chunks/documents.js')
+const { DocumentStore: Older } = createRequire(import.meta.url)(module) as { DocumentStore: typeof DocumentStore }
 
-  const cases = documentSuite((open, clock, times) =>
-    alternate(
-      release === THIRD_RELEASE
-        ? openReleasedStore(Older, open, clock, times)
-        : new (Older as unknown as typeof DocumentStore)((onExit) => adapt(open(onExit)), clock, times),
-      new DocumentStore(open, clock, times),
-    ),
-  )
-  // This case checks an error's class, and each version has its own error classes.
-  const isExcluded = (name: string) => name.startsWith('claims: rejects a claim and a renewal whose minReplicas cannot be met')
-  testCases(
-    'in-memory backend',
-    cases.filter(({ name }) => !isExcluded(name)),
-  )
-})
+const cases = documentSuite((open, clock, times) => alternate(new Older(open, clock, times), new DocumentStore(open, clock, times)))
+// This case checks an error's class, and each version has its own error classes.
+const isExcluded = (name: string) => name.startsWith('claims: rejects a claim and a renewal whose minReplicas cannot be met')
+testCases(
+  'in-memory backend',
+  cases.filter(({ name }) => !isExcluded(name)),
+)

@@ -2,7 +2,6 @@ import { type Document, MongoClient } from 'mongodb'
 import { beforeAll, describe } from 'vitest'
 import { testRecordFleet } from '../../support/record-fleet.js'
 import { testRecordedData } from '../../support/recorded-data.js'
-import { limitInCi, SINCE_3_1 } from '../../support/released.js'
 import { useRecordServer } from '../../support/servers/record-servers.js'
 import { transactOnSession } from '../../support/store/guard-suite.js'
 
@@ -16,9 +15,8 @@ beforeAll(() => {
   return () => client.close()
 })
 
-describe.each(limitInCi(SINCE_3_1, 2))('$commit and the current version', (release) => {
+describe('3.5.3 and the current version', () => {
   testRecordFleet(
-    release,
     target,
     async () => target.server.url({ database: `app${databaseCount++}` }),
     () => ({ transact: transactOnSession(client, client.db().collection('counter')), outside: client.startSession() }),

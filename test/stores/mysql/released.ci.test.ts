@@ -2,7 +2,6 @@ import { createPool, type Pool, type RowDataPacket } from 'mysql2/promise'
 import { beforeAll, describe, onTestFinished } from 'vitest'
 import { testRecordFleet } from '../../support/record-fleet.js'
 import { type RecordedDatabase, testRecordedData } from '../../support/recorded-data.js'
-import { limitInCi, SINCE_3_1 } from '../../support/released.js'
 import { MYSQL_SERVERS, type MysqlServer, useRecordServer } from '../../support/servers/record-servers.js'
 import { CREATE_COUNTER, transactOnPool } from '../../support/store/guard-suite.js'
 
@@ -51,8 +50,8 @@ describe.each(MYSQL_SERVERS)('%s', (name) => {
     return target.server.url({ database })
   }
 
-  describe.each(limitInCi(SINCE_3_1, 2))('$commit and the current version', (release) => {
-    testRecordFleet(release, target, createStore, () => ({ transact: transactOnPool(pool), outside }))
+  describe('3.5.3 and the current version', () => {
+    testRecordFleet(target, createStore, () => ({ transact: transactOnPool(pool), outside }))
   })
 
   testRecordedData(name, async () => openDatabase(await createStore()))

@@ -1,4 +1,3 @@
-import { createRequire } from 'node:module'
 import pg from 'pg'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { Contender } from '../../../src/store/engine/optimistic/contention.js'
@@ -6,7 +5,7 @@ import { LockTable } from '../../../src/store/postgres/table/lock-table.js'
 import { SERVER_TIME_SQL } from '../../../src/store/postgres/table/row-writes.js'
 import { ContentionFailure } from '../../../src/store/store.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
-import { limitInCi, ON_ALL_STORES, unpackRelease } from '../../support/released.js'
+import { requireRelease, V3_5_3 } from '../../support/released.js'
 import { type TestDatabase, usePostgres } from '../../support/servers/postgres.js'
 import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 import { createRequest, expectGrant, openPostgres, TTL_MS } from '../../support/store/claims.js'
@@ -173,14 +172,13 @@ describe('a reservation', () => {
     expect(await getReserved(database)).toEqual([])
   })
 
-  test.each(limitInCi(ON_ALL_STORES, 2))('leaves the lock usable for $commit', async (release) => {
+  test('leaves the lock usable for 3.5.3', async () => {
     const database = await postgres.createDatabase()
-    const options = { url: database.url(), postgres: { table: TABLE } }
-    const lock = await createLocksmith({ url: options.url }).acquire('k')
+    const lock = await createLocksmith({ url: database.url() }).acquire('k')
     const [{ name }] = await database.query(`SELECT name FROM ${TABLE}`)
     await reserve(database, { name })
-    const client = new pg.Pool({ connectionString: options.url })
-    const older = createRequire(import.meta.url)(unpackRelease(release)).createLocksmith({ client, postgres: options.postgres })
+    const client = new pg.Pool({ connectionString: database.url() })
+    const older = requireRelease(V3_5_3, '.').createLocksmith({ client })
     onTestFinished(() => older.close())
     expect((await older.query()).held).toMatchObject([{ fencingToken: lock.fencingToken }])
     expect(await older.tryAcquire('k')).toBeNull()

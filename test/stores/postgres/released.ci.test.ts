@@ -6,7 +6,7 @@ import { getRejection } from '../../support/locksmiths.js'
 import { testHandoff, testSharedFeatures, testStoredData, useMixedFleet } from '../../support/mixed-fleet.js'
 import { useObserver } from '../../support/observer.js'
 import { getRecording, testRecordedData } from '../../support/recorded-data.js'
-import { limitInCi, ON_ALL_STORES, type ReleasedVersion, requireRelease, THIRD_RELEASE } from '../../support/released.js'
+import { type ReleasedVersion, requireRelease, V3_5_3 } from '../../support/released.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 
 /** Processes of a released version and of the current version share one lock table. */
@@ -14,22 +14,17 @@ import { usePostgres } from '../../support/servers/postgres.js'
 const postgres = usePostgres()
 const observer = useObserver(postgres)
 
-describe.each(limitInCi(ON_ALL_STORES, 2))('$commit and the current version', (release) => {
-  const sides = useMixedFleet(release, postgres)
+describe('3.5.3 and the current version', () => {
+  const sides = useMixedFleet(V3_5_3, postgres)
   testHandoff(sides, observer)
   testSharedFeatures(sides, observer)
-  testStoredData(sides, async () => {
-    const url = (await postgres.createDatabase()).url()
-    // 28a67e6 finds the lock table only if it has created it.
-    await sides().older.createLocksmith({ url }).query()
-    return url
-  })
+  testStoredData(sides, async () => (await postgres.createDatabase()).url())
 
   test('both reject a table in an unknown format and leave it unchanged', async () => {
     const database = await postgres.createDatabase()
     const { older, newer } = sides()
     await older.createLocksmith({ url: database.url() }).using('k', () => {})
-    const table = release === THIRD_RELEASE ? 'public.halocksmith' : 'halocksmith.halocksmith'
+    const table = 'halocksmith.halocksmith'
     const before = await database.query(`SELECT * FROM ${table}`)
     await database.query(`COMMENT ON TABLE ${table} IS 'halocksmith, format 99'`)
     for (const { createLocksmith: make } of [older, newer]) {

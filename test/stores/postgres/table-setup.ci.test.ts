@@ -1,5 +1,4 @@
 import { spawnSync } from 'node:child_process'
-import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { findPostgres } from '../../../scripts/servers/postgres-server.mjs'
@@ -9,7 +8,7 @@ import type { Locksmith, LocksmithOptions } from '../../../src/index.js'
 import { resolvePostgresOptions } from '../../../src/store/postgres/options.js'
 import { processWarnings } from '../../../src/warnings.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
-import { requireRelease, THIRD_RELEASE, unpackRelease, V3_5_3 } from '../../support/released.js'
+import { requireRelease, V3_5_3 } from '../../support/released.js'
 import { startPgBouncer } from '../../support/servers/pgbouncer.js'
 import { type TestDatabase, usePostgres } from '../../support/servers/postgres.js'
 import { expectPermanentError } from '../../support/servers/postgres-locks.js'
@@ -187,45 +186,19 @@ describe('a table option that names a default table', () => {
   })
 })
 
-describe.each([THIRD_RELEASE])('when $commit joins', (release) => {
-  function createOlder(options: LocksmithOptions): Locksmith {
-    const locksmith: Locksmith = createRequire(import.meta.url)(unpackRelease(release)).createLocksmith(options)
-    onTestFinished(async () => void (await locksmith.close()))
-    return locksmith
-  }
-
-  test.each([
-    [{ table: PUBLIC }, {}, PUBLIC],
-    [{}, { table: OWN }, OWN],
-  ])('the options %j and %j, as in the upgrade notes, select one table', async (newer, older, table) => {
-    const database = await postgres.createDatabase()
-    await createLocksmith({ url: database.url(), postgres: newer }).acquire('k')
-    expect(await createOlder({ url: database.url(), postgres: older }).tryAcquire('k')).toBeNull()
-    expect(await listTables(database)).toEqual([table])
-  })
-
-  test('the statement in the upgrade notes moves the table with its locks', async () => {
-    const database = await postgres.createDatabase()
-    const lock = await createLocksmith({ url: database.url() }).acquire('k')
-    await database.query(`ALTER TABLE ${OWN} SET SCHEMA public`)
-    expect(await createOlder({ url: database.url() }).tryAcquire('k')).toBeNull()
-    expect(await lock.release()).toEqual({ released: true })
-  })
-
-  test('and creates a second table, a running process warns, switches to it and reports its locks as lost', async () => {
-    const database = await postgres.createDatabase()
-    const url = database.url()
-    const warnings = recordWarnings()
-    const running = createLocksmith({ url })
-    const lock = await running.acquire('held before')
-    await createOlder({ url }).acquire('k')
-    expect(await running.tryAcquire('k')).toBeNull()
-    expect(warnings).toEqual(['TWO_TABLES'])
-    await expect(lock.extend(60_000)).rejects.toMatchObject({ code: 'LOCK_LOST' })
-    expect(await createLocksmith({ url }).tryAcquire('k')).toBeNull()
-    expect(warnings.filter((code) => code === 'TWO_TABLES')).toHaveLength(2)
-    expect(await doctor(url)).toMatchObject([{ level: 'problem', what: expect.stringContaining('two lock tables') }])
-  })
+test('if 3.5.3 creates a second table, a running process warns, switches to it and reports its locks as lost', async () => {
+  const database = await postgres.createDatabase()
+  const url = database.url()
+  const warnings = recordWarnings()
+  const running = createLocksmith({ url })
+  const lock = await running.acquire('held before')
+  await createReleased({ url, postgres: { table: PUBLIC } }).acquire('k')
+  expect(await running.tryAcquire('k')).toBeNull()
+  expect(warnings).toEqual(['TWO_TABLES'])
+  await expect(lock.extend(60_000)).rejects.toMatchObject({ code: 'LOCK_LOST' })
+  expect(await createLocksmith({ url }).tryAcquire('k')).toBeNull()
+  expect(warnings.filter((code) => code === 'TWO_TABLES')).toHaveLength(2)
+  expect(await doctor(url)).toMatchObject([{ level: 'problem', what: expect.stringContaining('two lock tables') }])
 })
 
 test('a role that loses its access to the schema public keeps locking, and still detects a second table there', async () => {

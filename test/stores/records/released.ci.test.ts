@@ -5,7 +5,7 @@ import { createRecordStore } from '../../../src/store/index.js'
 import { storeConformance } from '../../../src/testing/index.js'
 import { type Entry, MapBackend } from '../../released/programs/a99f9cb/database.mjs'
 import { testRecordedData } from '../../support/recorded-data.js'
-import { limitInCi, requireRelease, SINCE_3_1 } from '../../support/released.js'
+import { requireRelease, V3_5_3 } from '../../support/released.js'
 
 /** A released version and the current version share a custom backend that was written for 3.1.0. */
 
@@ -15,10 +15,10 @@ function open(createStore: typeof createRecordStore, backend: MapBackend) {
   return { store }
 }
 
-describe.each(limitInCi(SINCE_3_1, 2))('$commit and the current version', (release) => {
+describe('3.5.3 and the current version', () => {
   test('exclude each other, with increasing fencing tokens', async () => {
     const backend = new MapBackend()
-    await using older = requireRelease(release, '.').createLocksmith(open(requireRelease(release, 'store').createRecordStore, backend))
+    await using older = requireRelease(V3_5_3, '.').createLocksmith(open(requireRelease(V3_5_3, 'store').createRecordStore, backend))
     await using newer = createLocksmith(open(createRecordStore, backend))
     let lastToken = 0
     const hold = async ({ fencingToken }: { fencingToken: number }) => {
@@ -32,7 +32,7 @@ describe.each(limitInCi(SINCE_3_1, 2))('$commit and the current version', (relea
 
   test('the conformance cases keep their names', () => {
     const getNames = (suite: typeof storeConformance) => suite({ open: () => expect.unreachable() }).map(({ name }) => name)
-    expect(getNames(storeConformance)).toEqual(expect.arrayContaining(getNames(requireRelease(release, 'testing').storeConformance)))
+    expect(getNames(storeConformance)).toEqual(expect.arrayContaining(getNames(requireRelease(V3_5_3, 'testing').storeConformance)))
   })
 })
 

@@ -9,7 +9,7 @@ import { systemClock } from '../../../src/util/time/clock.js'
 import { type Key, load, readKeys } from '../../released/operations.mjs'
 import { useMachineClocks } from '../../support/processes/machine-clocks.js'
 import { getRecording, listRecorded } from '../../support/recorded-data.js'
-import { requireRelease, SINCE_3_3, SINCE_3_4 } from '../../support/released.js'
+import { requireRelease, V3_5_3 } from '../../support/released.js'
 import { startQuorumServers } from '../../support/servers/quorum.js'
 import { until } from '../../support/util/until.js'
 
@@ -139,25 +139,21 @@ test.for(listRecorded('voters'))('counts the lease in the recorded data of $comm
   expect(await restartAt(2 * DAY_MS, [1])).toBe(0)
 })
 
-for (const release of SINCE_3_3) {
-  const released = requireRelease(release, '.').createLocksmith as typeof createLocksmith
+const released = requireRelease(V3_5_3, '.').createLocksmith
 
-  test(`counts the lease that ${release.commit} has announced again, until it has ended`, async ({ skip }) => {
-    const { useAt, restartAt } = await setUp(skip)
-    await useAt(0, useLease(HOUR_MS))
-    await useAt(10 * DAY_MS, useLease(HOUR_MS), released)
-    await useAt(10 * DAY_MS + HOUR_MS, lockBriefly)
-    // 3.3.0 goes on using a lease for a day after it has announced it.
-    const inUseForMs = SINCE_3_4.includes(release) ? 0 : DAY_MS
-    expect(await restartAt(10 * DAY_MS + inUseForMs + HOUR_MS, [0])).toBe(60)
-    expect(await restartAt(12 * DAY_MS, [1])).toBe(0)
-  })
+test('counts the lease that 3.5.3 has announced again, until it has ended', async ({ skip }) => {
+  const { useAt, restartAt } = await setUp(skip)
+  await useAt(0, useLease(HOUR_MS))
+  await useAt(10 * DAY_MS, useLease(HOUR_MS), released)
+  await useAt(10 * DAY_MS + HOUR_MS, lockBriefly)
+  expect(await restartAt(10 * DAY_MS + HOUR_MS, [0])).toBe(60)
+  expect(await restartAt(12 * DAY_MS, [1])).toBe(0)
+})
 
-  test(`${release.commit} quarantines a server for a lease of this version`, async ({ skip }) => {
-    const { useAt, restartAt } = await setUp(skip)
-    await useAt(0, useLease(HOUR_MS))
-    await restartAt(0, [0])
-    await restartAt(0, [1])
-    expect(await restartAt(0, [2], { create: released })).toBe(60)
-  })
-}
+test('3.5.3 quarantines a server for a lease of this version', async ({ skip }) => {
+  const { useAt, restartAt } = await setUp(skip)
+  await useAt(0, useLease(HOUR_MS))
+  await restartAt(0, [0])
+  await restartAt(0, [1])
+  expect(await restartAt(0, [2], { create: released })).toBe(60)
+})

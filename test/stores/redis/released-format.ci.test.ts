@@ -9,76 +9,78 @@ import { systemClock } from '../../../src/util/time/clock.js'
 import { type Keys, load, PREFIX, readKeys, runScenario, SCENARIOS, type Scenario, type Step } from '../../released/operations.mjs'
 import { type Programs, recordLocks, recordV2Locks, recordVoters } from '../../released/programs.mjs'
 import { useLocksmiths } from '../../support/locksmiths.js'
-import { continueFromOwners, getRecording, listRecorded, recordOwners } from '../../support/recorded-data.js'
-import { RELEASES, requireRelease } from '../../support/released.js'
+import {
+  continueFromOwners,
+  getRecording,
+  listRecorded,
+  readAllRedisRecordings,
+  readRedisRecording,
+  recordOwners,
+} from '../../support/recorded-data.js'
+import { requireRelease, V3_5_3 } from '../../support/released.js'
 import { startQuorumServers } from '../../support/servers/quorum.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 import { openRedisStore } from './conformance/redis-store-suite.js'
 
 /**
- * During a rolling deploy, processes of a released version and of the current version run concurrently, so each must understand the other's
+ * During a rolling deploy, processes of 3.5.3 and of the current version run concurrently, so each must understand the other's
  * data and messages. Additions are allowed where the released version ignores them: new keys, fields without a dot in a lock's state,
- * trailing elements in a claim's process info, and properties of a serialized lock.
+ * trailing elements in a claim's process info, and properties of a serialized lock. The data of earlier versions must only be readable.
  */
 
 const redis = useRedis()
 const createTestLocksmith = useLocksmiths(redis)
 const connectServer = async () => ({ redis: await redis.connect(), subscriber: await redis.connect(), port: redis.port })
 
-/** Memoizes a capture of the current version's behavior, which is the same for every released version that it is compared with. */
-function memoize<T>(capture: () => Promise<T>): () => Promise<T> {
-  let cached: Promise<T> | undefined
-  return () => {
-    cached ??= capture()
-    return cached
-  }
+const RECORDINGS = readAllRedisRecordings()
+const LAST_RECORDING = readRedisRecording(V3_5_3)
+
+const getEffect = (step: Step) => ({ reply: withoutRenewedToken(step), messages: step.messages, keys: roundTtls(step.keys) })
+// The earlier versions have no queue with `setnx`, so only the key that halocksmith 2 reads is comparable.
+const getV2Value = ({ keys }: Step) => ({ v2Value: keys[`${PREFIX}k`]?.value })
+const getEffects = ({ script }: Scenario, steps: readonly Step[]) => (script === 'setnx' ? steps.map(getV2Value) : steps.map(getEffect))
+
+function listScenarios({ operations }: typeof LAST_RECORDING) {
+  return Object.entries(operations).map(([key, steps]) => [SCENARIOS[key]?.title ?? key, SCENARIOS[key] as Scenario, steps] as const)
 }
-const getCurrentLocks = memoize(async () => {
-  // A serialized lock includes the remaining `minHoldMs`, so freeze the clock.
-  const now = vi.spyOn(systemClock, 'now').mockReturnValue(systemClock.now())
-  return recordLocks(halocksmith, await connectServer()).finally(() => now.mockRestore())
-})
-const getCurrentV2Locks = memoize(async () => recordV2Locks(halocksmith, await connectServer()))
 
-describe.each(RELEASES)('compared with $commit, the scripts', ({ operations }) => {
-  const getEffect = (step: Step) => ({ reply: withoutRenewedToken(step), messages: step.messages, keys: roundTtls(step.keys) })
-  // The released versions have no queue with `setnx`, so only the key that halocksmith 2 reads is comparable.
-  const getV2Value = ({ keys }: Step) => ({ v2Value: keys[`${PREFIX}k`]?.value })
-  const effects = ({ script }: Scenario, steps: readonly Step[]) => (script === 'setnx' ? steps.map(getV2Value) : steps.map(getEffect))
-  const scenarios = Object.entries(operations).map(
-    ([key, steps]) => [SCENARIOS[key]?.title ?? key, SCENARIOS[key] as Scenario, steps] as const,
-  )
+/** Sharded channels require Redis 7. */
+async function skipIfUnsupported({ sharded }: Scenario, skip: (reason: string) => never): Promise<void> {
+  const [spublish] = await redis.command('COMMAND', 'INFO', 'SPUBLISH')
+  if (sharded && spublish === null) skip('not applicable: the server has no sharded channels')
+}
 
-  /** Sharded channels require Redis 7. */
-  async function skipIfUnsupported({ sharded }: Scenario, skip: (reason: string) => never): Promise<void> {
-    const [spublish] = await redis.command('COMMAND', 'INFO', 'SPUBLISH')
-    if (sharded && spublish === null) skip('not applicable: the server has no sharded channels')
-  }
-
-  test.for(scenarios)('produce the same keys, replies and messages: %s', async ([, scenario, recorded], { skip }) => {
+describe('compared with 3.5.3, the scripts', () => {
+  test.for(listScenarios(LAST_RECORDING))('produce the same keys, replies and messages: %s', async ([, scenario, recorded], { skip }) => {
     await skipIfUnsupported(scenario, skip)
-    expect(effects(scenario, await runScenario(await connectServer(), scriptFor, scenario))).toMatchObject(effects(scenario, recorded))
-  })
-
-  test.for(scenarios)('continue from every state that the released version wrote: %s', async ([, scenario, recorded], { skip }) => {
-    await skipIfUnsupported(scenario, skip)
-    expect(effects(scenario, await runScenario(await connectServer(), scriptFor, scenario, recorded))).toMatchObject(
-      effects(scenario, recorded),
-    )
+    const steps = await runScenario(await connectServer(), scriptFor, scenario)
+    expect(getEffects(scenario, steps)).toMatchObject(getEffects(scenario, recorded))
   })
 })
 
-describe.each(RELEASES)('compared with $commit, a locksmith', ({ programs, v2, voters }) => {
+describe.each(RECORDINGS)('after $commit, the scripts', (recording) => {
+  test.for(listScenarios(recording))('continue from every state that it wrote: %s', async ([, scenario, recorded], { skip }) => {
+    await skipIfUnsupported(scenario, skip)
+    const steps = await runScenario(await connectServer(), scriptFor, scenario, recorded)
+    expect(getEffects(scenario, steps)).toMatchObject(getEffects(scenario, recorded))
+  })
+})
+
+describe('compared with 3.5.3, a locksmith', () => {
+  const { programs, v2, voters } = LAST_RECORDING
+
   test('stores and serializes locks in the same format', async () => {
-    const { keys, serialized, channels } = await getCurrentLocks()
+    // A serialized lock includes the remaining `minHoldMs`, so freeze the clock.
+    const now = vi.spyOn(systemClock, 'now').mockReturnValue(systemClock.now())
+    const { keys, serialized, channels } = await recordLocks(halocksmith, await connectServer()).finally(() => now.mockRestore())
     expect(normalize({ keys, channels })).toMatchObject(normalize({ keys: programs.keys, channels: programs.channels }) as object)
     const parsed = (texts: readonly string[]) => texts.map((text) => normalize(JSON.parse(text)))
     expect(parsed(serialized)).toMatchObject(parsed(programs.serialized))
   })
 
   test('writes the same keys through the v2 API and for halocksmith 2', async () => {
-    expect(normalize(await getCurrentV2Locks())).toMatchObject(normalize(v2) as object)
+    expect(normalize(await recordV2Locks(halocksmith, await connectServer()))).toMatchObject(normalize(v2) as object)
   })
 
   test('writes the same voter record on each independent server', async ({ skip }) => {
@@ -88,8 +90,10 @@ describe.each(RELEASES)('compared with $commit, a locksmith', ({ programs, v2, v
     for (const { redis } of connected) redis.close()
     expect(normalize(voterRecords)).toMatchObject(normalize(withoutSaves(voters)) as object)
   })
+})
 
-  test('queries, restores and releases the locks of the released version, and notifies its waiters', async () => {
+describe.each(RECORDINGS)('after $commit, a locksmith', ({ programs }) => {
+  test('queries, restores and releases its locks, and notifies its waiters', async () => {
     const { keys, query, serialized, channels } = await shiftToNow(programs)
     await load(await redis.connect(), keys)
     const subscriber = await redis.connect()

@@ -7,12 +7,11 @@ import { afterAll, beforeAll, beforeEach } from 'vitest'
 import { initiateReplicaSet, Mongodb, waitForPrimary } from '../../../scripts/servers/mongodb-server.mjs'
 import { Mysql } from '../../../scripts/servers/mysql-server.mjs'
 import { installConda } from '../install.js'
-import { limitInCi } from '../released.js'
 import { initializeOnce, reservePort } from './server-setup.js'
 
 export const RECORD_SERVERS = ['mysql-mariadb', 'mysql-9', 'mongodb-standalone', 'mongodb-replica-set'] as const
-/** For suites whose cases are the same on both servers. */
-export const MYSQL_SERVERS = limitInCi(['mysql-9', 'mysql-mariadb'] as const, 1)
+/** For suites whose cases are the same on both servers. `.ci/run` sets the variable, and the matrix repeats those suites with both. */
+export const MYSQL_SERVERS = process.env.HALOCKSMITH_FEWER_VERSIONS ? (['mysql-mariadb'] as const) : (['mysql-9', 'mysql-mariadb'] as const)
 export type RecordServerName = (typeof RECORD_SERVERS)[number]
 export type RecordServer = MysqlServer | MongodbServer
 

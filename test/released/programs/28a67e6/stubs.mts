@@ -4,10 +4,10 @@ import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'
 import { createLocksmith, isLockError, type LockError, LockLostError, type Locksmith, type Mutex } from 'halocksmith'
 
-const skip = async () => ({ ran: false as const })
+const skip = async () => ({ ran: false as const, holders: [] })
 const stub: Pick<Locksmith, 'tryUsing' | 'tryOnce'> = { tryUsing: skip, tryOnce: skip }
 const mutex: Pick<Mutex, 'tryUsing'> = { tryUsing: skip }
-const skipped: Awaited<ReturnType<Locksmith['tryUsing']>> = { ran: false }
+const skipped: Awaited<ReturnType<Locksmith['tryUsing']>> = { ran: false, holders: [] }
 assert.deepEqual([await stub.tryOnce('k', () => {}), await mutex.tryUsing(() => {})], [skipped, skipped])
 
 const getCode = (error: LockError): string => error.code

@@ -1,11 +1,9 @@
-import { createRequire } from 'node:module'
-import { dirname, join } from 'node:path'
 import type pg from 'pg'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { guard } from '../../../../src/fence/index.js'
 import type { HeldLock, Locksmith } from '../../../../src/index.js'
 import { useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
-import { ON_ALL_STORES, unpackRelease } from '../../../support/released.js'
+import { requireRelease, V3_5_3 } from '../../../support/released.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
 
 /** A guarded transaction excludes waiters of the same process until it ends, even if the lock is released first. */
@@ -70,16 +68,14 @@ describe('no update is lost', () => {
     expect(await locksmith.using('k', { reentrant: true }, () => increment(section))).toBe(WRITERS)
   })
 
-  describe.each(ON_ALL_STORES)('with $commit also installed', (release) => {
-    const load = (file: string) => createRequire(import.meta.url)(join(dirname(unpackRelease(release)), file))
-
+  describe('with 3.5.3 also installed', () => {
     test('when its guard() receives a lock of the current version', async () => {
       const locksmith = makeLocksmith({ url: postgres.url })
-      expect(await increment((work) => locksmith.using('k', work), load('fence/index.js').guard)).toBe(WRITERS)
+      expect(await increment((work) => locksmith.using('k', work), requireRelease(V3_5_3, 'fence').guard)).toBe(WRITERS)
     })
 
     test('when its lock is passed to the current guard()', async () => {
-      const locksmith: Locksmith = createRequire(import.meta.url)(unpackRelease(release)).createLocksmith({ url: postgres.url })
+      const locksmith = requireRelease(V3_5_3, '.').createLocksmith({ url: postgres.url })
       onTestFinished(() => locksmith.close())
       expect(await increment((work) => locksmith.using('k', work))).toBe(WRITERS)
     })

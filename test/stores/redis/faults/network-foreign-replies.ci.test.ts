@@ -7,7 +7,7 @@ import { slotOf } from '../../../../src/store/redis/clients/index.js'
 import { ONE_PER_ADAPTER } from '../../../support/clients/adapters.js'
 import { createCustomAdapter } from '../../../support/clients/custom-adapter.js'
 import { CLUSTER_LIBRARIES, type ConnectedClient, getLibrary, LIBRARIES, type RawClient } from '../../../support/clients/libraries.js'
-import { RELEASES, requireRelease } from '../../../support/released.js'
+import { requireRelease, V3_5_3 } from '../../../support/released.js'
 import { useCluster } from '../../../support/servers/cluster.js'
 import { startProxy } from '../../../support/servers/proxy.js'
 import { useRedis } from '../../../support/servers/redis.js'
@@ -263,11 +263,11 @@ describe('a user who may not call EVAL', () => {
   })
 })
 
-test('all released versions share locks with this one on one client', async () => {
+test('3.5.3 shares locks with this version on one client', async () => {
   const client = await connect()
   const { locksmith, warnings } = open({ client })
-  const released = RELEASES.map((release) => requireRelease(release, '.').createLocksmith({ client }))
-  onTestFinished(async () => void (await Promise.all(released.map((old) => old.close()))))
+  const released = requireRelease(V3_5_3, '.').createLocksmith({ client })
+  onTestFinished(() => released.close())
 
   let count = 0
   const increment = async () => {
@@ -278,6 +278,6 @@ test('all released versions share locks with this one on one client', async () =
   const work = async (subject: Locksmith) => {
     for (let i = 0; i < 5; i++) await subject.using('shared', increment)
   }
-  await Promise.all([locksmith, ...released].map(work))
-  expect([count, warnings]).toEqual([5 * (RELEASES.length + 1), []])
+  await Promise.all([locksmith, released].map(work))
+  expect([count, warnings]).toEqual([10, []])
 })

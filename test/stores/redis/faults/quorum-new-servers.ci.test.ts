@@ -4,7 +4,7 @@ import type { Locksmith } from '../../../../src/index.js'
 import { getRejection } from '../../../support/locksmiths.js'
 import { spawnLockWorker } from '../../../support/processes/lock-worker.js'
 import { useWorkers } from '../../../support/processes/processes.js'
-import { FIRST_RELEASE, unpackRelease } from '../../../support/released.js'
+import { unpackRelease, V3_5_3 } from '../../../support/released.js'
 import { type QuorumServers, startQuorumServers } from '../../../support/servers/quorum.js'
 import { eventually, until } from '../../../support/util/until.js'
 
@@ -79,8 +79,7 @@ test('a holder quarantines a server that lost its data, which protects locksmith
 
 describe('during an upgrade', () => {
   useWorkers()
-  /** Spawns a process of the released version, which treats a majority without voter records as new servers. */
-  const spawnReleased = (nodes: readonly string[]) => spawnLockWorker({ locksmith: { nodes }, module: unpackRelease(FIRST_RELEASE) })
+  const spawnReleased = (nodes: readonly string[]) => spawnLockWorker({ locksmith: { nodes }, module: unpackRelease(V3_5_3) })
 
   test('a released version cannot acquire a held lock once the holder has detected the data loss', async ({ skip }) => {
     const group = await startQuorumServers(3, skip)

@@ -3,7 +3,8 @@ import type { RedisServer } from '../../../../scripts/servers/redis-server.mjs'
 import type { Locksmith } from '../../../../src/index.js'
 import { collectEvents, getRejection } from '../../../support/locksmiths.js'
 import { useWorkers, type Worker } from '../../../support/processes/processes.js'
-import { FIRST_RELEASE } from '../../../support/released.js'
+import { readRedisRecording } from '../../../support/recorded-data.js'
+import { V3_5_3 } from '../../../support/released.js'
 import { useFailoverLocksmiths } from '../../../support/servers/failover-locksmiths.js'
 import { useReplicaSet } from '../../../support/servers/replicas.js'
 import { until } from '../../../support/util/until.js'
@@ -187,7 +188,7 @@ describe('another promoter', () => {
     await Promise.all(replicas.map((node) => node.command('CONFIG', 'RESETSTAT')))
     const { BareRedis } = await import('../../../../scripts/servers/bare-redis.mjs')
     const otherPromoter = await BareRedis.connect({ port: (replicas[0] as RedisServer).port })
-    await otherPromoter.subscribe(FIRST_RELEASE.promoterChannel, () => {})
+    await otherPromoter.subscribe(readRedisRecording(V3_5_3).promoterChannel, () => {})
     await formerPrimary.kill()
     const acquiring = createPromoter().acquire('k', { waitMs: 30_000 })
     expect(await getRejection(createPromoter().acquire('k', { waitMs: 2_500 }))).toMatchObject({ code: 'LOCK_UNAVAILABLE' })

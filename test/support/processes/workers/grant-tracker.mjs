@@ -20,8 +20,7 @@ export async function getLeaseManager(locksmith) {
   const { objectId } = privateProperties.find((/** @type {{ name: string }} */ { name }) => name === '#manager').value
   await session.post('Runtime.callFunctionOn', { objectId, functionDeclaration: 'function () { inspected = this }' })
   session.disconnect()
-  // Versions before 3.5.0 have no session object.
-  const { leaseManager } = scope.inspected.session ?? scope.inspected
+  const { leaseManager } = scope.inspected.session
   delete scope.inspected
   return leaseManager
 }

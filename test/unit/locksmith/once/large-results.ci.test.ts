@@ -5,7 +5,7 @@ import { promisify } from 'node:util'
 import { describe, expect, test, vi } from 'vitest'
 import { encodeResult } from '../../../../src/locksmith/once/result-codec.js'
 import { MemoryStore } from '../../../../src/memory.js'
-import { RELEASES, type ReleasedVersion, requireRelease } from '../../../support/released.js'
+import { requireRelease, V3_5_3 } from '../../../support/released.js'
 
 // A result is refused before it reaches the store, so these tests need only one store.
 
@@ -61,7 +61,7 @@ test.each<[string, () => unknown]>([
   const value = create()
   const store = new MemoryStore()
   const release = vi.spyOn(store, 'release')
-  await using locksmith = requireRelease(RELEASES.at(-1) as ReleasedVersion, '.').createLocksmith({ store, onWarning() {} })
+  await using locksmith = requireRelease(V3_5_3, '.').createLocksmith({ store, onWarning() {} })
   await locksmith.once('k', { ttlMs: 600_000 }, () => value)
   await store.close()
 
