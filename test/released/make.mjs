@@ -1,6 +1,6 @@
 // @ts-check
 /**
- * Creates the fixtures of a released version: its packed package, and a recording of its Redis data, replies and Pub/Sub messages. Requires
+ * Creates the fixtures of a new release: its packed package, and a recording of its Redis data, replies and Pub/Sub messages. Requires
  * the commit in this clone, and `npm ci`.
  *
  *   node test/released/make.mjs <commit>
