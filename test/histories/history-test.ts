@@ -20,7 +20,7 @@ export const HISTORY_TEST_TIMEOUT_MS = FAULTS_MS + 240_000
 export const CI_OPTIONS = { seed: 1, durationMs: 0, everyFault: true, timeoutFactor: 10, thinkMs: [0, 10] } as const
 
 /** Skips the test if the topology's server is not installed. */
-export function skipWithoutServer({ store = 'redis' }: Pick<Topology, 'store'>, { skip }: TestContext): void {
+function skipWithoutServer({ store = 'redis' }: Pick<Topology, 'store'>, { skip }: TestContext): void {
   const program = inject('redisProgram')
   if (store === 'redis' && program.path === null) skip(program.reason)
   if (store === 'postgres' && findPostgres() === undefined) skip(NO_POSTGRES)

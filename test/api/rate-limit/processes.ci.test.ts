@@ -1,4 +1,4 @@
-/** Owners and rate limits in processes that are killed, and beside the released versions. */
+/** Owners and rate limits in processes that are killed, and beside 3.5.3. */
 
 import { fileURLToPath } from 'node:url'
 import { expect, test } from 'vitest'

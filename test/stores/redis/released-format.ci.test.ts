@@ -237,7 +237,7 @@ function normalizeString(text: string): unknown {
   return [head, typeof host, typeof pid, { ...(normalize(others) as unknown[]) }]
 }
 
-/** Omits `saved`, which only a later call records, the `day` of the recording, and the TTL, which released versions set but never read. */
+/** Omits `saved`, which only a later call records, the `day` of the recording, and the TTL. */
 function withoutSaves(voters: readonly Keys[]): Keys[] {
   return JSON.parse(JSON.stringify(voters, (key, value) => (['saved', 'day', 'expiresInS'].includes(key) ? undefined : value)))
 }

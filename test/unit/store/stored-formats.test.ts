@@ -8,7 +8,7 @@ import { openDocumentStore } from '../../support/store/documents.js'
 import { MemoryBackend } from '../../support/store/memory-backend.js'
 import { createSpyListener } from '../../support/store/session-listener.js'
 
-/** The JSON that the SQLite and PostgreSQL stores write. Released versions read and write the same strings, so they must not change. */
+/** The JSON that the SQLite and PostgreSQL stores write. 3.5.3 reads and writes the same strings, so they must not change. */
 
 const DOCUMENT =
   '1700001000000 {"held":[[1700001000000001,1700001000000,1700001000400,0,1,"b.1","",60000]],"withdrawn":[["c.9",1700001030000]],' +
@@ -20,6 +20,7 @@ const NOTIFICATIONS = [
   '{"is":"changed","id":"c.1"}',
   '{"is":"granted","id":"b.1","grant":{"fencingToken":1700001000000001,"validUntilMs":1700001000400,"othersWait":true,"canHandOn":false}}',
   '{"is":"holders","id":"c.1","sessions":["b"]}',
+  '{"is":"lease end","id":"c.1","inMs":400}',
 ]
 
 function createRequest(id: string, overrides: Partial<ClaimRequest> = {}): ClaimRequest {
@@ -75,8 +76,7 @@ test('decodes every field of a stored state', () => {
 
 test('sends and receives notifications in the released format', async () => {
   const { payloads, listener } = await runScenario()
-  // Released versions ignore the last type.
-  expect(payloads).toEqual([...NOTIFICATIONS, '{"is":"lease end","id":"c.1","inMs":400}'])
+  expect(payloads).toEqual(NOTIFICATIONS)
   expect(listener.othersWait.mock.calls).toEqual([['b.1']])
   expect(listener.changed.mock.calls).toEqual([['c.1']])
   expect(listener.granted.mock.calls).toEqual([
