@@ -99,6 +99,16 @@ describe('in a directory in which 3.5.3 no longer deletes sessions', () => {
     await until(async () => (await listSessions()).length === 1)
   })
 
+  test('the clean-up after a reboot checks a limited number of old sessions', async () => {
+    const listSessions = await damageDirectory()
+    const numbers = 'WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < 2000)'
+    await new RemoteDatabase(join(dir, DATABASE_FILE)).run(`${numbers} INSERT INTO sessions SELECT n, printf('2.%011d', n) FROM numbers`)
+    const survivor = await reboot('this version')
+    await until(async () => (await listSessions()).length < 2_000)
+    await survivor.acquire({ name: 'job' })
+    expect((await listSessions()).length).toBeGreaterThan(1_500)
+  })
+
   test('a holder that was taken for dead notices its loss before its next renewal', async () => {
     await damageDirectory()
     const [holder, other] = await Promise.all([start('this version'), start('this version')])

@@ -20,7 +20,7 @@ const STATEMENTS = {
   listPage: `SELECT name, state FROM names WHERE name >= ? AND name < coalesce(?, x'') AND (instr(substr(state, 1, ${MARKER_SEARCH_LENGTH}), ?) > 0 OR instr(state, char(10)) > 0)`,
   nextPageStart: `SELECT name FROM names WHERE name >= ? ORDER BY name LIMIT 1 OFFSET ${LIST_PAGE_SIZE}`,
   getProcess: 'SELECT process FROM sessions WHERE session = ?',
-  listProcesses: 'SELECT DISTINCT process FROM sessions',
+  listProcesses: 'SELECT DISTINCT process FROM sessions LIMIT ?',
   listProcessSessions: 'SELECT session FROM sessions WHERE process = ?',
   insertSession: 'INSERT OR REPLACE INTO sessions VALUES (?, ?)',
   deleteSession: 'DELETE FROM sessions WHERE session = ?',
@@ -92,8 +92,8 @@ export class Tables {
     return process
   }
 
-  listProcesses(): string[] {
-    return (this.sql('listProcesses').all() as { process: string }[]).map(({ process }) => process)
+  listProcesses(maxCount: number): string[] {
+    return (this.sql('listProcesses').all(maxCount) as { process: string }[]).map(({ process }) => process)
   }
 
   listSessions(process: string): string[] {

@@ -15,12 +15,14 @@ const exitRecheckDelayMs = backoff({ baseMs: 5 })
 const MAX_EXIT_RECHECKS = 5
 /** The search for the files of killed processes ends at this many live ones, which suggest that there is little to clean up. */
 const MAX_LIVE_SAMPLES = 2
+/** Limits the checks after a reboot, which delay this process's locks. 3.5.3 may have left the session of every process that ever ran. */
+const MAX_PEERS_AT_ONCE = 200
 
 export class PeerReaper {
   /** By process id, the sessions that hold a lock for which a local claim is waiting. */
   readonly sessionsByProcess = new Map<string, Set<string>>()
   private readonly exitChecks = new Map<string, Promise<boolean>>()
-  private checkingAllPeers: Promise<unknown> | undefined
+  private checkingManyPeers: Promise<unknown> | undefined
 
   constructor(
     private readonly transact: <Result>(work: (transaction: { tables: Tables; peers: PeerMonitor }) => Result) => Promise<Result>,
@@ -104,14 +106,15 @@ export class PeerReaper {
   private async reappears(process: string, peers: PeerMonitor): Promise<boolean> {
     if (await this.transact(({ tables }) => tables.listSessions(process).length === 0)) return false
     // After a reboot, all processes are in this state. Checked one by one, each waiter in a queue would cost another grace period.
-    this.checkingAllPeers ??= this.checkAllPeers().finally(() => (this.checkingAllPeers = undefined))
+    this.checkingManyPeers ??= this.checkManyPeers().finally(() => (this.checkingManyPeers = undefined))
     await sleep(hrtimeClock, 2 * HEALTH_CHECK_MS)
     return this.getPeers() === peers && (await peers.getStatus(process)) === 'alive'
   }
 
   /** Never rejects: a process that blocks a claim is checked again. */
-  private async checkAllPeers(): Promise<void> {
-    const processes = await this.transact(({ tables, peers }) => tables.listProcesses().filter((id) => id !== peers.id)).catch(() => [])
+  private async checkManyPeers(): Promise<void> {
+    const listing = this.transact(({ tables, peers }) => tables.listProcesses(MAX_PEERS_AT_ONCE).filter((id) => id !== peers.id))
+    const processes = await listing.catch(() => [])
     await Promise.allSettled(processes.map((process) => this.reapIfExited(process)))
   }
 
