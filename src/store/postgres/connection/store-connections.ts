@@ -23,7 +23,6 @@ export interface PostgresSettings {
 }
 
 export class StoreConnections {
-  readonly canAcquireBeforeSubscribe = true
   readonly keys = new ConnectionKeys()
   readonly connection: ReconnectingConnection
   readonly notifications: NotificationListener
@@ -40,28 +39,15 @@ export class StoreConnections {
     this.notifications = new NotificationListener(this.connection, createSecond, listenDriver !== undefined)
   }
 
-  get lastReplyAtMs(): number | undefined {
-    return this.connection.lastReplyAtMs
-  }
-
   get lastError(): StoreFailure | undefined {
     const { unresponsiveMs } = this.connection
     if (unresponsiveMs < UNRESPONSIVE_MS) return this.failure
     return this.translateError(new Error(`no response for ${(unresponsiveMs / 1_000).toFixed(1)} s`))
   }
 
-  get deliversMessages(): boolean {
-    return this.notifications.deliversMessages
-  }
-
   async listen(session: string, listener: BackendListener): Promise<() => Promise<void>> {
     await this.notifications.listen(session, listener).catch((error) => Promise.reject(this.recordFailure(error)))
     return () => this.notifications.unlisten(session, listener)
-  }
-
-  /** Called for each update and each write, which show that the store is in use. */
-  resume(): void {
-    this.notifications.resume()
   }
 
   close(): Promise<void> {
