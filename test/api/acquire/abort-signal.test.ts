@@ -2,7 +2,7 @@ import { getEventListeners } from 'node:events'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
-import { createBuiltinClient } from '../../../src/store/redis/clients/builtin/client.js'
+import { BuiltinClient } from '../../../src/store/redis/clients/builtin/client.js'
 import { RedisStore } from '../../../src/store/redis/redis-store.js'
 import { getRejection, waitForWaiters } from '../../support/locksmiths.js'
 import { describeEachStore } from '../../support/stores.js'
@@ -104,7 +104,7 @@ describeEachStore((store) => {
   function createWithoutPolling(): Locksmith {
     const hourMs = 3_600_000
     if (redis === undefined) return create({ ttlMs: 3 * hourMs })
-    const client = createBuiltinClient({ options: { socket: { host: redis.host, port: redis.port } }, label: redis.url })
+    const client = new BuiltinClient({ options: { socket: { host: redis.host, port: redis.port } }, label: redis.url })
     const store = new RedisStore({ client, prefix: 'p:', checkEveryMs: hourMs, claimWindowMs: 3 * hourMs, waiterLifeMs: 3 * hourMs })
     onTestFinished(() => store.close())
     return create({ store, ttlMs: 3 * hourMs })

@@ -3,7 +3,7 @@
 import { createRequire } from 'node:module'
 import { afterEach, describe, expect, test } from 'vitest'
 import { createLocksmith, type Locksmith } from '../../../src/index.js'
-import { createBuiltinClusterClient } from '../../../src/store/redis/clients/builtin/cluster.js'
+import { BuiltinClusterClient } from '../../../src/store/redis/clients/builtin/cluster.js'
 import { getRejection, waitForWaiters } from '../../support/locksmiths.js'
 import { ACL_RULES, COMMAND_PERMISSIONS, getDenials, getExtraPermissions, isPattern } from '../../support/servers/acl-rules.js'
 import { useCluster } from '../../support/servers/cluster.js'
@@ -33,7 +33,7 @@ async function getDenied(): Promise<string[]> {
 }
 
 const CLIENTS: Record<string, () => Promise<unknown>> = {
-  'built-in client': async () => createBuiltinClusterClient({ seeds: cluster.seeds, options: LOGIN, label: 'the cluster' }),
+  'built-in client': async () => new BuiltinClusterClient({ seeds: cluster.seeds, options: LOGIN, label: 'the cluster' }),
   'redis 6': async () => {
     const rootNodes = cluster.seeds.map((socket) => ({ socket }))
     const raw = require('redis-6').createCluster({ rootNodes, defaults: LOGIN })

@@ -1,7 +1,7 @@
 // Overload delays waiters, and takes no lock from its holder. A proxy records the order in which operations reach the server.
 
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { createBuiltinClient } from '../../../src/store/redis/clients/builtin/client.js'
+import { BuiltinClient } from '../../../src/store/redis/clients/builtin/client.js'
 import { voterKey } from '../../../src/store/redis/protocol/keys.js'
 import { QuorumStore } from '../../../src/store/redis/quorum/quorum-store.js'
 import { RedisStore } from '../../../src/store/redis/redis-store.js'
@@ -30,7 +30,7 @@ interface Setup {
   claim(name: string, overrides?: Partial<ClaimRequest>): Promise<unknown>
 }
 
-const connect = ({ host, port }: RedisProxy) => createBuiltinClient({ options: { socket: { host, port } }, label: `${host}:${port}` })
+const connect = ({ host, port }: RedisProxy) => new BuiltinClient({ options: { socket: { host, port } }, label: `${host}:${port}` })
 
 function recordOperations(proxy: RedisProxy, prefix: string): string[] {
   const received: string[] = []

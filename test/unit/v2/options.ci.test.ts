@@ -7,12 +7,16 @@ import { FakeClient } from '../../support/clients/fake-client.js'
 
 const createdClients: BuiltinClientOptions[] = []
 
-vi.mock('../../../src/store/redis/clients/builtin/client.js', () => ({
-  createBuiltinClient: (options: BuiltinClientOptions) => {
-    createdClients.push(options)
-    return new FakeClient()
-  },
-}))
+vi.mock('../../../src/store/redis/clients/builtin/client.js', async () => {
+  const fake = await import('../../support/clients/fake-client.js')
+  class BuiltinClient extends fake.FakeClient {
+    constructor(options: BuiltinClientOptions) {
+      super()
+      createdClients.push(options)
+    }
+  }
+  return { BuiltinClient }
+})
 
 beforeEach(() => {
   createdClients.length = 0

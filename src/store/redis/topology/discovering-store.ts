@@ -26,7 +26,7 @@ import {
   type StoreFilter,
   type StoreSnapshot,
 } from '../../store.js'
-import { createBuiltinClient } from '../clients/builtin/client.js'
+import { BuiltinClient } from '../clients/builtin/client.js'
 import { ClientError } from '../clients/client.js'
 import { isCommandDenied } from '../clients/shared/library-errors.js'
 import { classifyTopology, findPrimaryIndex, isUnknownTopology, type Topology, type UnknownTopology } from './classify.js'
@@ -292,7 +292,7 @@ export class DiscoveringStore implements LockStore {
 
   private createSeedNodes(): SeedNode[] {
     return this.options.nodes.map(({ options, label }) => {
-      const client = createBuiltinClient({ options, label, clock: this.clock, onDemoted: () => this.startRediscovery() })
+      const client = new BuiltinClient({ options, label, clock: this.clock, onDemoted: () => this.startRediscovery() })
       let wasUp = false
       client.watch({
         up: () => {

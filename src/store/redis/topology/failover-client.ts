@@ -11,8 +11,6 @@ interface FailoverClientOptions {
   readonly resolver: PrimaryResolver
   /** The options common to all nodes: the connect timeout and the reconnect delay. */
   readonly options: NodeRedisOptions
-  /** The passwords of all nodes, to be redacted from errors. */
-  readonly secrets: readonly string[]
   /** Drops the connection, even a working one, if no primary has been found for this long. Default: never. */
   readonly staleAfterMs?: number | undefined
   readonly clock: Clock
@@ -23,7 +21,7 @@ export class FailoverClient extends BuiltinClient {
   readonly isSingleServer = true
   private readonly monitor: PrimaryMonitor
 
-  constructor({ resolver, options, secrets, staleAfterMs, clock }: FailoverClientOptions) {
+  constructor({ resolver, options, staleAfterMs, clock }: FailoverClientOptions) {
     const monitor = new PrimaryMonitor(resolver, clock, (reason) => this.redirect(reason), staleAfterMs)
     super({
       options,
@@ -32,7 +30,7 @@ export class FailoverClient extends BuiltinClient {
       },
       resolveOptions: async () => (await monitor.resolvePrimary()).options,
       validateConnection: (send) => assertPrimary(send, resolver),
-      secrets,
+      mayBeProxy: false,
       clock,
     })
     this.monitor = monitor

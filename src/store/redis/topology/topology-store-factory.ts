@@ -3,7 +3,6 @@
 import { lazy } from '../../../util/lazy.js'
 import type { Clock } from '../../../util/time/clock.js'
 import type { LockStore } from '../../store.js'
-import { getSecrets } from '../clients/builtin/client.js'
 import type { RedisClient } from '../clients/client.js'
 import { parseHostPort, type RedisTarget, withAddress, withoutAddress } from '../options/targets.js'
 import { promoterChannel } from '../protocol/keys.js'
@@ -63,13 +62,13 @@ export class TopologyStoreFactory {
       case 'replicas': {
         const members = nodes.map((node, i) => ({ ...node, target: targets[i] as RedisTarget }))
         const resolver = new (replicaSet().ReplicaSetResolver)(members, clock, this.createPromoter(members))
-        return { kind, store: this.createFailoverStore(resolver, targets) }
+        return { kind, store: this.createFailoverStore(resolver, targets.at(-1) as RedisTarget) }
       }
       case 'sentinels': {
         const [name] = sentinelName === undefined ? topology.monitoredPrimaries : [sentinelName]
         const createTarget = (host: string, port: number) => withAddress(primary, host, port)
         const resolver = new (sentinel().SentinelResolver)({ sentinels: nodes, primaryName: name as string, createTarget }, clock)
-        return { kind, store: this.createFailoverStore(resolver, [...targets, primary]) }
+        return { kind, store: this.createFailoverStore(resolver, primary) }
       }
       case 'cluster':
         return { kind, store: new RedisStore({ client: this.createClusterClient(nodes), ...this.storeOptions }) }
@@ -87,15 +86,13 @@ export class TopologyStoreFactory {
     const [target] = this.options.nodes as [RedisTarget]
     const seeds = nodes.flatMap(({ label }) => parseHostPort(label) ?? [])
     const label = nodes.map((node) => node.label).join(', ')
-    return cluster().createBuiltinClusterClient({ seeds, options: withoutAddress(target), label, clock: this.clock })
+    return new (cluster().BuiltinClusterClient)({ seeds, options: withoutAddress(target), label, clock: this.clock })
   }
 
-  private createFailoverStore(resolver: PrimaryResolver, targets: readonly RedisTarget[]): RedisStore {
+  private createFailoverStore(resolver: PrimaryResolver, { options }: RedisTarget): RedisStore {
     const { promoteAfterMs } = this.options
     const { clock } = this
-    const secrets = targets.flatMap(({ options }) => getSecrets(options))
-    const { options } = targets.at(-1) as RedisTarget
-    const client = new (failover().FailoverClient)({ resolver, options, secrets, staleAfterMs: promoteAfterMs, clock })
+    const client = new (failover().FailoverClient)({ resolver, options, staleAfterMs: promoteAfterMs, clock })
     return new RedisStore({ client, ...this.storeOptions })
   }
 

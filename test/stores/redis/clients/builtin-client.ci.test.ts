@@ -1,7 +1,7 @@
 import { join } from 'node:path'
 import { afterEach, expect, inject, test } from 'vitest'
 import { freePort, type RedisServer, type StartOptions, startRedis } from '../../../../scripts/servers/redis-server.mjs'
-import { createBuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
+import { BuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
 import type { ClientError, RedisClient } from '../../../../src/store/redis/clients/client.js'
 import type { NodeRedisOptions } from '../../../../src/store/redis/clients/node-redis/library.js'
 import { inspectDeep } from '../../../support/clients/libraries.js'
@@ -29,7 +29,7 @@ interface ConnectionEvents {
 }
 
 function createClient(options: NodeRedisOptions = {}, port = redis.port): { client: RedisClient; events: ConnectionEvents } {
-  const client = createBuiltinClient({
+  const client = new BuiltinClient({
     options: { ...options, socket: { host: '127.0.0.1', port, ...options.socket } },
     label: `127.0.0.1:${port}`,
   })
@@ -164,7 +164,7 @@ test('rejects a command that the ACL denies and keeps the connection open', asyn
 test('connects over a Unix socket', async () => {
   const path = join(redis.server.dir, 'redis.sock')
   await redis.server.restart({ args: ['--unixsocket', path] })
-  const client = createBuiltinClient({ options: { socket: { path } }, label: path })
+  const client = new BuiltinClient({ options: { socket: { path } }, label: path })
   clients.push(client)
   await client.subscribe('c', createListener())
   expect(await client.command(['PING'])).toBe('PONG')

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { freePort } from '../../../../scripts/servers/redis-server.mjs'
-import { createBuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
+import { BuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
 import type { NodeRedisOptions } from '../../../../src/store/redis/clients/node-redis/library.js'
 import { testClients } from '../../../support/clients/client-cases.js'
 import type { Library } from '../../../support/clients/libraries.js'
@@ -20,7 +20,7 @@ const ca = readFileSync(tlsFile('authority.pem'), 'utf8')
 
 /** @param options evaluated when a test case runs */
 function createVariant(name: string, options: () => NodeRedisOptions): Library<undefined> {
-  const another = () => createBuiltinClient({ options: options(), label: name })
+  const another = () => new BuiltinClient({ options: options(), label: name })
   const connect = async () => {
     const client = another()
     client.connect()
@@ -68,7 +68,7 @@ describe('a server with a password, TLS and a Unix socket', async () => {
       const lookup = (_: string, __: object, done: (error: null, addresses: object[]) => void) => done(null, addresses)
       // Test servers listen on a single address.
       const socket = { host: 'two.example', port: port(), autoSelectFamily: true, lookup, servername: 'localhost', ...options }
-      const client = createBuiltinClient({ options: { password: PASSWORD, socket }, label: 'two.example' })
+      const client = new BuiltinClient({ options: { password: PASSWORD, socket }, label: 'two.example' })
       onTestFinished(() => client.close())
       await client.whenOpen()
       expect(await client.command(['PING'])).toBe('PONG')

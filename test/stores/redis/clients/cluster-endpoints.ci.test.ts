@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { afterEach, beforeAll, describe, expect, test } from 'vitest'
 import { freePort } from '../../../../scripts/servers/redis-server.mjs'
-import { createBuiltinClusterClient } from '../../../../src/store/redis/clients/builtin/cluster.js'
+import { BuiltinClusterClient } from '../../../../src/store/redis/clients/builtin/cluster.js'
 import { getDiscoveredSocketOptions } from '../../../../src/store/redis/clients/builtin/tls-names.js'
 import type { RedisClient } from '../../../../src/store/redis/clients/client.js'
 import type { NodeRedisSocketOptions } from '../../../../src/store/redis/clients/node-redis/library.js'
@@ -21,7 +21,7 @@ afterEach(async () => {
 })
 
 function open(host: string, port: number, socket: NodeRedisSocketOptions = {}): RedisClient {
-  const client = createBuiltinClusterClient({ seeds: [{ host, port }], options: { socket }, label: `${host}:${port}` })
+  const client = new BuiltinClusterClient({ seeds: [{ host, port }], options: { socket }, label: `${host}:${port}` })
   clients.push(client)
   client.connect()
   return client

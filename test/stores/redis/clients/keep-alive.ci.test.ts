@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import { freePort } from '../../../../scripts/servers/redis-server.mjs'
-import { createBuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
+import { BuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
 import { LIBRARIES } from '../../../support/clients/libraries.js'
 import { useRedis } from '../../../support/servers/redis.js'
 import { tlsFile } from '../../../support/servers/tls.js'
@@ -63,7 +63,7 @@ describe("halocksmith's connections use keep-alive", () => {
 test('the built-in client uses keep-alive over TLS, but not with keepAlive: false', async () => {
   const ca = readFileSync(tlsFile('authority.pem'), 'utf8')
   const open = async (socket: object) => {
-    const client = createBuiltinClient({ options: { socket: { host: '127.0.0.1', ...socket } }, label: 'redis' })
+    const client = new BuiltinClient({ options: { socket: { host: '127.0.0.1', ...socket } }, label: 'redis' })
     cleanups.push(() => client.close())
     await client.whenOpen()
   }

@@ -42,10 +42,10 @@ interface Child {
 /** Runs a script with `client`, a built-in client for `port`, and `print`, which prints a line. */
 function run(script: string, port: number, options = {}): Child {
   const source = `
-    const { createBuiltinClient } = require(${JSON.stringify(join(outDir, 'store', 'redis', 'clients', 'builtin', 'client.js'))})
+    const { BuiltinClient } = require(${JSON.stringify(join(outDir, 'store', 'redis', 'clients', 'builtin', 'client.js'))})
     const { toRedisClient } = require(${JSON.stringify(join(outDir, 'store', 'redis', 'clients', 'detect.js'))})
     const options = { ...${JSON.stringify(options)}, socket: { host: '127.0.0.1', port: ${port} } }
-    const client = createBuiltinClient({ options, label: 'redis' })
+    const client = new BuiltinClient({ options, label: 'redis' })
     const print = (line) => process.stdout.write(line + '\\n')
     const noopListener = { message() {}, restored() {} }
     const up = () => new Promise((resolve) => client.watch({ up: resolve, down() {} }))

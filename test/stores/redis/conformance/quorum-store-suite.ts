@@ -1,4 +1,4 @@
-import { createBuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
+import { BuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
 import { QuorumStore } from '../../../../src/store/redis/quorum/quorum-store.js'
 import type { ConformanceCase } from '../../../../src/testing/conformance/case.js'
 import { type StoreHarness, storeConformance } from '../../../../src/testing/conformance/store/suite.js'
@@ -27,7 +27,7 @@ export function quorumSuite(servers: readonly TestRedis[], overrides?: Partial<S
 export function openQuorumStore(servers: readonly TestRedis[], prefix: string): QuorumStore {
   const nodes = servers.map(({ host, port }) => {
     const label = `${host}:${port}`
-    return { client: createBuiltinClient({ options: { socket: { host, port } }, label }), label }
+    return { client: new BuiltinClient({ options: { socket: { host, port } }, label }), label }
   })
   return new QuorumStore({ nodes, prefix, ...TEST_TIMINGS })
 }

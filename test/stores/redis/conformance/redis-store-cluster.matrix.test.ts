@@ -1,6 +1,6 @@
 // Repeats test/stores/redis/conformance/redis-store.ci.test.ts with the built-in Cluster client.
 
-import { createBuiltinClusterClient } from '../../../../src/store/redis/clients/builtin/cluster.js'
+import { BuiltinClusterClient } from '../../../../src/store/redis/clients/builtin/cluster.js'
 import type { RedisClient } from '../../../../src/store/redis/clients/client.js'
 import { RedisStore } from '../../../../src/store/redis/redis-store.js'
 import { storeConformance } from '../../../../src/testing/conformance/store/suite.js'
@@ -24,7 +24,7 @@ function createSuite(createClient: () => RedisClient) {
   })
 }
 
-const createBuiltinClient = () => createBuiltinClusterClient({ seeds: cluster.seeds, options: {}, label: 'the cluster' })
+const createBuiltinClient = () => new BuiltinClusterClient({ seeds: cluster.seeds, options: {}, label: 'the cluster' })
 
 /** A client without sharded Pub/Sub, which some libraries lack. */
 function createUnshardedClient(): RedisClient {

@@ -1,4 +1,4 @@
-import { createBuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
+import { BuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
 import { RedisStore } from '../../../../src/store/redis/redis-store.js'
 import type { ConformanceCase } from '../../../../src/testing/conformance/case.js'
 import { type StoreHarness, storeConformance } from '../../../../src/testing/conformance/store/suite.js'
@@ -30,6 +30,6 @@ export async function fillMemory(...servers: TestRedis[]): Promise<() => Promise
 }
 
 export function openRedisStore(redis: TestRedis, prefix: string, batchLimit = MODE_OPTIONS.batchLimit as number | undefined): RedisStore {
-  const client = createBuiltinClient({ options: { socket: { host: redis.host, port: redis.port } }, label: redis.url })
+  const client = new BuiltinClient({ options: { socket: { host: redis.host, port: redis.port } }, label: redis.url })
   return new RedisStore({ client, prefix, batchLimit, ...TEST_TIMINGS })
 }

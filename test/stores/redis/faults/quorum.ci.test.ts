@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import type { RedisServer } from '../../../../scripts/servers/redis-server.mjs'
 import type { HeldLock, Locksmith } from '../../../../src/index.js'
-import { createBuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
+import { BuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
 import type { QuorumNode } from '../../../../src/store/redis/quorum/quorum-node.js'
 import { QuorumStore } from '../../../../src/store/redis/quorum/quorum-store.js'
 import { VoterAdmission } from '../../../../src/store/redis/quorum/voter-admission.js'
@@ -313,7 +313,7 @@ test('reports when a majority last replied, which the time limits depend on', as
   const { servers } = await startQuorumServers(3, skip)
   const nodes = servers.map(({ host, port, url }) => ({
     label: url,
-    client: createBuiltinClient({ options: { socket: { host, port } }, label: url }),
+    client: new BuiltinClient({ options: { socket: { host, port } }, label: url }),
   }))
   const store = new QuorumStore({ nodes, prefix: 'p:' })
   onTestFinished(() => store.close())

@@ -1,5 +1,5 @@
 import { afterAll, describe } from 'vitest'
-import { createBuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
+import { BuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
 import type { RedisClient } from '../../../../src/store/redis/clients/client.js'
 import { RedisStore, type RedisStoreOptions } from '../../../../src/store/redis/redis-store.js'
 import type { StoreFilter, StoreSnapshot } from '../../../../src/store/store.js'
@@ -70,7 +70,7 @@ export function testConformance(kind: ProxyKind, clientIds: readonly string[]): 
 /** Returns a function that creates two adapters. External clients connect only once, because that takes longer than most cases. */
 function useClientPair(id: string, kind: ProxyKind, proxy: { readonly port: number; readonly url: string }): () => Promise<RedisClient[]> {
   if (id === URL_OPTION) {
-    const create = () => createBuiltinClient({ options: { socket: { host: '127.0.0.1', port: proxy.port } }, label: proxy.url })
+    const create = () => new BuiltinClient({ options: { socket: { host: '127.0.0.1', port: proxy.port } }, label: proxy.url })
     return async () => [create(), create()]
   }
 

@@ -1,5 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
-import { createBuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
+import { BuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
 import type { RedisClient } from '../../../../src/store/redis/clients/client.js'
 import { useLocksmiths } from '../../../support/locksmiths.js'
 import { ACL_RULES, getDenials } from '../../../support/servers/acl-rules.js'
@@ -158,7 +158,7 @@ describe('node-redis with a minimal handshake', () => {
 describe("an application's own adapter", () => {
   /** Returns an adapter that has only the required members, and `extraMembers`. */
   function createAdapter(port: number, extraMembers: Partial<RedisClient> = {}): RedisClient {
-    const client = createBuiltinClient({ options: { socket: { host: redis.host, port } }, label: 'Redis' })
+    const client = new BuiltinClient({ options: { socket: { host: redis.host, port } }, label: 'Redis' })
     return {
       library: 'custom',
       wake: 'publish',

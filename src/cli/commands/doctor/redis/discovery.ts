@@ -1,6 +1,6 @@
 /** Determines the Redis topology for `doctor`, and connects to the servers that store locks. */
 
-import { createBuiltinClient } from '../../../../store/redis/clients/builtin/client.js'
+import { BuiltinClient } from '../../../../store/redis/clients/builtin/client.js'
 import { ClientError } from '../../../../store/redis/clients/client.js'
 import { getHost } from '../../../../store/redis/clients/shared/cluster/cluster-slots.js'
 import { isCommandDenied, toClientError } from '../../../../store/redis/clients/shared/library-errors.js'
@@ -115,7 +115,7 @@ export function createInfoDeniedFinding(reason: string): Finding {
 }
 
 function connect({ options, label }: RedisTarget): SeedNode {
-  const client = createBuiltinClient({ options, label })
+  const client = new BuiltinClient({ options, label })
   // Normally a waiting claim keeps the process alive, but there is none yet.
   client.keepProcessAlive(true)
   return { client, label }

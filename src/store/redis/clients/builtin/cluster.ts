@@ -14,10 +14,10 @@ import {
   type RedisClient,
 } from '../client.js'
 import type { NodeRedisOptions } from '../node-redis/library.js'
-import { type ClusterMap, type ClusterNode, getPrimarySenders, sendRouted, slotOf } from '../shared/cluster/cluster-map.js'
+import { type ClusterMap, type ClusterNode, sendRouted, slotOf } from '../shared/cluster/cluster-map.js'
 import { getHost, getPort, parseClusterSlots, type SlotOwners } from '../shared/cluster/cluster-slots.js'
-import { ClusterSubscriptions, type SubscriptionNodes } from '../shared/cluster/cluster-subscriptions.js'
-import { type BuiltinClient, createBuiltinClient } from './client.js'
+import { ClusterSubscriptions } from '../shared/cluster/cluster-subscriptions.js'
+import { BuiltinClient } from './client.js'
 import { getDiscoveredSocketOptions } from './tls-names.js'
 
 export interface BuiltinClusterOptions {
@@ -49,12 +49,8 @@ const CONNECT_TIMEOUT_MS = 1_500
 /** The timeout for a node's reply to a slot map query. The next node is queried after that. */
 const REPLY_TIMEOUT_MS = 500
 
-/** Creates a client that connects lazily, on the first call of `connect`, `command` or `subscribe`. */
-export function createBuiltinClusterClient(options: BuiltinClusterOptions): RedisClient {
-  return new BuiltinClusterClient(options)
-}
-
-export class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
+/** Connects lazily, on the first call of `connect`, `command` or `subscribe`. */
+export class BuiltinClusterClient implements RoutingClient {
   readonly library: string = 'own connections to a Cluster'
   readonly wake = 'spublish'
   readonly isCluster = true
@@ -65,7 +61,7 @@ export class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
   private owners: SlotOwners = []
   /** The primaries in the latest slot map. */
   private primaryNodes: BuiltinClusterNode[] = []
-  readonly map: ClusterMap
+  protected readonly map: ClusterMap<BuiltinClusterNode>
   private readonly unsharded: ClusterSubscriptions
   private readonly sharded: ClusterSubscriptions
   private readonly listeners = new Set<ConnectionListener>()
@@ -85,8 +81,8 @@ export class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
       primaries: () => this.primaryNodes,
       refresh: () => this.refresh(),
     }
-    this.unsharded = new ClusterSubscriptions(false, this, this.clock)
-    this.sharded = new ClusterSubscriptions(true, this, this.clock)
+    this.unsharded = new ClusterSubscriptions(false, this.map, this.clock)
+    this.sharded = new ClusterSubscriptions(true, this.map, this.clock)
   }
 
   /** Whether any primary is connected. If one node is unreachable, only the commands for that node fail. */
@@ -106,7 +102,7 @@ export class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
   }
 
   async abandonConnection(key = ''): Promise<void> {
-    this.nodes.get(this.getPrimary(slotOf(key))?.address ?? '')?.client.reconnect()
+    this.getPrimary(slotOf(key))?.client.reconnect()
   }
 
   command(args: readonly string[], key?: string): Promise<unknown> {
@@ -128,7 +124,7 @@ export class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
   }
 
   primaries(): readonly NodeCommand[] {
-    return getPrimarySenders(this.map)
+    return this.primaryNodes.map((node) => (args) => node.send(args))
   }
 
   async subscribe(channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
@@ -139,15 +135,6 @@ export class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
   async subscribeSharded(channel: string, listener: ChannelListener): Promise<() => Promise<void>> {
     await this.whenOpen()
     return this.sharded.subscribe(channel, listener)
-  }
-
-  isUnreachable(address: string): boolean {
-    return this.nodes.get(address)?.client.isUnreachable ?? true
-  }
-
-  subscribeAt(address: string, channel: string, listener: ChannelListener, isSharded: boolean): Promise<() => Promise<void>> {
-    const { client } = this.getOrCreateNode(address)
-    return isSharded ? client.subscribeSharded(channel, listener) : client.subscribe(channel, listener)
   }
 
   watch(listener: ConnectionListener): () => void {
@@ -166,7 +153,7 @@ export class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
     this.listeners.clear()
     this.unsharded.close()
     this.sharded.close()
-    for (const node of this.nodes.values()) node.close()
+    for (const node of this.nodes.values()) void node.client.close()
     this.nodes.clear()
     this.primaryNodes = []
   }
@@ -209,7 +196,7 @@ export class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
     const host = getHost(address).replace(/^\[(.*)\]$/, '$1')
     const seedHosts = this.config.seeds.map((seed) => seed.host)
     const options = { ...rest, socket: getDiscoveredSocketOptions(host, getPort(address), socket, seedHosts) }
-    return createBuiltinClient({ options, label: address, clock: this.clock, onChannelMoved })
+    return new BuiltinClient({ options, label: address, clock: this.clock, mayBeProxy: false, onChannelMoved })
   }
 
   /** Resolves when the client is up. Rejects if connecting fails. */
@@ -310,7 +297,7 @@ export class BuiltinClusterClient implements RoutingClient, SubscriptionNodes {
     for (const [address, node] of this.nodes) {
       if (addresses.has(address)) continue
       this.nodes.delete(address)
-      node.close()
+      void node.client.close()
     }
     if (changed) this.onNodeUp()
   }
@@ -329,7 +316,7 @@ class BuiltinClusterNode implements ClusterNode {
   }
 
   send(args: readonly string[]): Promise<unknown> {
-    return this.client.command(args)
+    return this.isUp ? this.client.command(args) : Promise.reject(new ClientError('CONNECTION', `${this.address}: not connected`))
   }
 
   async sendWhenUp(args: readonly string[]): Promise<unknown> {
@@ -346,10 +333,6 @@ class BuiltinClusterNode implements ClusterNode {
       this.client.connect()
     })
     await this.withNodeTimeout(timeoutMs, opened).finally(unwatch)
-  }
-
-  close(): void {
-    void this.client.close()
   }
 
   private withNodeTimeout<T>(timeoutMs: number, request: Promise<T>): Promise<T> {

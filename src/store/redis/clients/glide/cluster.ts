@@ -5,8 +5,8 @@
 
 import type { ChannelListener, ClientError, NodeCommand } from '../client.js'
 import { parseClusterSlots } from '../shared/cluster/cluster-slots.js'
-import { decodeReply, GlideAdapter, type ProbeCommand } from './client.js'
-import { BYTES_DECODER, isResponding, translateGlideError } from './library.js'
+import { createSender, GlideAdapter, type ProbeCommand } from './client.js'
+import { BYTES_DECODER, isResponding } from './library.js'
 
 const RANDOM_NODE = 'randomNode'
 
@@ -28,7 +28,7 @@ export class GlideClusterAdapter extends GlideAdapter {
     return Array.from(addresses, (address) => {
       // By slot, because GLIDE may reach the node at another address than it announces.
       const options = { decoder: BYTES_DECODER, route: { type: 'primarySlotId', id: owners.indexOf(address) } }
-      return (args) => this.client.customCommand(args, options).then(decodeReply, (error) => Promise.reject(translateGlideError(error)))
+      return (args) => createSender(this.client, options)(args)
     })
   }
 

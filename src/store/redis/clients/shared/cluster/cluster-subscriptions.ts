@@ -4,21 +4,16 @@
  */
 
 import type { Clock, Timer } from '../../../../../util/time/clock.js'
+import type { BuiltinClient } from '../../builtin/client.js'
 import { type ChannelListener, ClientError, closedError } from '../../client.js'
-import { type ClusterMap, slotOf } from './cluster-map.js'
+import { type ClusterMap, type ClusterNode, slotOf } from './cluster-map.js'
 
 /** The retry delay if a subscription could not be moved. */
 const RETRY_DELAY_MS = 250
 /** The number of nodes to try before a subscription fails. The slot map can be wrong during a slot migration. */
 const MAX_ATTEMPTS = 3
 
-/** The cluster client that provides the Pub/Sub connections. */
-export interface SubscriptionNodes {
-  readonly map: ClusterMap
-  /** Whether a node is unreachable, which takes more than a single lost connection. */
-  isUnreachable(address: string): boolean
-  subscribeAt(address: string, channel: string, listener: ChannelListener, isSharded: boolean): Promise<() => Promise<void>>
-}
+type NodeWithClient = ClusterNode & { readonly client: BuiltinClient }
 
 interface ChannelSubscription {
   readonly channel: string
@@ -38,7 +33,7 @@ export class ClusterSubscriptions {
 
   constructor(
     private readonly isSharded: boolean,
-    private readonly nodes: SubscriptionNodes,
+    private readonly map: ClusterMap<NodeWithClient>,
     private readonly clock: Clock,
   ) {}
 
@@ -60,7 +55,8 @@ export class ClusterSubscriptions {
   relocate(): void {
     for (const subscription of this.subscriptions.values()) {
       const { address, channel } = subscription
-      if (subscription.subscribing !== undefined || (address !== undefined && address === this.chooseNode(channel, address))) continue
+      const isInPlace = address !== undefined && address === this.chooseNode(channel, address)?.address
+      if (subscription.subscribing !== undefined || isInPlace) continue
       this.ensureSubscribed(subscription).then(
         () => subscription.listeners.forEach((listener) => listener.restored()),
         () => this.scheduleRetry(),
@@ -73,7 +69,7 @@ export class ClusterSubscriptions {
     const subscription = this.subscriptions.get(channel)
     if (subscription === undefined) return
     subscription.address = undefined
-    void this.nodes.map.refresh().then(() => this.relocate())
+    void this.map.refresh().then(() => this.relocate())
   }
 
   close(): void {
@@ -83,13 +79,11 @@ export class ClusterSubscriptions {
   }
 
   /** Chooses the node for a channel. An unsharded channel stays on its current node as long as that is a reachable primary. */
-  private chooseNode(channel: string, currentAddress: string | undefined): string | undefined {
-    const { map } = this.nodes
-    if (this.isSharded) return map.getPrimary(slotOf(channel))?.address
-    const reachable = map.primaries().filter(({ address }) => !this.nodes.isUnreachable(address))
-    if (currentAddress !== undefined && reachable.some(({ address }) => address === currentAddress)) return currentAddress
+  private chooseNode(channel: string, currentAddress: string | undefined): NodeWithClient | undefined {
+    if (this.isSharded) return this.map.getPrimary(slotOf(channel))
+    const reachable = this.map.primaries().filter(({ client }) => !client.isUnreachable)
     const connected = reachable.filter(({ isUp }) => isUp)
-    return connected[Math.floor(Math.random() * connected.length)]?.address
+    return reachable.find(({ address }) => address === currentAddress) ?? connected[Math.floor(Math.random() * connected.length)]
   }
 
   private ensureSubscribed(subscription: ChannelSubscription): Promise<void> {
@@ -102,8 +96,9 @@ export class ClusterSubscriptions {
   private async subscribeOnNode(subscription: ChannelSubscription): Promise<void> {
     const { channel, listeners } = subscription
     for (let attempt = 1; ; attempt++) {
-      const address = this.chooseNode(channel, subscription.address ?? this.lastAddress)
-      if (address === undefined) throw new ClientError('CONNECTION', 'no known cluster node serves the channel')
+      const node = this.chooseNode(channel, subscription.address ?? this.lastAddress)
+      if (node === undefined) throw new ClientError('CONNECTION', 'no known cluster node serves the channel')
+      const { address, client } = node
       if (address === subscription.address) return
       subscription.unsubscribe?.().catch(() => {})
       subscription.address = undefined
@@ -113,7 +108,7 @@ export class ClusterSubscriptions {
           message: (payload) => listeners.forEach((listener) => listener.message(payload)),
           restored: () => listeners.forEach((listener) => listener.restored()),
         }
-        const unsubscribe = await this.nodes.subscribeAt(address, channel, dispatcher, this.isSharded)
+        const unsubscribe = await (this.isSharded ? client.subscribeSharded(channel, dispatcher) : client.subscribe(channel, dispatcher))
         if (this.subscriptions.get(channel) !== subscription) return void unsubscribe().catch(() => {})
         subscription.unsubscribe = unsubscribe
         subscription.address = address
@@ -121,7 +116,7 @@ export class ClusterSubscriptions {
         return
       } catch (error) {
         if (attempt === MAX_ATTEMPTS || !isRetryable(error) || this.closed) throw error
-        await this.nodes.map.refresh()
+        await this.map.refresh()
       }
     }
   }
@@ -138,7 +133,7 @@ export class ClusterSubscriptions {
     if (this.closed || this.timer !== undefined) return
     this.timer = this.clock.after(RETRY_DELAY_MS, () => {
       this.timer = undefined
-      void this.nodes.map.refresh().then(() => this.relocate())
+      void this.map.refresh().then(() => this.relocate())
     })
   }
 }

@@ -9,17 +9,10 @@ import { systemClock } from '../../../../../util/time/clock.js'
 import { ClientError, type NodeCommand } from '../../client.js'
 import { createCallId, ForeignReplyError, withOrderCheck } from '../call-id.js'
 import { isProxyOutage, toClientError } from '../library-errors.js'
+import type { ExternalServerClient } from './external-server-client.js'
 
 /** The application's connection. */
-export interface DatabaseSource {
-  /** Whether the library begins each connection with a command without a key, such as HELLO. twemproxy would have closed it then. */
-  readonly hasKeylessHandshake: boolean
-  /** The database according to the library, if it exposes one. */
-  readonly selectedDatabase: number | undefined
-  /** Whether the library's options can name another server than the one that it is connected to. */
-  readonly mayMisreportServer?: boolean
-  command(args: readonly string[]): Promise<unknown>
-}
+type DatabaseSource = Pick<ExternalServerClient, 'hasKeylessHandshake' | 'selectedDatabase' | 'mayMisreportServer' | 'command'>
 
 /** Tells what the user may do. Since Redis 7, `acl_check_cmd` checks a permission without adding an entry to the ACL log. */
 const RIGHTS_SCRIPT = `local may = redis.acl_check_cmd

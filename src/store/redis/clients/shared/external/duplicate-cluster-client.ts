@@ -3,7 +3,7 @@
  * supplies the slot map and the settings of each node, because it may translate the addresses that the nodes announce.
  */
 
-import { type BuiltinClient, createBuiltinClient } from '../../builtin/client.js'
+import { BuiltinClient } from '../../builtin/client.js'
 import { BuiltinClusterClient } from '../../builtin/cluster.js'
 import type { ClientError, ClientWarning } from '../../client.js'
 import { SLOT_COUNT } from '../cluster/cluster-map.js'
@@ -63,6 +63,6 @@ export class DuplicateClusterClient extends BuiltinClusterClient {
 
   protected override createNodeClient(address: string, onChannelMoved: (channel: string) => void): BuiltinClient {
     const getSettings = () => (this.external.isReady ? this.external.getSettings(address) : Promise.reject(this.downReason))
-    return createBuiltinClient({ ...configureDuplicate(address, getSettings), onChannelMoved })
+    return new BuiltinClient({ ...configureDuplicate(address, getSettings), mayBeProxy: false, onChannelMoved })
   }
 }

@@ -243,7 +243,7 @@ test('rejects and discards a subscription that the server denies', async () => {
 })
 
 test('redacts secrets and URL credentials from error messages', async () => {
-  const fixture = createConnectionFixture({ secrets: ['s3cret'], getRetryDelayMs: () => null })
+  const fixture = createConnectionFixture({ getPassword: () => 's3cret', getRetryDelayMs: () => null })
   const opened = fixture.connection.whenOpen()
   await fixture.settled()
   fixture.lastTransport().rejectConnect(new Error('bad: redis://user:p%40ss@host:1/0 with s3cret'))
