@@ -2,6 +2,7 @@
 
 import { checkDuration, checkInteger, checkObject, readOption } from '../../../checks.js'
 import { LockOptionError, REDACTED } from '../../../errors.js'
+import { lazy } from '../../../util/lazy.js'
 import type { Warnings } from '../../../warnings.js'
 import { type ClientDetector, hasMethods, isUrl } from '../../misplaced-options.js'
 import type { CommonStoreOptions, SupportedSources } from '../../provider.js'
@@ -18,6 +19,8 @@ import {
   targetsFromSentinels,
   targetsFromUrl,
 } from './targets.js'
+
+const detect = lazy((): typeof import('../clients/detect.js') => require('../clients/detect.js'))
 
 /** Connection options for Redis. Any object is accepted, because the client validates it, except a promise or a connection pool. */
 export interface RedisClientOptions {
@@ -144,8 +147,7 @@ function resolveServers({ url, nodes, sentinels, redis: rawOptions = {} }: Redis
 /** Applications that rely on `keyPrefix` to keep their keys apart would get each other's locks and results. */
 function rejectIgnoredKeyPrefix(servers: RedisServers | undefined, client: unknown): void {
   const targets = servers === undefined ? [] : [servers.primary, ...servers.nodes]
-  // node-redis 6 adds its prefix to the keys of the application's commands, but never to those of the locks.
-  const clientPrefix = readOption('client', client, () => Object(client)._keyPrefix)
+  const clientPrefix = servers === undefined ? detect().findIgnoredKeyPrefix(client) : undefined
   const keyPrefix = targets.find(({ options }) => options.keyPrefix)?.options.keyPrefix ?? clientPrefix
   if (!keyPrefix) return
 

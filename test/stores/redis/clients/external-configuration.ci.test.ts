@@ -50,14 +50,15 @@ describe('the library’s keyPrefix option', () => {
   const redis = useRedis()
 
   test.each(['ioredis-6', 'ioredis-5', 'iovalkey'])('%s: query() lists each lock once', async (module) => {
-    const locksmith = createLocksmith({ client: ioredis(module, { port: redis.port, keyPrefix: 'app[1]:' }), onWarning: () => {} })
+    const client = ioredis(module, { port: redis.port, keyPrefix: 'app[1]:' })
+    const locksmith = createLocksmith({ client, prefix: 'locks:', onWarning: () => {} })
     await locksmith.acquire(['invoice:1', 'order:1'])
     expect((await locksmith.query()).held).toHaveLength(2)
     expect((await locksmith.query({ prefix: 'order:' })).held).toMatchObject([{ name: 'order:1' }])
     await locksmith.close()
   })
 
-  test.each(['ioredis-6', 'ioredis-5', 'iovalkey'])('%s: each locksmith warns once, through both channels', async (module) => {
+  test.each(['ioredis-6', 'ioredis-5'])('%s: each locksmith warns once, through both channels', async (module) => {
     const warnings = collectWarnings()
     const client = ioredis(module, { port: redis.port, keyPrefix: 'app:' })
     for (const count of [1, 2]) {

@@ -1,5 +1,5 @@
 import { join } from 'node:path'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { Locksmith, LocksmithOptions } from '../../../../src/index.js'
 import { requireRelease, V3_5_3 } from '../../../support/released.js'
 import { settles } from '../../../support/util/settles.js'
@@ -59,6 +59,25 @@ async function expectExclusion(deployment: Deployment, { older, newer }: Fleet):
   const keys = await deployment.listKeys()
   await second.release()
   return keys.filter((key) => key.endsWith('{job}'))
+}
+
+/** Asserts that the client's key prefix `shop:` is part of the lock's key, and is warned about. */
+async function expectAppliedPrefix(deployment: Deployment, kind: ApplicationKind, settings: Settings): Promise<void> {
+  const onWarning = vi.fn()
+  const fleet = await openFleet(deployment, kind, settings, { options: { onWarning } })
+  expect(await expectExclusion(deployment, fleet)).toEqual([`0 shop:${KEY}`])
+  await fleet.newer.once('subscribes', () => {})
+  expect(onWarning).toHaveBeenCalledWith(expect.objectContaining({ code: 'KEY_PREFIX' }))
+}
+
+/** Asserts that the client is refused because its key prefix does not apply to locks, and that the error's step keeps them in place. */
+async function expectIgnoredPrefix(deployment: Deployment, kind: ApplicationKind, settings: Settings): Promise<void> {
+  const onWarning = vi.fn()
+  const fleet = await openFleet(deployment, kind, settings, { options: { prefix: '__halocksmith:', onWarning } })
+  expect(() => openLocksmith({ client: fleet.applications[1]?.client })).toThrow("pass prefix: '__halocksmith:'")
+  expect(await expectExclusion(deployment, fleet)).toEqual([`0 ${KEY}`])
+  await fleet.newer.once('subscribes', () => {})
+  expect(onWarning).not.toHaveBeenCalledWith(expect.objectContaining({ code: 'KEY_PREFIX' }))
 }
 
 /** Asserts that a lock and the exclusion outlast a new password and the loss of all connections. */
@@ -134,17 +153,14 @@ describe.each(TOPOLOGIES)('%s', (topology) => {
   })
 
   test.for(kindsWith('keyPrefix'))('$name: a key prefix', async (kind) => {
-    // A key prefix that is known to be ignored is refused, unless the locksmith has a prefix.
-    const fleet = await openFleet(deployment, kind, { keyPrefix: 'shop:' }, { options: { prefix: '__halocksmith:' } })
     // A Cluster applies its prefix itself, and 3.5.3 sends to the client of a node.
     const isApplied = topology !== 'cluster' && !IGNORING_PREFIX.includes(kind.name)
-    expect(await expectExclusion(deployment, fleet)).toEqual([`0 ${isApplied ? 'shop:' : ''}${KEY}`])
+    await (isApplied ? expectAppliedPrefix : expectIgnoredPrefix)(deployment, kind, { keyPrefix: 'shop:' })
   })
 
   test.for(kindsWith('nodeKeyPrefix'))('$name: a key prefix in the options of the nodes', async (kind) => {
-    const fleet = await openFleet(deployment, kind, { nodeKeyPrefix: 'shop:' })
     const isApplied = !IGNORING_PREFIX.includes(kind.name)
-    expect(await expectExclusion(deployment, fleet)).toEqual([`0 ${isApplied ? 'shop:' : ''}${KEY}`])
+    await (isApplied ? expectAppliedPrefix : expectIgnoredPrefix)(deployment, kind, { nodeKeyPrefix: 'shop:' })
   })
 
   test.for(kindsWith('path'))('$name: a Unix socket', async (kind) => {

@@ -1,7 +1,7 @@
 import { createRequire } from 'node:module'
 import { describe, expect, test } from 'vitest'
 import { LockOptionError } from '../../../../../src/errors.js'
-import { toSharedClient } from '../../../../../src/store/redis/clients/detect.js'
+import { findIgnoredKeyPrefix, toSharedClient } from '../../../../../src/store/redis/clients/detect.js'
 import { toRedisClient } from '../../../../../src/store/redis/clients/index.js'
 import type { RawClient } from '../../../../support/clients/libraries.js'
 import {
@@ -75,12 +75,26 @@ describe('warnings', () => {
   test.each([
     ['ioredis 6', () => createIoredis('ioredis-6', { keyPrefix: 'app:' })],
     ['ioredis 5', () => createIoredis('ioredis-5', { keyPrefix: 'app:' })],
-    ['ioredis 6 Cluster', () => createIoredisCluster('ioredis-6', { keyPrefix: 'app:' })],
-    ['iovalkey Cluster, for its nodes', () => createIoredisCluster('iovalkey', { redisOptions: { keyPrefix: 'app:' } })],
+    ['ioredis 6 Cluster, for its nodes', () => createIoredisCluster('ioredis-6', { redisOptions: { keyPrefix: 'app:' } })],
     ['redis 3', () => createLegacyClient('redis-3', { prefix: 'app:' })],
     ['redis 2', () => createLegacyClient('redis-2', { prefix: 'app:' })],
   ])('warns about a key prefix on %s', (_, create) => {
     expect(toRedisClient(create()).warnings).toEqual([{ code: 'KEY_PREFIX', message: expect.stringContaining('"app:"') }])
+    expect(findIgnoredKeyPrefix(create())).toBeUndefined()
+  })
+
+  test.each([
+    ['iovalkey', () => createIoredis('iovalkey', { keyPrefix: 'app:' })],
+    ['ioredis 6 Cluster', () => createIoredisCluster('ioredis-6', { keyPrefix: 'app:' })],
+    ['iovalkey Cluster, for its nodes', () => createIoredisCluster('iovalkey', { redisOptions: { keyPrefix: 'app:' } })],
+  ])('does not warn about the key prefix on %s, which locks ignore', (_, create) => {
+    expect(toRedisClient(create()).warnings).toEqual([])
+    expect(findIgnoredKeyPrefix(create())).toBe('app:')
+  })
+
+  test("a Cluster's own key prefix is ignored also if its nodes have another", () => {
+    const cluster = createIoredisCluster('ioredis-6', { keyPrefix: 'app:', redisOptions: { keyPrefix: 'node:' } })
+    expect(findIgnoredKeyPrefix(cluster)).toBe('app:')
   })
 })
 
