@@ -56,6 +56,8 @@ export interface ScriptPipelineHooks {
   explainConflict?(key: string, conflict: StoreFailure): Promise<StoreFailure>
   /** Called for each reply that belongs to another command. The message names the cause and the remedy. */
   onForeignReply?(message: string): void
+  /** Called with true at a request, and with false soon after the last reply. */
+  onBusyChange?: ((isBusy: boolean) => void) | undefined
 }
 
 /** The safety margin of a lease covers a smaller change of the server's clock. */
@@ -113,6 +115,7 @@ export class ScriptPipeline {
     this.keepAlive = new KeepAlive(clock, (active) => {
       client.keepProcessAlive(active)
       atExit(this.onExit, active)
+      hooks.onBusyChange?.(active)
     })
     this.isCluster = client.isCluster === true
     this.quirks = { ...getDefaultQuirks(this.isCluster), oneNamePerCall: this.isCluster || client.isShardingProxy === true }

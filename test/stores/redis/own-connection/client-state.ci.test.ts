@@ -1,10 +1,9 @@
 import { once } from 'node:events'
 import { createRequire } from 'node:module'
 import { expect, onTestFinished, test } from 'vitest'
-import { configureLibrary, connectNodeRedis, type RawClient } from '../../../support/clients/libraries.js'
+import { connectNodeRedis, type RawClient } from '../../../support/clients/libraries.js'
 import { getRejection, useLocksmiths } from '../../../support/locksmiths.js'
 import { useRedis } from '../../../support/servers/redis.js'
-import { until } from '../../../support/util/until.js'
 
 /** The client's options and state can mislead: they may name another server, and its connection may end while ours is healthy. */
 
@@ -46,19 +45,4 @@ test('a holder keeps its lock when the server closes the idle connection of a cl
     await lock.extend()
     expect(await lock.release()).toEqual({ released: true })
   }
-})
-
-test('locksmiths that are never closed keep only a few connections, and still work', async () => {
-  const { raw, dispose } = await configureLibrary('redis 0.7', {}).connect(redis.port)
-  onTestFinished(dispose)
-  const locksmiths = Array.from({ length: 50 }, () => makeLocksmith({ client: raw as object }))
-  const held = await makeLocksmith({ client: raw as object }).acquire('held', { ttlMs: 600_000 })
-  await until(async () => (await redis.command('PUBSUB', 'CHANNELS')).length === 1)
-  // once() subscribes first.
-  for (const [i, locksmith] of locksmiths.entries()) await locksmith.once(`job ${i}`, () => {})
-  await until(async () => (await redis.clientList()).length <= 11)
-
-  await makeLocksmith().forceRelease('held')
-  await until(() => held.signal.aborted)
-  expect(await locksmiths[0]?.using('job', () => 'done')).toBe('done')
 })

@@ -35,8 +35,8 @@ export interface BuiltinClusterOptions {
 export interface RoutingClient extends RedisClient {
   /** Returns the address of the node that serves a key, or an empty string while that is unknown. */
   getNodeAddress?(key: string): string
-  /** Allows the client to disconnect between requests while no holder or waiter depends on the subscription. */
-  disconnectIf?(isUnused: () => boolean): void
+  /** Allows the client to disconnect between requests while `isUnused`. Returns the function that tells it whether one is in flight. */
+  limitIdle?(isUnused: () => boolean): (isBusy: boolean) => void
 }
 
 /** The minimum interval between reloads of the slot map. */
@@ -58,9 +58,9 @@ export class BuiltinClusterClient implements RoutingClient {
   readonly hasDedicatedConnection = true
   private readonly clock: Clock
   private readonly nodes = new Map<string, BuiltinClusterNode>()
-  private owners: SlotOwners = []
+  protected owners: SlotOwners = []
   /** The primaries in the latest slot map. */
-  private primaryNodes: BuiltinClusterNode[] = []
+  protected primaryNodes: BuiltinClusterNode[] = []
   protected readonly map: ClusterMap<BuiltinClusterNode>
   private readonly unsharded: ClusterSubscriptions
   private readonly sharded: ClusterSubscriptions
@@ -290,7 +290,7 @@ export class BuiltinClusterClient implements RoutingClient {
     // Wait longer initially, so that all primaries are connected. Later, a long wait would delay requests to other nodes.
     const timeoutMs = this.primaryNodes.length === 0 ? INITIAL_CONNECT_TIMEOUT_MS : undefined
     await Promise.all(primaries.map((node) => node.whenUp(timeoutMs).catch(() => {})))
-    if (this.closed) return
+    if (this.closed || !this.started) return
     this.primaryNodes = primaries
     const noSlots = `${this.config.label}: the Cluster has no slots. If it is new, run redis-cli --cluster create`
     if (primaries.length === 0) this.lastNodeError = new ClientError('CONNECTION', noSlots)

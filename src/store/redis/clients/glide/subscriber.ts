@@ -35,6 +35,7 @@ export class GlideSubscriber {
   private readonly inFlight = new Set<Promise<unknown>>()
   private timer: Timer | undefined
   private replacing = false
+  private isPaused = false
   private closed = false
 
   constructor(
@@ -64,40 +65,58 @@ export class GlideSubscriber {
 
   /** Switches to a new client if that gets a reply. GLIDE neither detects a dead connection nor disconnects from a demoted primary. */
   async replaceClient(): Promise<void> {
-    if (this.closed || this.client === undefined || this.replacing) return
+    if (this.client === undefined || this.replacing) return
     this.replacing = true
     // If `createClient` rejects, the current client stays in use, and the next failed check tries again.
     const candidate = await this.createClient().catch(() => undefined)
     const hasResponded = candidate !== undefined && (await isResponding(candidate, ['PING']))
     this.replacing = false
-    if (!hasResponded || this.closed) return candidate?.close()
-    const previous = this.client
+    if (!hasResponded || this.isPaused) return candidate?.close()
+    void this.discardClient()
     this.client = Promise.resolve(candidate)
-    for (const channel of this.channels.values()) channel.connectionId = undefined
-    void discard(previous, [...this.channels.values()])
     await this.checkConnections()
   }
 
-  close(): void {
-    if (this.closed) return
-    this.closed = true
+  /** Closes the connection. After {@link resume}, the next check restores the subscriptions. */
+  pause(): void {
+    this.isPaused = true
     this.timer?.cancel()
-    const channels = [...this.channels.values()]
+    void this.discardClient()
+  }
+
+  resume(): void {
+    this.isPaused = false
+    this.scheduleCheck(0)
+  }
+
+  close(): void {
+    this.closed = true
+    this.pause()
     this.channels.clear()
-    void this.closeClient(channels)
   }
 
-  private async closeClient(channels: GlideChannel[]): Promise<void> {
-    await Promise.allSettled(this.inFlight)
-    if (this.client !== undefined) await discard(this.client, channels)
+  /** A closed GLIDE client keeps its connection for a while, so the subscriptions must end first. */
+  private async discardClient(): Promise<void> {
+    const channels = [...this.channels.values()]
+    for (const channel of channels) channel.connectionId = undefined
+    const opening = this.client?.catch(() => undefined)
+    this.client = undefined
+    const [client] = await Promise.all([opening, Promise.allSettled(this.inFlight)])
+    if (client === undefined) return
+    await Promise.allSettled(channels.map((channel) => sendUnsubscribe(client, channel)))
+    client.close()
   }
 
-  private async subscribeChannel(channel: GlideChannel): Promise<void> {
+  private getClient(): Promise<GlideClient> {
     this.client ??= this.createClient()
-    const client = await this.client.catch((error: unknown) => {
+    return this.client.catch((error: unknown) => {
       this.client = undefined
       throw error
     })
+  }
+
+  private async subscribeChannel(channel: GlideChannel): Promise<void> {
+    const client = await this.getClient()
     if (this.closed) return
     if (channel.connectionId === undefined) await checkPermission(client, channel)
     await sendSubscribe(client, channel, SUBSCRIBE_TIMEOUT_MS)
@@ -125,15 +144,15 @@ export class GlideSubscriber {
     await sendUnsubscribe(client, channel).catch(() => {})
   }
 
-  private scheduleCheck(): void {
+  private scheduleCheck(delayMs = CHECK_INTERVAL_MS): void {
     this.timer?.cancel()
-    if (this.closed || this.channels.size === 0) return
-    this.timer = this.clock.after(CHECK_INTERVAL_MS, () => void this.checkConnections().finally(() => this.scheduleCheck()))
+    if (this.isPaused || this.channels.size === 0) return
+    this.timer = this.clock.after(delayMs, () => void this.checkConnections().finally(() => this.scheduleCheck()))
   }
 
   /** Checks one random channel per connection, and every channel whose connection is unknown. */
   private async checkConnections(): Promise<void> {
-    const client = await this.client?.catch(() => undefined)
+    const client = await this.getClient().catch(() => undefined)
     if (client === undefined) return
     const groups = new Map<string, GlideChannel[]>()
     for (const channel of this.channels.values()) {
@@ -164,14 +183,6 @@ export class GlideSubscriber {
     channel.connectionId = connectionId
     for (const listener of channel.listeners) listener.restored()
   }
-}
-
-/** Unsubscribes and closes a client. A closed GLIDE client keeps its connection for a while, so the subscriptions must end first. */
-async function discard(pendingClient: Promise<GlideClient>, channels: readonly GlideChannel[]): Promise<void> {
-  const client = await pendingClient.catch(() => undefined)
-  if (client === undefined) return
-  await Promise.allSettled(channels.map((channel) => sendUnsubscribe(client, channel)))
-  client.close()
 }
 
 function sendSubscribe(client: GlideClient, { name, kind }: GlideChannel, timeoutMs: number): Promise<unknown> {

@@ -53,6 +53,7 @@ export class ClusterSubscriptions {
 
   /** Moves subscriptions to the right nodes. Call it whenever the slot map may have changed. */
   relocate(): void {
+    if (this.map.primaries().length === 0) return
     for (const subscription of this.subscriptions.values()) {
       const { address, channel } = subscription
       const isInPlace = address !== undefined && address === this.chooseNode(channel, address)?.address

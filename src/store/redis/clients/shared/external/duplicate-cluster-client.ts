@@ -39,6 +39,17 @@ export class DuplicateClusterClient extends BuiltinClusterClient {
     super.connect()
   }
 
+  limitIdle(isUnused: () => boolean): (isBusy: boolean) => void {
+    const disconnect = (reason: ClientError): void => {
+      this.isWanted = false
+      this.stop(reason)
+      // Without a slot map, the next request waits for all primaries, as the first one does.
+      this.owners = []
+      this.primaryNodes = []
+    }
+    return this.external.trackIdle({ isUnused, disconnect })
+  }
+
   /** Does nothing: the application's connections determine how long the process lives. */
   override keepProcessAlive(): void {}
 
