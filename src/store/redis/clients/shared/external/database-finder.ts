@@ -43,7 +43,7 @@ end`
 
 /** After this time without an answer, the application's connection counts as blocked. */
 const ANSWER_TIMEOUT_MS = 3_000
-/** The pause after a foreign reply. The application may have opened a transaction, and each question would become part of it. */
+/** The minimum pause after a foreign reply, for a user who may not list the connections. */
 const FOREIGN_REPLY_PAUSE_MS = 1_000
 const BLOCKED =
   'the client is blocked, so its database is unknown. Request a lock before its first blocking command, or block another client'
@@ -57,15 +57,12 @@ export class DatabaseFinder {
   private question: Promise<void> | undefined
   /** Why the application's connection has failed to answer. */
   private failure: ClientError | undefined
-  private notBeforeMs = Number.NEGATIVE_INFINITY
+  /** Set after a foreign reply. The application may have opened a transaction, and each question would become part of it. */
+  private pausedAtMs: number | undefined
   /** The ID of the application's server, until our connection has reached it too. */
   private runId: string | undefined
-  /** With the reply to another command, the locks could end up in the wrong database. */
-  private readonly sendExternal: NodeCommand
 
-  constructor(private readonly source: DatabaseSource) {
-    this.sendExternal = withOrderCheck((args) => source.command(args))
-  }
+  constructor(private readonly source: DatabaseSource) {}
 
   /** Asks the application's connection while ours is still being opened, if that cannot close it. */
   startAsking(): void {
@@ -79,6 +76,7 @@ export class DatabaseFinder {
    * @throws {ClientError} if the database is not known yet
    */
   async find(sendOwn: NodeCommand): Promise<number> {
+    if (this.pausedAtMs !== undefined && !(await mayBeInTransaction(sendOwn, this.pausedAtMs))) this.pausedAtMs = undefined
     this.ask()
     if (this.question !== undefined && this.database === undefined) await waitAtMost(ANSWER_TIMEOUT_MS, systemClock, this.question)
     const { database, runId } = this
@@ -95,10 +93,9 @@ export class DatabaseFinder {
   }
 
   private ask(): void {
-    if (this.question !== undefined || systemClock.now() < this.notBeforeMs) return
+    if (this.question !== undefined || this.pausedAtMs !== undefined) return
     this.failure = undefined
-    const runId = this.source.mayMisreportServer ? getRunId(this.sendExternal) : undefined
-    this.question = Promise.all([this.askDatabase(), runId]).then(
+    this.question = this.askServer().then(
       (answers) => {
         this.database = answers[0]
         this.runId = answers[1]
@@ -107,14 +104,20 @@ export class DatabaseFinder {
         const { code, message, replyCode } = toClientError(error)
         this.failure = new ClientError(code, `the client's database is unknown: ${message}`, replyCode)
         this.question = undefined
-        if (error instanceof ForeignReplyError) this.notBeforeMs = systemClock.now() + FOREIGN_REPLY_PAUSE_MS
+        if (error instanceof ForeignReplyError) this.pausedAtMs = systemClock.now()
       },
     )
   }
 
-  private async askDatabase(): Promise<number> {
-    const send = this.sendExternal
+  /** The first command is sent alone. In an open transaction, one that the user may not run would abort it. */
+  private async askServer(): Promise<[database: number, runId: string | undefined]> {
+    // With the reply to another command, the locks could end up in the wrong database.
+    const send = withOrderCheck((args) => this.source.command(args))
     const rights = (await send(['EVAL', RIGHTS_SCRIPT, '0']).catch(ignoreRefusal)) ?? 'no search'
+    return Promise.all([this.askDatabase(send, rights), this.source.mayMisreportServer ? getRunId(send) : undefined])
+  }
+
+  private async askDatabase(send: NodeCommand, rights: unknown): Promise<number> {
     if (rights === 'no select') return 0
     const reported = rights === 'no info' ? undefined : await getReportedDatabase(send)
     if (reported !== undefined) return reported
@@ -126,6 +129,14 @@ export class DatabaseFinder {
     const known = moved ?? this.source.selectedDatabase ?? (await send(['EVAL', COMPARE_SCRIPT, '0']).catch(ignoreRefusal))
     return Number(known ?? (await send(['EVAL', MARK_SCRIPT, '1', key])))
   }
+}
+
+/** Whether a connection that has sent a command since `sinceMs` is still in a transaction. The server counts idle time in whole seconds. */
+async function mayBeInTransaction(send: NodeCommand, sinceMs: number): Promise<boolean> {
+  if (systemClock.now() < sinceMs + FOREIGN_REPLY_PAUSE_MS) return true
+  const list = String(await send(['CLIENT', 'LIST']).catch(ignoreRefusal))
+  const maxIdleSeconds = (systemClock.now() - sinceMs) / 1_000 + 2
+  return [...list.matchAll(/ idle=(\d+) flags=\w*x/g)].some(([, idleSeconds]) => Number(idleSeconds) <= maxIdleSeconds)
 }
 
 async function getRunId(send: NodeCommand): Promise<string | undefined> {
