@@ -129,7 +129,7 @@ test.concurrent.for([
 )
 
 test.concurrent.for([
-  { user: 'a user who may write', rules: [], hasKeys: false },
+  { user: 'a user who may write, but not MOVE', rules: ['-move'], hasKeys: false },
   { user: 'a read-only user', rules: ['-@write'], hasKeys: true },
 ])('redis 4 hides its database: it is found without CLIENT INFO, for $user', async ({ rules, hasKeys }, context) => {
   const fixture = await openFixture(context, {})
@@ -143,6 +143,21 @@ test.concurrent.for([
   await (hasKeys ? other : locksmith).acquire(fixture.name)
   expect((await (hasKeys ? locksmith : other).query()).held).toMatchObject([{ name: fixture.name }])
   await Promise.all([locksmith.close(), other.close()])
+})
+
+test.concurrent('redis 4 hides its database: a listing finds an empty one without CLIENT INFO, and writes nothing', async (context) => {
+  const fixture = await openFixture(context, {})
+  await fixture.redis.command('ACL', 'SETUSER', 'app', 'on', '>secret', '~*', '&*', '+@all', '-client')
+  const { raw, dispose } = await configureLibrary('redis 4', { username: 'app', password: 'secret' }).connect(fixture.server.port)
+  context.onTestFinished(dispose)
+  await (raw as RawClient).select(SELECTED_DATABASE)
+  const locksmith = await fixture.createLocksmith({ client: raw })
+
+  expect((await locksmith.query()).held).toEqual([])
+  expect(await fixture.redis.command('INFO', 'persistence')).toMatch(/^rdb_changes_since_last_save:0\s/m)
+  await locksmith.acquire(fixture.name)
+  expect(await findDatabases(fixture)).toEqual([SELECTED_DATABASE])
+  await locksmith.close()
 })
 
 /** Blocks the connection, like a queue worker that waits for its next job. */

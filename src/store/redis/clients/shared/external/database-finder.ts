@@ -124,9 +124,11 @@ export class DatabaseFinder {
     if (rights === 'no search') return this.source.selectedDatabase ?? 0
 
     // From here on, rely on the library exactly where 3.5.3 does. Otherwise the two versions could lock in different databases.
+    const { hasKeylessHandshake, selectedDatabase } = this.source
+    if (hasKeylessHandshake && selectedDatabase !== undefined) return selectedDatabase
     const key = `${this.keyPrefix}database:${createCallId()}`
-    const moved = this.source.hasKeylessHandshake ? undefined : await send(['EVAL', MOVE_SCRIPT, '1', key]).catch(ignoreRefusal)
-    const known = moved ?? this.source.selectedDatabase ?? (await send(['EVAL', COMPARE_SCRIPT, '0']).catch(ignoreRefusal))
+    const moved = await send(['EVAL', MOVE_SCRIPT, '1', key]).catch(ignoreRefusal)
+    const known = moved ?? selectedDatabase ?? (await send(['EVAL', COMPARE_SCRIPT, '0']).catch(ignoreRefusal))
     return Number(known ?? (await send(['EVAL', MARK_SCRIPT, '1', key])))
   }
 }
