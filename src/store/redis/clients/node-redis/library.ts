@@ -1,6 +1,7 @@
 /** The type of a node-redis 4, 5 or 6 client, and helpers for its adapters. */
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
+import { withNativeTimers } from '../../../../util/time/with-native-timers.js'
 import { TCP_KEEP_ALIVE_MS } from '../shared/connection/response-watchdog.js'
 
 /** The members that client, sentinel and cluster objects have in common. */
@@ -54,6 +55,11 @@ const COMMAND_CHANNEL = 'tracing:node-redis:command:start'
 /** Overrides the application's default command options: version 6's timeout (its timer costs more than a command), type mapping, signal. */
 export const COMMAND_OPTIONS = Object.freeze({ timeout: 0, typeMapping: Object.freeze({}), abortSignal: undefined, asap: false })
 
+/** The library writes a command from a timer, which the application's test may have faked. */
+export function sendCommand(client: Pick<NodeRedisClient, 'sendCommand'>, args: readonly string[]): Promise<unknown> {
+  return withNativeTimers(() => client.sendCommand(args, COMMAND_OPTIONS))
+}
+
 /**
  * Returns the database of a client's connection according to the library. Version 5.12 and later expose it only on a diagnostics channel,
  * when a command is sent. For earlier versions, returns the database in the options.
@@ -65,7 +71,7 @@ export function getSelectedDatabase(client: NodeRedisClient, sender: Pick<NodeRe
   }
   subscribe(COMMAND_CHANNEL, onPublish)
   try {
-    sender.sendCommand(['EVAL', 'return 1', '0'], COMMAND_OPTIONS).catch(() => {})
+    sendCommand(sender, ['EVAL', 'return 1', '0']).catch(() => {})
   } finally {
     unsubscribe(COMMAND_CHANNEL, onPublish)
   }
