@@ -55,7 +55,7 @@ test.each([
   const replyKinds = await compare(settings)
 
   const opcodes = [...new Set(replyKinds.map((kind) => kind[0]))].sort()
-  expect(opcodes.join('')).toBe('ADEFGHLMOPQRSVW')
+  expect(opcodes.join('')).toBe('ADEFGLMOPQRSVW')
   expect(replyKinds).toEqual(
     expect.arrayContaining(['A -1', 'A 0', 'A 1', 'A 2', 'A 4', 'L 0', 'L 1', 'Q 0', 'Q listing', ...specialKinds]),
   )

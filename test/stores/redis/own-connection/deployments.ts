@@ -111,6 +111,13 @@ export class Deployment {
       await server.command('CONFIG', 'SET', 'tls-port', tlsPort)
       this.#tlsAddresses[`${host}:${port}`] = { host, port: tlsPort }
     }
+    // The nodes of a Valkey cluster announce port 0 for each other until they have learned the new ports.
+    const knowsAllPorts = async (server: RedisServer) => {
+      const shards = await server.command('CLUSTER', 'SHARDS').catch(() => [])
+      const portCount = JSON.stringify(shards).split('tls-port').length - 1
+      return portCount === 0 || portCount === this.#servers.primaries.length
+    }
+    for (const server of this.#servers.primaries) await until(() => knowsAllPorts(server))
     return Object.values(this.#tlsAddresses).map(({ host, port }) => `${host}:${port}`)
   }
 
