@@ -30,11 +30,11 @@ if (hasOwners) {
 
 await locksmith.acquire('held')
 locksmith.acquire('held').catch(() => {})
+// Lets the version finish the writes that it does not await, and puts the last token well after the first record of the time.
+await new Promise((resolve) => setTimeout(resolve, 2_000))
 // The release deletes the state, and with it the highest token.
 const released = await locksmith.acquire('released')
 await released.release()
-// Lets the version finish the writes that it does not await.
-await new Promise((resolve) => setTimeout(resolve, 300))
 writeSync(1, JSON.stringify({ serialized, tokens: { given: given.fencingToken, cart: cart?.fencingToken, last: released.fencingToken } }))
 
 if (end === 'crash') process.kill(process.pid, 'SIGKILL')

@@ -9,7 +9,7 @@
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir, uptime } from 'node:os'
-import { join } from 'node:path'
+import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { brotliCompressSync } from 'node:zlib'
 import { unpack } from '../package.mjs'
@@ -39,7 +39,7 @@ function record(end) {
     const target = readlinkSync(path)
     // The killed process has left this socket in /tmp.
     rmSync(target)
-    return { name, type: 'link', content: target }
+    return { name, type: 'link', content: basename(target) }
   })
   return { clocks, serialized, tokens, entries }
 }

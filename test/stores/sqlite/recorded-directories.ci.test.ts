@@ -62,7 +62,7 @@ async function restoreDirectory({ entries }: Recording): Promise<string> {
   for (const { name, type, content = '' } of entries) {
     const path = join(dir, name)
     if (type === 'file') writeFileSync(path, brotliDecompressSync(Buffer.from(content, 'base64')))
-    if (type === 'link') symlinkSync(content, path)
+    if (type === 'link') symlinkSync(join('/tmp', content), path)
     if (type === 'socket') await createAbandonedSocket(path)
   }
   return dir
