@@ -63,7 +63,7 @@ export function testBundlers(rows: [tool: string, format: 'cjs' | 'esm'][]): voi
     test('refuses locks if the renewal worker was bundled from 3.5.3', async () => {
       await bundle(inject('app'), join(unpackRelease(V3_5_3), '../lease/halocksmith-thread.js'), 'halocksmith-thread')
       const { file } = await bundle(inject('app'), 'stale-worker.mjs', 'stale')
-      expect(await runNode(dir, file)).toMatch(/^LOCK_OPTION .*bundle it again/)
+      expect(await runNode(dir, file)).toMatch(/^LOCK_OPTION .*its script has version 3\.5\.3.*Rebuild the bundle/)
     })
   })
 }
