@@ -36,6 +36,29 @@ test.for(kinds)('$name: the question enters a transaction once, and the lock is 
   expect(await (await settles(acquiring)).release()).toEqual({ released: true })
 })
 
+test('the transactions of other programs do not keep the lock waiting', async () => {
+  const kind = kinds[0] as ApplicationKind
+  const { application, acquiring } = await acquireInTransaction(kind)
+  let other = await deployment.connect(kind)
+  await other.send('MULTI')
+  await application.send('EXEC')
+
+  // At each listing, some connection is in a transaction.
+  let isGranted = false
+  const granted = settles(acquiring).finally(() => (isGranted = true))
+  granted.catch(() => {})
+  while (!isGranted) {
+    const countBefore = await countListings()
+    await until(async () => isGranted || (await countListings()) !== countBefore, { timeoutMs: 30_000, intervalMs: 50 })
+    const next = await deployment.connect(kind)
+    await next.send('MULTI')
+    await other.send('EXEC')
+    other = next
+  }
+  await other.send('EXEC')
+  expect(await (await granted).release()).toEqual({ released: true })
+})
+
 test('a user who may not list the connections completes the transaction, and then gets the lock', async () => {
   await deployment.addUser(USER.username, USER.password, '+@all', '-@dangerous')
   const { application, acquiring } = await acquireInTransaction(kinds[0] as ApplicationKind, USER)

@@ -50,6 +50,15 @@ const BLOCKED =
 const OTHER_SERVER =
   'the client is connected to another server than its options name. Do not share a socket object between clients, or pass a url to duplicate()'
 
+/** A transaction that lasts this long may be that of another program. */
+const MAX_PAUSE_MS = 30_000
+
+interface Pause {
+  readonly sinceMs: number
+  /** The connections that have been in a transaction at each listing. One of them may be the application's. */
+  suspectIds?: readonly string[]
+}
+
 export class DatabaseFinder {
   /** The beginning of the keys that the user may write. */
   keyPrefix = ''
@@ -58,7 +67,7 @@ export class DatabaseFinder {
   /** Why the application's connection has failed to answer. */
   private failure: ClientError | undefined
   /** Set after a foreign reply. The application may have opened a transaction, and each question would become part of it. */
-  private pausedAtMs: number | undefined
+  private pause: Pause | undefined
   /** The ID of the application's server, until our connection has reached it too. */
   private runId: string | undefined
 
@@ -76,7 +85,7 @@ export class DatabaseFinder {
    * @throws {ClientError} if the database is not known yet
    */
   async find(sendOwn: NodeCommand): Promise<number> {
-    if (this.pausedAtMs !== undefined && !(await mayBeInTransaction(sendOwn, this.pausedAtMs))) this.pausedAtMs = undefined
+    if (this.pause !== undefined && !(await mayBeInTransaction(sendOwn, this.pause))) this.pause = undefined
     this.ask()
     if (this.question !== undefined && this.database === undefined) await waitAtMost(ANSWER_TIMEOUT_MS, systemClock, this.question)
     const { database, runId } = this
@@ -93,7 +102,7 @@ export class DatabaseFinder {
   }
 
   private ask(): void {
-    if (this.question !== undefined || this.pausedAtMs !== undefined) return
+    if (this.question !== undefined || this.pause !== undefined) return
     this.failure = undefined
     this.question = this.askServer().then(
       (answers) => {
@@ -104,7 +113,7 @@ export class DatabaseFinder {
         const { code, message, replyCode } = toClientError(error)
         this.failure = new ClientError(code, `the client's database is unknown: ${message}`, replyCode)
         this.question = undefined
-        if (error instanceof ForeignReplyError) this.pausedAtMs = systemClock.now()
+        if (error instanceof ForeignReplyError) this.pause = { sinceMs: systemClock.now() }
       },
     )
   }
@@ -133,12 +142,16 @@ export class DatabaseFinder {
   }
 }
 
-/** Whether a connection that has sent a command since `sinceMs` is still in a transaction. The server counts idle time in whole seconds. */
-async function mayBeInTransaction(send: NodeCommand, sinceMs: number): Promise<boolean> {
-  if (systemClock.now() < sinceMs + FOREIGN_REPLY_PAUSE_MS) return true
+/** Whether a connection that has sent a command since the pause began is still in a transaction. The server counts idle time in whole seconds. */
+async function mayBeInTransaction(send: NodeCommand, pause: Pause): Promise<boolean> {
+  const pausedMs = systemClock.now() - pause.sinceMs
+  if (pausedMs < FOREIGN_REPLY_PAUSE_MS) return true
   const list = String(await send(['CLIENT', 'LIST']).catch(ignoreRefusal))
-  const maxIdleSeconds = (systemClock.now() - sinceMs) / 1_000 + 2
-  return [...list.matchAll(/ idle=(\d+) flags=\w*x/g)].some(([, idleSeconds]) => Number(idleSeconds) <= maxIdleSeconds)
+  const open = [...list.matchAll(/^id=(\d+) .* idle=(\d+) flags=\w*x/gm)].filter(
+    ([, , idleSeconds]) => Number(idleSeconds) <= pausedMs / 1_000 + 2,
+  )
+  pause.suspectIds = open.map(([, id = '']) => id).filter((id) => pause.suspectIds?.includes(id) ?? true)
+  return pause.suspectIds.length > 0 && pausedMs < MAX_PAUSE_MS
 }
 
 async function getRunId(send: NodeCommand): Promise<string | undefined> {
