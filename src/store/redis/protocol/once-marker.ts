@@ -1,6 +1,6 @@
 /**
  * Marks the claims of `once`, which accept another caller's cached result in place of the lock. The scripts recognize them by the claim's
- * `info`, a JSON array whose fifth and last element is `"once"`. 3.2.0 and earlier write and read the marker there, so it cannot move.
+ * `info`, a JSON array whose fifth and last element is `"once"`. Processes of 3.5.3 write and read the marker there, so it cannot move.
  */
 
 /** The marker for an `info` that is not such an array. */

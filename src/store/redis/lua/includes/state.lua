@@ -85,7 +85,7 @@ end
 
 -- Grants a claim for `lease` ms and returns the fencing token. Claims with different limits are each admitted by their own limit. The state
 -- stores the smallest limit, unless more permits than that are in use. The stored limit never changes while there are waiters, because
--- builds 1 to 3 of 3.0.0 reject claims with a different limit, even queued ones.
+-- `most` records a waiter's limit only if it exceeds the stored one.
 local function grant(state, id, claim, lease)
   local is_first = state.used == 0
   local holder = {
