@@ -16,8 +16,9 @@ import pg from 'pg'
 import postgresJs3 from 'postgres-3-4-9'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { HalocksmithOptions, HeldLock, LockFunction, Locksmith, LocksmithOptions } from '../../src/index.js'
+import { type Application, type ApplicationKind, getApplicationKinds, type Settings } from '../stores/redis/own-connection/applications.js'
 import { createCustomAdapter } from '../support/clients/custom-adapter.js'
-import { connectNodeRedis, type RawClient } from '../support/clients/libraries.js'
+import { connectNodeRedis, type RawClient, type Seed } from '../support/clients/libraries.js'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { CliProcess, useCli } from '../support/processes/cli.js'
 import { unpackRelease, V3_5_3 } from '../support/released.js'
@@ -112,6 +113,15 @@ async function connectClient(options = {}): Promise<RawClient> {
   return client
 }
 
+/** Connects a client of a library, to the server or through sentinels. */
+async function connectApplication(name: string, settings: Settings = {}, sentinels?: readonly Seed[]): Promise<Application> {
+  const kind = getApplicationKinds(sentinels ? 'sentinel' : 'server').find((candidate) => candidate.name === name) as ApplicationKind
+  const seeds = (sentinels ?? [redis]).map(({ host, port }) => ({ host, port })) as [Seed]
+  const application = await kind.connect({ seeds, tlsAddresses: {} }, settings)
+  onTestFinished(async () => void (await application.close()))
+  return application
+}
+
 /** While 3.5.3 holds a lock with the options, this build refuses them, and finds that lock with the changed ones. */
 async function expectSameLocks(options: LocksmithOptions, changed: LocksmithOptions): Promise<void> {
   await before.open(options).acquire('job')
@@ -145,10 +155,12 @@ describe('the store', () => {
     expect(() => after.open({ nodes: [{ port: redis.port, keyPrefix: 'shop:' }] })).toThrow(option)
     expect(() => after.openV2({ port: redis.port, keyPrefix: 'shop:' })).toThrow(option)
 
-    const client = await connectClient({ keyPrefix: 'shop:' })
-    expect(await before.isBusy({ client })).toBe(true)
-    expect(() => after.open({ client })).toThrow(option)
-    expect(await after.isBusy({ client, ...toOptions(option) })).toBe(true)
+    for (const name of ['redis 6', 'iovalkey']) {
+      const { client } = await connectApplication(name, { keyPrefix: 'shop:' })
+      expect(await before.isBusy({ client, onWarning() {} })).toBe(true)
+      expect(() => after.open({ client })).toThrow(option)
+      expect(await after.isBusy({ client, ...toOptions(option) })).toBe(true)
+    }
   })
 
   testRow('Pass an address beside an inherited getter', async () => {
@@ -199,6 +211,42 @@ describe('a Redis client', () => {
     const client = await connectClient()
     const wrapper = { isOpen: true, isReady: true, sendCommand: client.sendCommand.bind(client), on() {}, removeListener() {} }
     await expectSameLocks({ client: wrapper, onWarning() {} }, { client })
+  })
+
+  describe('of GLIDE', () => {
+    testRow('Log in a Redis client only with', async (option) => {
+      await redis.command('ACL', 'SETUSER', 'app', 'reset', 'on', '>first', '~*', '&*', '+@all')
+      const login = { username: 'app', password: 'first' }
+      const [older, newer] = [await connectApplication('GLIDE', login), await connectApplication('GLIDE', login)]
+      await redis.command('ACL', 'SETUSER', 'app', '<first', '>second')
+      for (const { setPassword } of [older, newer]) await setPassword('second')
+      await before.open({ client: older.client, onWarning() {} }).acquire('job')
+      await expect(after.isBusy({ client: newer.client })).rejects.toMatchObject(UNAVAILABLE)
+
+      const { client } = await connectApplication('GLIDE', { ...login, [option]: 'second' })
+      expect(await after.isBusy({ client })).toBe(true)
+    })
+
+    testRow('Pass your own wrapper of a node-redis', async () => {
+      const { client } = await connectApplication('GLIDE')
+      await expectSameLocks({ client: { customCommand: client.customCommand.bind(client) }, onWarning() {} }, { client })
+    })
+  })
+
+  describe('of ioredis with Sentinel', () => {
+    const replicas = useReplicaSet({ replicas: 1, sentinels: 1 })
+
+    testRow('Pass a Redis client whose server is at', async () => {
+      const { sentinels } = replicas.set
+      const { client } = await connectApplication('ioredis 6', {}, sentinels)
+      for (const sentinel of sentinels) await sentinel.kill()
+      await before.open({ client, onWarning() {} }).acquire('job')
+      const locksmith = after.open({ client, onWarning() {} })
+      await expect(locksmith.tryAcquire('job')).rejects.toMatchObject(UNAVAILABLE)
+
+      await sentinels[0]?.restart()
+      await until(async () => (await locksmith.tryAcquire('job').catch(() => undefined)) === null)
+    })
   })
 })
 
