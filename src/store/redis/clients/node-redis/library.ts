@@ -55,11 +55,6 @@ const COMMAND_CHANNEL = 'tracing:node-redis:command:start'
 /** Overrides the application's default command options: version 6's timeout (its timer costs more than a command), type mapping, signal. */
 export const COMMAND_OPTIONS = Object.freeze({ timeout: 0, typeMapping: Object.freeze({}), abortSignal: undefined, asap: false })
 
-/** The library writes a command from a timer, which the application's test may have faked. */
-export function sendCommand(client: Pick<NodeRedisClient, 'sendCommand'>, args: readonly string[]): Promise<unknown> {
-  return withNativeTimers(() => client.sendCommand(args, COMMAND_OPTIONS))
-}
-
 /**
  * Returns the database of a client's connection according to the library. Version 5.12 and later expose it only on a diagnostics channel,
  * when a command is sent. For earlier versions, returns the database in the options.
@@ -71,7 +66,7 @@ export function getSelectedDatabase(client: NodeRedisClient, sender: Pick<NodeRe
   }
   subscribe(COMMAND_CHANNEL, onPublish)
   try {
-    sendCommand(sender, ['EVAL', 'return 1', '0']).catch(() => {})
+    withNativeTimers(() => sender.sendCommand(['EVAL', 'return 1', '0'], COMMAND_OPTIONS)).catch(() => {})
   } finally {
     unsubscribe(COMMAND_CHANNEL, onPublish)
   }
