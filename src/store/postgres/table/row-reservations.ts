@@ -1,6 +1,6 @@
 /**
  * Stores a reservation (see `../../engine/optimistic/contention.ts`) as the last member of the JSON in the column `state`:
- * `"reserved":[untilMs,yieldsBeforeMs,owner]`. Older versions ignore the member, and drop it when they write.
+ * `"reserved":[untilMs,yieldsBeforeMs,owner]`. The next write of the state drops it.
  */
 
 import { RESERVATION_HORIZON_MS } from '../../engine/optimistic/contention.js'
