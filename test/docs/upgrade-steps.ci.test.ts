@@ -163,7 +163,7 @@ describe('the store', () => {
     }
   })
 
-  testRow('Pass an address beside an inherited getter', async () => {
+  testRow('Pass an address together with an inherited getter', async () => {
     const address = { host: '127.0.0.1', port: redis.port }
     await expectSameLocks({ redis: Object.assign(Object.create({ db: 3 }), address) }, { redis: address })
   })

@@ -74,8 +74,8 @@ export class DatabaseFinder {
   constructor(private readonly source: DatabaseSource) {}
 
   /** Asks the application's connection while ours is still being opened, if that cannot close it. */
-  startAsking(): void {
-    if (this.source.hasKeylessHandshake) runOutsideContext(() => this.ask())
+  startLookup(): void {
+    if (this.source.hasKeylessHandshake) runOutsideContext(() => this.ensureLookup())
   }
 
   /**
@@ -86,7 +86,7 @@ export class DatabaseFinder {
    */
   async find(sendOwn: NodeCommand): Promise<number> {
     if (this.pause !== undefined && !(await mayBeInTransaction(sendOwn, this.pause))) this.pause = undefined
-    this.ask()
+    this.ensureLookup()
     if (this.question !== undefined && this.database === undefined) await waitAtMost(ANSWER_TIMEOUT_MS, systemClock, this.question)
     const { database, runId } = this
     if (database === undefined) throw this.failure ?? new ClientError('CONNECTION', BLOCKED)
@@ -101,10 +101,10 @@ export class DatabaseFinder {
     return database
   }
 
-  private ask(): void {
+  private ensureLookup(): void {
     if (this.question !== undefined || this.pause !== undefined) return
     this.failure = undefined
-    this.question = this.askServer().then(
+    this.question = this.queryServer().then(
       (answers) => {
         this.database = answers[0]
         this.runId = answers[1]
@@ -119,14 +119,14 @@ export class DatabaseFinder {
   }
 
   /** The first command is sent alone. In an open transaction, one that the user may not run would abort it. */
-  private async askServer(): Promise<[database: number, runId: string | undefined]> {
+  private async queryServer(): Promise<[database: number, runId: string | undefined]> {
     // With the reply to another command, the locks could end up in the wrong database.
     const send = withOrderCheck((args) => this.source.command(args))
     const rights = (await send(['EVAL', RIGHTS_SCRIPT, '0']).catch(ignoreRefusal)) ?? 'no search'
-    return Promise.all([this.askDatabase(send, rights), this.source.mayMisreportServer ? getRunId(send) : undefined])
+    return Promise.all([this.queryDatabase(send, rights), this.source.mayMisreportServer ? getRunId(send) : undefined])
   }
 
-  private async askDatabase(send: NodeCommand, rights: unknown): Promise<number> {
+  private async queryDatabase(send: NodeCommand, rights: unknown): Promise<number> {
     if (rights === 'no select') return 0
     const reported = rights === 'no info' ? undefined : await getReportedDatabase(send)
     if (reported !== undefined) return reported
