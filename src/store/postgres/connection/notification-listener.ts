@@ -1,6 +1,7 @@
 /** Keeps this process's sessions subscribed to their notifications while they need them. Without a subscription, waiters poll. */
 
 import { backoff } from '../../../util/async/backoff.js'
+import { singleFlight } from '../../../util/async/single-flight.js'
 import { waitAtMost } from '../../../util/async/timeout.js'
 import { withProcessAlive } from '../../../util/process/keep-alive.js'
 import { systemClock, type Timer } from '../../../util/time/clock.js'
@@ -24,7 +25,6 @@ export class NotificationListener {
   /** The sessions that are subscribed, or have been told that notifications are not delivered. */
   private readonly subscribed = new Set<string>()
   private readonly warned = new WeakSet<BackendListener>()
-  private subscribing: Promise<Error | undefined> | undefined
   /** Why the connection was lost, until the listeners are told that the server is back. */
   private disconnectError: Error | undefined
   /** Statements work, but the subscription has failed or is overdue. */
@@ -116,14 +116,7 @@ export class NotificationListener {
   }
 
   /** Subscribes all sessions, or joins the attempt in progress. Resolves to the error if it fails. */
-  private subscribe(): Promise<Error | undefined> {
-    this.subscribing ??= this.subscribeEach()
-      .catch((error) => error)
-      .finally(() => {
-        this.subscribing = undefined
-      })
-    return this.subscribing
-  }
+  private readonly subscribe = singleFlight((): Promise<Error | undefined> => this.subscribeEach().catch((error) => error))
 
   private async subscribeEach(): Promise<void> {
     for (const [session, listener] of this.listeners) {

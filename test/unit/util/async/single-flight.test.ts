@@ -14,3 +14,9 @@ test('shares a rejection, and runs again after it', async () => {
   expect(await Promise.allSettled([run(), run()])).toEqual(Array(2).fill({ status: 'rejected', reason }))
   expect(await run()).toBe('ok')
 })
+
+test('passes on the arguments of the call that starts a run', async () => {
+  const run = singleFlight(async (text: string) => text)
+  expect(await Promise.all([run('first'), run('second')])).toEqual(['first', 'first'])
+  expect(await run('third')).toBe('third')
+})
