@@ -46,7 +46,7 @@ export function translateGuardError(cause: unknown, lock: HeldLock, transaction:
     }
     if (state === INSUFFICIENT_PRIVILEGE) {
       const remedy = `Grant the role USAGE on the table's schema, and run: GRANT SELECT, UPDATE ON ${table} TO <role>`
-      return createAccessError(lock, `the transaction's role lacks privileges on the lock table. ${remedy}`, { cause })
+      return createCheckError(lock, `the transaction's role lacks privileges on the lock table. ${remedy}. ${SEE_DOCS}`, { cause })
     }
   }
   return cause
@@ -58,15 +58,14 @@ export function translateMysqlGuardError(cause: unknown, lock: HeldLock, transac
   // With `innodb_snapshot_isolation`, MariaDB itself rejects a row that is newer than the snapshot.
   if (has(ER_CHECKREAD)) return createLostError(lock, cause)
 
-  const details = { key: lock.name, cause }
   if (has(ER_BAD_DB_ERROR, ER_NO_SUCH_TABLE)) {
-    return new LockOptionError('transaction', transaction, `must be on the server that has the table ${table}`, details)
+    return new LockOptionError('transaction', transaction, `must be on the server that has the table ${table}`, { key: lock.name, cause })
   }
 
   const lacksPrivileges = has(ER_DBACCESS_DENIED_ERROR, ER_TABLEACCESS_DENIED_ERROR, ER_COLUMNACCESS_DENIED_ERROR)
   if (!lacksPrivileges) return cause
   const remedy = `the transaction's user lacks privileges on the lock table. Run: GRANT SELECT, UPDATE ON ${table} TO <user>`
-  return new LockUnavailableError(`guard() cannot check lock ${JSON.stringify(lock.name)}: ${remedy}`, details)
+  return createCheckError(lock, remedy, { cause })
 }
 
 /** The transaction is intact, but is read-only, lacks the privilege, or has an isolation level that the binary log cannot record. */
@@ -93,34 +92,31 @@ function getErrorChain(error: unknown, depth = 0): Record<string, unknown>[] {
 /** Reports a failure of the store as a `LockUnavailableError`. */
 export function requestFromStore<Result>(lock: HeldLock, reply: Promise<Result>): Promise<Result> {
   return reply.catch((cause: Error) => {
-    throw new LockUnavailableError(`guard() cannot check lock ${JSON.stringify(lock.name)}: ${cause.message}`, { key: lock.name, cause })
+    throw createCheckError(lock, cause.message, { cause })
   })
 }
 
-export function createLostError(lock: HeldLock, cause?: unknown): LockLostError {
+export function createLostError({ name }: HeldLock, cause?: unknown): LockLostError {
   const reason = 'another holder acquired it, or the transaction took its snapshot before the lock was acquired'
-  return createNotCoveredError(lock, `${reason}. Roll back and acquire the lock first`, cause)
+  const remedy = 'Roll back and acquire the lock first'
+  return new LockLostError(`Lock ${JSON.stringify(name)} does not cover this transaction: ${reason}. ${remedy}`, { key: name, cause })
 }
 
 export function createRowSecurityError(lock: HeldLock, table: string): LockUnavailableError {
   // Each role needs a policy, and their names must differ.
   const policy = `CREATE POLICY <role> ON ${table} TO <role> USING (part = 1) WITH CHECK (false)`
   const alternative = 'If the role has such a policy, the transaction took its snapshot before the lock was acquired'
-  return createAccessError(lock, `row-level security hides its row from the transaction's role. Run: ${policy}. ${alternative}`)
+  return createCheckError(lock, `row-level security hides its row from the transaction's role. Run: ${policy}. ${alternative}. ${SEE_DOCS}`)
 }
 
 /** @param upgrade names the version of the driver to install */
-export function createForeignReplyError({ name }: HeldLock, upgrade: string): LockUnavailableError {
+export function createForeignReplyError(lock: HeldLock, upgrade: string): LockUnavailableError {
   const reason =
     "the transaction's driver returned the result of another query, so the application's own queries may receive wrong rows too"
   const remedy = `Roll back, ${upgrade}, and create a new client`
-  return new LockUnavailableError(`guard() cannot check lock ${JSON.stringify(name)}: ${reason}. ${remedy}`, { key: name })
+  return createCheckError(lock, `${reason}. ${remedy}`)
 }
 
-function createNotCoveredError({ name }: HeldLock, reason: string, cause?: unknown): LockLostError {
-  return new LockLostError(`Lock ${JSON.stringify(name)} does not cover this transaction: ${reason}`, { key: name, cause })
-}
-
-function createAccessError({ name }: HeldLock, reason: string, details?: { cause: unknown }): LockUnavailableError {
-  return new LockUnavailableError(`guard() cannot check lock ${JSON.stringify(name)}: ${reason}. ${SEE_DOCS}`, { key: name, ...details })
+export function createCheckError({ name }: HeldLock, reason: string, details?: { cause: unknown }): LockUnavailableError {
+  return new LockUnavailableError(`guard() cannot check lock ${JSON.stringify(name)}: ${reason}`, { key: name, ...details })
 }

@@ -1,10 +1,11 @@
 /** The part of `guard()` that runs in the application's MongoDB transaction. */
 
 import { randomUUID } from 'node:crypto'
-import { type HeldLock, LockOptionError, LockUnavailableError } from '../api.js'
+import { type HeldLock, LockOptionError } from '../api.js'
 import { readOption } from '../checks.js'
 import type { GuardRow } from '../store/index.js'
 import { wallMs } from '../util/time/native-timers.js'
+import { createCheckError } from './guard-errors.js'
 
 interface Collection {
   findOneAndUpdate(...args: object[]): Promise<{ readonly value?: { readonly callId?: unknown } | null } | null>
@@ -39,9 +40,7 @@ export function adaptSession(value: object, lock: HeldLock) {
 
       // After the reply to another command, the write may have failed or may be still to come. The store's probe would not notice that
       // while another transaction has locked the record.
-      if (result?.value?.callId !== callId) {
-        throw new LockUnavailableError(`guard() cannot check lock ${JSON.stringify(lock.name)}: ${FOREIGN_REPLY_TEXT}`, { key: lock.name })
-      }
+      if (result?.value?.callId !== callId) throw createCheckError(lock, FOREIGN_REPLY_TEXT)
       return true
     },
   }
