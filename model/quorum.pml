@@ -398,6 +398,25 @@ inline quarantine(s, isLong) {
 
 #define IS_RELIED_ON(s) (RELIES_ON(0, s) || RELIES_ON(1, s) || CLAIMS > 2 && RELIES_ON(CLAIMS - 1, s))
 
+/* A server that a review finds free of the long lease (store/redis/quorum/quarantine-reviewer.ts). */
+#ifdef REVIEW_ANY_PEER
+#define LACKS_LONG_LEASE(s) (holder[s] != 1)
+#else
+#define LACKS_LONG_LEASE(s) (voterState[s] == VOTING && holder[s] != 1)
+#endif
+#ifdef REVIEW_ONE_PEER
+#define PEERS_LACK_LONG_LEASE(s) (LACKS_LONG_LEASE(NEXT(s)) || LACKS_LONG_LEASE(LAST(s)))
+#else
+#define PEERS_LACK_LONG_LEASE(s) (LACKS_LONG_LEASE(NEXT(s)) && LACKS_LONG_LEASE(LAST(s)))
+#endif
+/* By the first review, usual leases have ended, and a claim that is still waiting no longer counts the lost vote. */
+#ifdef REVIEW_AT_ONCE
+#define IS_REVIEW_DUE(s) (!RELIES_ON(1, s))
+#else
+#define IS_REVIEW_DUE(s) (!RELIES_ON(1, s) && !(phase[0] == WAITING && trusts[LINK(0, s)]))
+#endif
+#define PASSES_REVIEW(s) (LONG_LEASE && voterState[s] == QUARANTINED && IS_REVIEW_DUE(s) && PEERS_LACK_LONG_LEASE(s))
+
 proctype server(byte s) {
   do
   :: d_step {
@@ -435,7 +454,7 @@ proctype server(byte s) {
   :: d_step { HAS_NO_RECORD(s) && !ALL_ARE_NEW -> quarantine(s, knowsLongLease[NEXT(s)] || knowsLongLease[LAST(s)]) }
 #endif
   :: d_step {
-      voterState[s] == QUARANTINED && !IS_RELIED_ON(s) || voterState[s] == QUARANTINED_SHORT && !RELIES_ON(1, s) ->
+      voterState[s] == QUARANTINED && !IS_RELIED_ON(s) || voterState[s] == QUARANTINED_SHORT && !RELIES_ON(1, s) || PASSES_REVIEW(s) ->
       printf("server %d votes again\n", s);
       /* By now, no request from before the quarantine is in flight. */
       for (d : 0 .. CLAIMS - 1) { lateRequest[LINK(d, s)] = 0 }

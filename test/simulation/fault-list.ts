@@ -231,10 +231,11 @@ export const FAULTS: Record<string, Fault> = {
     "redis.pcall('PEXPIRE', key, string.format('%.0f', 400 * DAY_MS))",
     "redis.pcall('PEXPIRE', key, string.format('%.0f', 30 * DAY_MS))",
   ],
+  // A review would repair this fault, so it is disabled too.
   'a quarantine lasts for the longest lease ever used': [
     { ...QUORUM, ...YEAR },
     'remainingMs: ANNOUNCEMENT_TTL_MS + leaseMs',
-    'remainingMs: 1e11',
+    'remainingMs: (QuarantineReviewer.prototype.onQuarantined = () => {}, 1e11)',
   ],
   'a renewal accepts the grant of a late request': [{ ...REDIS, ...LATE }, '(reply) > sharedGrant.lastToken', '(reply) < 0'],
   'a late yield takes back a newer vote': [{ ...QUORUM, ...LATE }, 'c.max_token and z.h.token <= c.max_token', 'c.max_token'],
@@ -262,6 +263,7 @@ export const FAULTS: Record<string, Fault> = {
     '$& if (lock.isVerification || (lock.isLastChance && lock.attempt)) return;',
   ],
   'a long extension is not announced': [{ workloads: ['longExtension'] }, 'await this.admission.announceLease(ttlMs);', ''],
+  'a review ignores the leases that are held': [{ workloads: ['longExtension'] }, 'Math.max(...leasesMs) +', ''],
   'holders wait behind waiters on a database': [{ ...DATABASES, ...OVERLOAD }, 'if (isOfHolder) {', 'if (true) {'],
   'releases wait behind waiters on a database': [{ ...DATABASES, ...OVERLOAD }, '? "release" : "waiter"', '? "waiter" : "waiter"'],
   'holders wait behind waiters on Redis': [{ ...REDIS, ...OVERLOAD }, BACKLOG_ORDER, OLD_BACKLOG_ORDER],

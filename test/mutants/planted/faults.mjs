@@ -886,6 +886,13 @@ export const FAULTS = {
       foundBy: { file: 'test/stores/redis/faults/quorum-old-snapshot.ci.test.ts', title: 'appendfsync everysec does not vote' },
     },
     {
+      name: 'a review of a quarantine ignores the leases of the other servers',
+      file: 'src/store/redis/quorum/quarantine-reviewer.ts',
+      code: '[node, ...witnesses.map((witness) => witness.node)]',
+      replacement: '[node]',
+      foundBy: { file: 'test/stores/redis/faults/quorum-quarantine.ci.test.ts', title: 'that only one other server has' },
+    },
+    {
       name: 'a Redis quorum does not copy a lock to a server that was down',
       file: 'src/store/redis/quorum/vote-restorer.ts',
       code: 'this.postponed.clear()',

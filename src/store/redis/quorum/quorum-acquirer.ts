@@ -16,6 +16,7 @@ import type { RedisStore } from '../redis-store.js'
 import type { HybridClock } from './hybrid-clock.js'
 import { asStoreFailure, noMajorityFailure, pollQuorum, QuorumReplies } from './poll.js'
 import type { QuorumNode } from './quorum-node.js'
+import { isVoteTooOld } from './vote-age.js'
 import { VoteTally } from './vote-tally.js'
 
 /** Once a majority has replied without a result, the other nodes get as long again as the round has taken, and at least this long. */
@@ -71,6 +72,8 @@ export class QuorumAttempt {
   readonly hints = new Set<string>()
   /** The indexes of the nodes on which the lock's token is low enough for a late yield. Each renewal cancels the yields there. */
   readonly yieldableVotes = new Set<number>()
+  /** By node: whether its last grant was pushed, and so lasts for the claim window instead of the requested lease. */
+  readonly isPushed: boolean[] = []
 
   constructor(readonly tally: VoteTally) {}
 
@@ -150,6 +153,7 @@ export class QuorumAcquirer {
     if (attempt === undefined) return false
     this.hybridClock.observe(grant.fencingToken + SPARE_TOKENS)
     if (!attempt.tally.recordPush(index, grant)) return true
+    attempt.isPushed[index] = true
     if (attempt.reportedGrant !== undefined) {
       // A grant that arrives together with the others is confirmed together with them.
       if (this.clock.now() - attempt.reportedAtMs > PUSH_WINDOW_MS) this.confirmLateGrant(attempt, index)
@@ -243,6 +247,7 @@ export class QuorumAcquirer {
       (reply) => {
         if (reply.status === 'granted') this.hybridClock.observe(reply.fencingToken + SPARE_TOKENS)
         tally.recordReply(index, reply, pushCount)
+        if (reply.status === 'granted') attempt.isPushed[index] = false
         round?.replies.recordReply(index, reply)
         onSettled()
       },
@@ -264,6 +269,7 @@ export class QuorumAcquirer {
   private evaluate(attempt: QuorumAttempt): void {
     const { tally, round } = attempt
     if (attempt.reportedGrant !== undefined) return
+    this.clearOldVotes(attempt)
     const quorumGrant = tally.getQuorumGrant(this.clock.now())
     // Grants from before this round have shorter leases, so wait for a majority of new replies.
     const hasMajorityReplied = round === undefined || round.replies.replyCount >= majoritySize(this.nodes.length)
@@ -274,6 +280,15 @@ export class QuorumAcquirer {
       this.concludeRound(attempt, round)
     } else if (tally.getValidGrants(this.clock.now()).length > 0) {
       this.scheduleSplitVote(attempt)
+    }
+  }
+
+  /** After a pause of the process, an old vote is treated like a lost reply, so the claim asks that node again. */
+  private clearOldVotes({ tally, isPushed }: QuorumAttempt): void {
+    for (const [index, vote] of tally.votes.entries()) {
+      if (vote?.status !== 'granted' || isPushed[index]) continue
+      const sentAtMs = vote.validUntilMs - tally.request.ttlMs
+      if (isVoteTooOld(this.clock, sentAtMs, vote.validUntilMs)) tally.clearVote(index)
     }
   }
 

@@ -48,6 +48,8 @@ export class QuorumNode {
     private readonly admit: (node: QuorumNode) => Promise<void>,
     /** Called when the node is no longer {@link isFailing}. */
     private readonly onRecovered: () => void = () => {},
+    /** Called when the node refuses a request because it is quarantined. */
+    private readonly onQuarantined: (node: QuorumNode, remainingMs: number) => void = () => {},
   ) {
     const { client, label, voterKey, clock } = options
     this.label = label
@@ -135,7 +137,10 @@ export class QuorumNode {
   }
 
   private recordAndThrow(cause: StoreFailure): never {
-    const failure = withQuarantineEnd(cause)
+    const quarantine = QUARANTINED.exec(cause.message)
+    if (quarantine !== null) this.onQuarantined(this, Number(quarantine[1]))
+
+    const failure = quarantine === null ? cause : withQuarantineEnd(cause, Number(quarantine[1]))
     if (failure.kind === 'unreachable' && ['', 'LOADING', 'NOVOTE'].includes(failure.replyCode)) {
       this.lastFailure = failure
       // In a rolling restart, the next server stops as soon as this one has loaded its data.
@@ -166,11 +171,9 @@ export class QuorumNode {
   }
 }
 
-/** Rewrites a quarantine error with an absolute time, which stays correct however late the message is read. */
-function withQuarantineEnd(failure: StoreFailure): StoreFailure {
-  const remainingMs = QUARANTINED.exec(failure.message)?.[1]
-  if (remainingMs === undefined) return failure
-  const message = `NOVOTE until ${formatTimeFromNow(Number(remainingMs))}: it may have lost held locks`
+/** Rewrites a quarantine error with an absolute time, which is the latest end however late the message is read. */
+function withQuarantineEnd(failure: StoreFailure, remainingMs: number): StoreFailure {
+  const message = `NOVOTE until ${formatTimeFromNow(remainingMs)}: it may have lost held locks`
   return new StoreFailure(failure.kind, message, failure, failure.replyCode)
 }
 

@@ -5,7 +5,7 @@
  * increasing fencing tokens.
  *
  * - `quorum-acquirer.ts` sends a claim to all nodes, and `vote-tally.ts` counts their votes
- * - `voter-admission.ts` decides which nodes may vote
+ * - `voter-admission.ts` decides which nodes may vote, and `quarantine-reviewer.ts` whether one may do so earlier
  * - `vote-restorer.ts` and `vote-copier.ts` give a node the held locks that it lacks, and `vote-remover.ts` the releases that it has missed
  * - `quorum-node.ts` talks to one node, and `poll.ts` sends one request to all nodes
  */
@@ -30,6 +30,7 @@ import {
   type RenewReply,
   rejectMinReplicas,
   type SessionListener,
+  StoreFailure,
   type StoreFilter,
   type StoreSnapshot,
   VERIFY_TTL_MS,
@@ -38,9 +39,11 @@ import type { RedisClient } from '../clients/client.js'
 import { voterKey } from '../protocol/keys.js'
 import { HybridClock } from './hybrid-clock.js'
 import { describeSilentNodes, pollQuorum, type QuorumReplies } from './poll.js'
+import { QuarantineReviewer } from './quarantine-reviewer.js'
 import { areRecordsDecided, isQueryDecided, mergeSnapshots, needsWaiters } from './query.js'
 import { PUSH_WINDOW_MS, QuorumAcquirer, type QuorumAttempt } from './quorum-acquirer.js'
 import { QuorumNode, type QuorumNodeOptions } from './quorum-node.js'
+import { isVoteTooOld, MAX_VOTE_AGE_MS } from './vote-age.js'
 import { hasTokenBelow, type MissingVote, type VotedLock } from './vote-copier.js'
 import { VoteRemover } from './vote-remover.js'
 import { getExpiryMs, type NodeRenewal, VoteRestorer } from './vote-restorer.js'
@@ -77,6 +80,7 @@ export class QuorumStore implements LockStore {
   private readonly nodes: readonly QuorumNode[]
   private readonly majority: number
   private readonly admission: VoterAdmission
+  private readonly reviewer: QuarantineReviewer
   private readonly acquirer: QuorumAcquirer
   private readonly restorer: VoteRestorer
   private readonly removers: readonly VoteRemover[]
@@ -89,11 +93,13 @@ export class QuorumStore implements LockStore {
     const { nodes, clock = systemClock, prefix } = options
     const recordKey = voterKey(prefix)
     this.clock = clock
-    this.admission = new VoterAdmission(recordKey, clock, () => this.acquirer.isHolding)
+    const onQuarantined = (node: QuorumNode, remainingMs: number) => this.reviewer.onQuarantined(node, remainingMs)
+    this.admission = new VoterAdmission(recordKey, clock, () => this.acquirer.isHolding, onQuarantined)
     const admit = (node: QuorumNode) => this.admission.admit(node)
     const onRecovered = () => this.restorer.onRecovered()
-    this.nodes = nodes.map((node) => new QuorumNode({ ...options, ...node, clock, voterKey: recordKey }, admit, onRecovered))
+    this.nodes = nodes.map((node) => new QuorumNode({ ...options, ...node, clock, voterKey: recordKey }, admit, onRecovered, onQuarantined))
     this.admission.nodes = this.nodes
+    this.reviewer = new QuarantineReviewer(this.nodes, prefix, clock)
     this.majority = majoritySize(nodes.length)
     const [{ store }] = this.nodes as [QuorumNode]
     this.claimWindowMs = store.claimWindowMs
@@ -212,6 +218,9 @@ export class QuorumStore implements LockStore {
       const status = nodeReplies[index]?.status
       if (decision === 'held' && status !== undefined) compareVote(index)
       if (decision === 'lost' && status !== 'lost') void this.releaseOnNode(index, name, id, this.getRemainingMs(attempt), {})
+    }
+    if (reply.status === 'held' && isVoteTooOld(this.clock, reply.validUntilMs - ttlMs, getExpiryMs(reply))) {
+      throw new StoreFailure('unreachable', `a majority of the servers took more than ${MAX_VOTE_AGE_MS} ms to confirm the lease`)
     }
     return reply
   }
@@ -336,7 +345,7 @@ export class QuorumStore implements LockStore {
     if (restoring !== undefined) await restoring
     this.closed = true
     for (const unwatch of this.unwatch) unwatch()
-    for (const part of [this.acquirer, this.restorer, ...this.removers]) part.close()
+    for (const part of [this.acquirer, this.restorer, this.reviewer, ...this.removers]) part.close()
     await Promise.all(this.nodes.map((node) => node.close()))
   }
 

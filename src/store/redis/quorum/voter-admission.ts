@@ -2,7 +2,7 @@
  * Decides which nodes of a quorum may vote. A node that has lost its data could grant a lock a second time, which would allow two
  * majorities. It is therefore quarantined until the longest lease that it may have granted has expired, as the Redlock description requires
  * ("Performance, crash recovery and fsync", redis.io). Each node stores this in its voter record, which this file writes and the scripts
- * read (`lua/includes/voter.lua`).
+ * read (`lua/includes/voter.lua`). `quarantine-reviewer.ts` later shortens a long quarantine to the leases that are still held.
  *
  * - *No record:* the node is new or has lost its data. The two cases are indistinguishable even if a majority has no records: some may have
  *   lost theirs, and the rest may never have been used. Such nodes are quarantined. Only if *no* node has a record are all new, and vote
@@ -20,6 +20,8 @@ import {
   type AdmissionDecision,
   type AnnouncedLease,
   hasDurableWrites,
+  isVoting,
+  MARGIN_MS,
   readVoterRecord,
   type VoterRecord,
   writeVoterRecord,
@@ -33,9 +35,6 @@ const REANNOUNCE_MS = 3_600_000
 
 /** The nodes assume twice that, which allows for a request that is delayed and for clock error. */
 const ANNOUNCEMENT_TTL_MS = 2 * REANNOUNCE_MS
-
-/** Allows for server clock error, network latency, and the uptime's resolution of one second. */
-const MARGIN_MS = 1_000
 
 /** The first element of `peers` if every node of the quorum had no record. */
 const ALL_NODES = 'all'
@@ -53,6 +52,8 @@ export class VoterAdmission {
     private readonly clock: Clock,
     /** Whether this locksmith holds locks. */
     private readonly isHolding: () => boolean = () => false,
+    /** Called when this locksmith has decided on a node's quarantine. */
+    private readonly onQuarantined: (node: QuorumNode, quarantineMs: number) => void = () => {},
   ) {}
 
   /** Announces to the nodes that leases of this duration will be requested. Returns undefined if they already know. */
@@ -181,7 +182,7 @@ export class VoterAdmission {
     const sources = records.filter((record) => record !== undefined)
     // A node that has restarted may have lost the latest announcements. Then a lease that seems to have ended may still be in use.
     // That lasts for its quarantine: otherwise, of two nodes that restart together, the first to be admitted would vouch for the other.
-    const isCurrent = witnesses.filter(({ state, isQuarantined }) => state === 'present' && !isQuarantined).length >= this.minWitnesses
+    const isCurrent = witnesses.filter(isVoting).length >= this.minWitnesses
     const leases = sources.flatMap((record) => record.leases).filter((lease) => !isCurrent || isInUse(lease))
     const maxLeaseMs = getLongestMs([...this.ownLeases, ...leases])
     const quarantineMs = isNew ? 0 : Math.max(0, maxLeaseMs + MARGIN_MS - ownRecord.idleMs)
@@ -196,6 +197,7 @@ export class VoterAdmission {
       if (witnesses.length + 1 + informedCount < majority) throwNoVote(node, 'a majority of the servers is reachable')
     }
     await this.writeDecision(node, { basedOn: ownRecord, quarantineMs, peers }, sources)
+    this.onQuarantined(node, quarantineMs)
   }
 }
 

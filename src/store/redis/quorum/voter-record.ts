@@ -3,8 +3,11 @@
 import { parseInteger, replyToString } from '../protocol/replies.js'
 import { markVoter } from '../scripts.generated.js'
 
-/** The subset of RedisStore that this file needs. */
-interface CommandSender {
+/** What a quarantine adds to a lease. Allows for server clock error, network latency, and the uptime's resolution of one second. */
+export const MARGIN_MS = 1_000
+
+/** The subset of RedisStore that sends plain commands. */
+export interface CommandSender {
   command(args: readonly string[]): Promise<unknown>
 }
 
@@ -43,6 +46,16 @@ export interface AdmissionDecision {
   readonly quarantineMs?: number
   /** The names of the records that were blank at the same time. If empty, the decision is provisional and the node does not vote yet. */
   readonly peers: readonly string[]
+}
+
+/** Whether the node may vote, so that no holder relies on anything that it has lost. */
+export function isVoting({ state, isQuarantined }: VoterRecord): boolean {
+  return state === 'present' && !isQuarantined
+}
+
+/** Identifies a `present` record. A restart changes its name, and a flush its peers. */
+export function getRecordId({ name, peers }: VoterRecord): string {
+  return `${name} ${peers.join(' ')}`
 }
 
 /** Resolves to the node's voter record. A node without one records that it was found blank. */

@@ -154,3 +154,21 @@ test('a claim that is resent to a server has the ticket of its first request', (
   acquirer.resendWaitingClaims(2)
   expect(sent.map(({ ticket }) => ticket)).toEqual([0, 0, 0, sent[0]?.proposedUs])
 })
+
+test.each([
+  [29_000, 'granted'],
+  [31_000, 'unreachable'],
+])('a long lease whose second vote arrives %i ms after the first is %s', async (delayMs, result) => {
+  const { clock, requests, acquirer, granted } = createFixture()
+  const ttlMs = 3_600_000
+  const grantLongLease = () => ({ ...granted(), validUntilMs: clock.now() + ttlMs })
+  const outcome = acquirer.acquire({ ...REQUEST, ttlMs }).then(
+    ({ status }) => status,
+    ({ kind }) => kind,
+  )
+  requests[0]?.reply(grantLongLease())
+  await clock.advance(delayMs)
+  requests[1]?.reply(grantLongLease())
+  requests[2]?.fail()
+  expect(await outcome).toBe(result)
+})

@@ -151,3 +151,24 @@ test.each([
   expect(results).toEqual(expected)
   expect(warn.mock.calls).toEqual(expected.map(() => [expect.stringContaining('only 2 of 3 servers')]))
 })
+
+test.each([
+  [29_000, 'held'],
+  [31_000, 'unreachable'],
+])('a long extension whose second vote arrives %i ms after the first is %s', async (delayMs, result) => {
+  let replyLate: (reply: unknown) => void = () => {}
+  const lateReply = new Promise((resolve) => {
+    replyLate = resolve
+  })
+  const replies = { a: [] as unknown[], b: [lateReply], c: [] }
+  const { clock, store } = open(replies)
+  const ttlMs = 3_600_000
+  replies.a.push({ status: 'held', validUntilMs: clock.now() + ttlMs })
+  const outcome = store.renew('k', 's.1', ttlMs).then(
+    ({ status }) => status,
+    ({ kind }) => kind,
+  )
+  await clock.advance(delayMs)
+  replyLate({ status: 'held', validUntilMs: clock.now() + ttlMs })
+  expect(await outcome).toBe(result)
+})
