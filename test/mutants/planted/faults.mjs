@@ -981,6 +981,15 @@ export const FAULTS = {
       foundBy: { file: 'test/stores/redis/faults/cluster.ci.test.ts', title: 'only configured node is killed' },
     },
   ],
+  'A Redis primary that was replaced renews no lease': [
+    {
+      name: 'a silent replica vouches for a Redis primary',
+      file: 'src/store/redis/topology/failover-client.ts',
+      code: 'lagSeconds <= MAX_REPLICA_LAG_SECONDS',
+      replacement: 'lagSeconds >= 0',
+      foundBy: { file: 'test/stores/redis/topology/replaced-primary.ci.test.ts', title: 'loses its lock within a lease' },
+    },
+  ],
   "Only a server's clock that is set forward ends a lease early": [
     {
       name: "a lock is lost when the application's clock is set forward",

@@ -7,10 +7,20 @@ import { singleFlight } from '../../../util/async/single-flight.js'
 import type { Clock, Timer } from '../../../util/time/clock.js'
 import type { RedisTarget } from '../options/targets.js'
 
+/** What shows that a primary has not been replaced. Either part is enough. */
+export interface PrimaryEvidence {
+  /** The start of the last search that reached so many servers that the others could not fail over without them. */
+  confirmedAtMs: number
+  /** No replica has been promoted while this many follow the primary. */
+  requiredReplicaCount: number
+}
+
 /** Finds the primary by querying nodes or sentinels. */
 export interface PrimaryResolver {
   /** Settles within a timeout. Rejects with a `ClientError` if there is no primary or its address is unknown. */
   findPrimary(): Promise<RedisTarget>
+  /** Updated by each search. Undefined if the resolver does not know how a failover is decided. */
+  readonly evidence?: Readonly<PrimaryEvidence> | undefined
   /** Subscribes to failover notifications. */
   watchChanges?(onChange: () => void): void
   /** Called if the resolved node is not a primary. The nodes' host names may resolve to other machines by now. */
@@ -50,18 +60,18 @@ export class PrimaryMonitor {
 
   /** Resolves to the current primary. Rejects if there is none. */
   async resolvePrimary(): Promise<RedisTarget> {
-    if (!this.isWatching) this.resolver.watchChanges?.(() => this.refresh())
+    if (!this.isWatching) this.resolver.watchChanges?.(() => void this.refresh())
     this.isWatching = true
     this.last = await this.find()
     this.foundAtMs = this.clock.now()
     return this.last
   }
 
-  /** Resolves the primary again, because it may have changed. */
-  refresh(): void {
+  /** Resolves the primary again, because it may have changed. Never rejects. */
+  async refresh(): Promise<void> {
     const { last } = this
     if (last === undefined || this.closed) return
-    this.find().then(
+    await this.find().then(
       (primary) => {
         this.foundAtMs = this.clock.now()
         if (primary.label === this.last?.label || this.last !== last || this.closed) return
@@ -95,7 +105,7 @@ export class PrimaryMonitor {
     this.timer = this.clock.after(REFRESH_INTERVAL_MS, () => {
       this.timer = undefined
       if (!this.busy && this.clock.now() - this.usedAtMs > IDLE_MS) return
-      this.refresh()
+      void this.refresh()
       this.armTimer()
     })
   }

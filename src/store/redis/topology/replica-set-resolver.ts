@@ -5,7 +5,7 @@ import type { Clock } from '../../../util/time/clock.js'
 import { ClientError } from '../clients/client.js'
 import type { RedisTarget } from '../options/targets.js'
 import { findPrimaryIndex, formatProbeResult } from './classify.js'
-import type { PrimaryResolver } from './primary-monitor.js'
+import type { PrimaryEvidence, PrimaryResolver } from './primary-monitor.js'
 import { type ProbeResult, probeNodes, type ReplicaSetNode } from './probe.js'
 import type { ReplicaPromoter } from './replica-promoter.js'
 
@@ -13,15 +13,22 @@ import type { ReplicaPromoter } from './replica-promoter.js'
 const PROBE_TIMEOUT_MS = 1_000
 
 export class ReplicaSetResolver implements PrimaryResolver {
+  readonly evidence: PrimaryEvidence | undefined
+
   constructor(
     private readonly nodes: readonly ReplicaSetNode[],
     private readonly clock: Clock,
     /** Promotes a replica when the primary is down. Undefined if failover is handled externally. */
     private readonly promoter?: ReplicaPromoter,
-  ) {}
+  ) {
+    // A promotion needs a majority of the nodes, none of which follows the old primary.
+    const requiredReplicaCount = nodes.length - majoritySize(nodes.length)
+    this.evidence = promoter && { confirmedAtMs: Number.NEGATIVE_INFINITY, requiredReplicaCount }
+  }
 
   async findPrimary(): Promise<RedisTarget> {
     const { nodes, clock, promoter } = this
+    const startedAtMs = clock.now()
     // The promoter needs all replies.
     const isSufficient = promoter === undefined ? isPrimaryCertain : () => false
     const results = await probeNodes(nodes, { timeoutMs: PROBE_TIMEOUT_MS, graceMs: 0, clock, isSufficient })
@@ -36,6 +43,7 @@ export class ReplicaSetResolver implements PrimaryResolver {
     const replyCount = results.filter(({ reply }) => !(reply instanceof ClientError)).length
     if (promoter !== undefined && replyCount < majoritySize(nodes.length))
       throw new ClientError('CONNECTION', `no majority of the nodes is reachable: ${summary}`)
+    if (this.evidence !== undefined) this.evidence.confirmedAtMs = startedAtMs
     return primary.target
   }
 

@@ -10,7 +10,7 @@ import { toClientError } from '../clients/shared/library-errors.js'
 import { withReplyTimeout } from '../clients/shared/reply-timeout.js'
 import type { RedisTarget } from '../options/targets.js'
 import { fanOut } from './fan-out.js'
-import type { PrimaryResolver } from './primary-monitor.js'
+import type { PrimaryEvidence, PrimaryResolver } from './primary-monitor.js'
 import type { SeedNode } from './probe.js'
 
 /** A sentinel that does not reply within this time is ignored. */
@@ -27,6 +27,9 @@ interface SentinelReply {
   readonly host: string
   readonly port: number
   readonly epoch: number
+  /** The numbers of replicas and of sentinels that it knows, including itself and those that are down. */
+  readonly replicaCount: number
+  readonly sentinelCount: number
 }
 
 export interface SentinelSet {
@@ -38,6 +41,7 @@ export interface SentinelSet {
 }
 
 export class SentinelResolver implements PrimaryResolver {
+  readonly evidence: PrimaryEvidence = { confirmedAtMs: Number.NEGATIVE_INFINITY, requiredReplicaCount: 0 }
   private readonly cleanups: (() => void)[] = []
   /** The reply with the highest epoch so far. */
   private newest: SentinelReply | undefined
@@ -51,17 +55,32 @@ export class SentinelResolver implements PrimaryResolver {
   ) {}
 
   async findPrimary(): Promise<RedisTarget> {
+    const startedAtMs = this.clock.now()
     const results = await this.queryAll()
     const replies = results.filter((result): result is SentinelReply => !(result instanceof ClientError))
     if (replies.length === 0) {
       const errors = results.map((result, i) => formatError(this.set.sentinels[i] as SeedNode, result as ClientError))
       throw new ClientError('CONNECTION', `no sentinel reported the primary ${JSON.stringify(this.set.primaryName)}: ${errors.join('; ')}`)
     }
+    this.recordEvidence(replies, startedAtMs)
+
     const { host, port } = this.selectReply(replies)
     const { options, label } = this.set.createTarget(host, port)
     const sentinelHosts = this.set.sentinels.map((sentinel) => getHost(sentinel.label))
     const socket = getDiscoveredSocketOptions(host, port, (options.socket ?? {}) as NodeRedisSocketOptions, sentinelHosts)
     return { options: { ...options, socket }, label }
+  }
+
+  /**
+   * A failover needs the votes of a majority of all sentinels, and can promote any replica. A majority of the listed sentinels is always
+   * accepted, because the others cannot be asked, and may have been removed long ago.
+   */
+  private recordEvidence(replies: readonly SentinelReply[], startedAtMs: number): void {
+    const listedCount = this.set.sentinels.length
+    const totalCount = Math.max(listedCount, ...replies.map(({ sentinelCount }) => sentinelCount))
+    const canOthersFailOver = totalCount - replies.length >= majoritySize(totalCount)
+    if (!canOthersFailOver || replies.length >= majoritySize(listedCount)) this.evidence.confirmedAtMs = startedAtMs
+    this.evidence.requiredReplicaCount = Math.max(...replies.map(({ replicaCount }) => replicaCount))
   }
 
   /** Selects the highest epoch. Sentinels learn of a failover at different times, so a lower epoch wins only after they were reset. */
@@ -135,7 +154,9 @@ export class SentinelResolver implements PrimaryResolver {
     const epoch = Number(getField(details, 'config-epoch') ?? 0)
     const isAddress = typeof host === 'string' && host !== '' && Number(port) > 0 && Number(port) <= 65_535
     if (!isAddress || !Number.isSafeInteger(epoch)) return new ClientError('REPLY', 'replied with an invalid primary address')
-    return { host, port: Number(port), epoch }
+    const replicaCount = Number(getField(details, 'num-slaves')) || 0
+    const sentinelCount = 1 + (Number(getField(details, 'num-other-sentinels')) || 0)
+    return { host, port: Number(port), epoch, replicaCount, sentinelCount }
   }
 }
 

@@ -8,6 +8,7 @@ import { flushPromises } from '../../../../support/store/fake-store.js'
 /** A sentinel whose replies the test controls. */
 class FakeSentinel extends FakeClient {
   isDown = false
+  otherCount = 2
 
   async whenOpen(): Promise<void> {
     if (this.isDown) throw new ClientError('CONNECTION', 'connect ECONNREFUSED')
@@ -16,7 +17,16 @@ class FakeSentinel extends FakeClient {
   /** Replies to the two commands of a primary lookup. */
   async replyWith(port: number, epoch: number): Promise<void> {
     await this.take('SENTINEL').reply(['10.0.0.1', String(port)])
-    await this.take('SENTINEL').reply(['name', 'm', 'config-epoch', String(epoch)])
+    await this.take('SENTINEL').reply([
+      'name',
+      'm',
+      'config-epoch',
+      String(epoch),
+      'num-slaves',
+      '2',
+      'num-other-sentinels',
+      String(this.otherCount),
+    ])
   }
 }
 
@@ -42,6 +52,25 @@ async function resolvePrimary(...replies: ([port: number, epoch: number] | undef
   await clock.advance(2_000)
   return result
 }
+
+test.each([
+  [3, 3, 2, true],
+  [3, 3, 1, false],
+  [2, 2, 1, true],
+  [3, 2, 1, false],
+  [3, 1, 1, true],
+  [5, 3, 2, true],
+])(
+  'of %i sentinels, %i are listed and %i reply: the primary is confirmed: %s',
+  async (totalCount, listedCount, replyCount, isConfirmed) => {
+    const listed = sentinels.slice(0, listedCount).map((client, i) => ({ client, label: `s${i}:26379` }))
+    for (const sentinel of sentinels) sentinel.otherCount = totalCount - 1
+    resolver = new SentinelResolver({ sentinels: listed, primaryName: 'm', createTarget: () => ({ options: {}, label: 'primary' }) }, clock)
+    const startedAtMs = clock.now()
+    await resolvePrimary(...Array<[number, number]>(replyCount).fill([1, 0]))
+    expect(resolver.evidence).toEqual({ confirmedAtMs: isConfirmed ? startedAtMs : Number.NEGATIVE_INFINITY, requiredReplicaCount: 2 })
+  },
+)
 
 describe('the primary address', () => {
   test('comes from the sentinel that knows of the latest failover', async () => {
