@@ -72,7 +72,7 @@ export class AcquireCoordinator {
     this.throttle = new HandoffThrottle(clock)
     this.canceller = new ClaimCanceller(context)
     this.queues = new WaitQueueMap(clock, options.handoffLimits.maxCount > 0, (slot) => this.poll(slot))
-    this.timeouts = new WaitTimeouts(store, clock, (pending, error) =>
+    this.timeouts = new WaitTimeouts(store, clock, context.graceGate, (pending, error) =>
       this.abort(pending, () => (error === undefined ? pending.resolve(null) : pending.reject(error))),
     )
     this.outageReporter = new OutageReporter(store, clock, context.warnings, () => this.queues.values())
@@ -114,7 +114,7 @@ export class AcquireCoordinator {
 
     if (queue === undefined || nextWaiter === undefined) return false
     if (!isHandoffCompatible(sharedGrant.request, nextWaiter.claim)) return false
-    if (this.maybeRevoked.get(sharedGrant.id)) return false
+    if (this.maybeRevoked.get(sharedGrant.id) || !this.context.graceGate.allowsHandoff(name)) return false
     const fencingToken = sharedGrant.handOff(nowMs, nextWaiter.priority, queue.contention, this.options.handoffLimits)
     if (fencingToken === undefined) {
       if (sharedGrant.isTooOldForHandoff(nowMs)) this.pollAfterRelease(queue)

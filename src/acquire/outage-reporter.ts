@@ -1,5 +1,6 @@
 /** Warns, once per cause and outage, when acquire calls wait for an unreachable store. The application could otherwise hang silently. */
 
+import { GraceFailure } from '../store/loss-monitor.js'
 import type { LockStore } from '../store/store.js'
 import { type Clock, STALL_THRESHOLD_MS, type Timer } from '../util/time/clock.js'
 import type { Warnings } from '../warnings.js'
@@ -48,7 +49,8 @@ export class OutageReporter {
     // If the store has replied to other claims, these will soon get a reply too, or their requests will fail.
     const isSilent = !this.store.hasAnswered
     const blockedQueues = this.getQueues().filter(({ waiters, hasAnswered, lastError }) => {
-      if (waiters.first === undefined) return false
+      // A grace period has its own warning.
+      if (waiters.first === undefined || lastError instanceof GraceFailure) return false
       const hasFailed = lastError !== undefined
       const isUnanswered = isSilent && !hasAnswered
       return hasFailed || isUnanswered

@@ -1,5 +1,6 @@
 /** Times out pending acquire calls (claims) when their `waitMs` has elapsed. */
 
+import { type GraceGate, MAX_WITHHELD_MS } from '../lease/grace-gate.js'
 import type { LockStore } from '../store/store.js'
 import type { Clock } from '../util/time/clock.js'
 import { setReplyTimer } from '../util/time/reply-timer.js'
@@ -28,6 +29,7 @@ export class WaitTimeouts {
   constructor(
     private readonly store: StoreHealth,
     private readonly clock: Clock,
+    private readonly graceGate: GraceGate,
     /** `error` is set if the wait timed out because the store was unreachable, and not because the lock was busy. */
     private readonly onTimeout: (pending: PendingClaim, error: Error | undefined) => void,
   ) {}
@@ -47,12 +49,16 @@ export class WaitTimeouts {
 
   /** Returns how long a claim may wait for the first reply about its lock, even if `waitMs` is shorter. */
   private getFirstReplyLimitMs({ startedAtMs, waitOptions }: PendingClaim): number {
+    if (this.graceGate.withheldCount > 0) return waitOptions.waitMs + MAX_WITHHELD_MS
     const { lastPartialReplyAtMs = Number.NEGATIVE_INFINITY } = this.store
     return lastPartialReplyAtMs > startedAtMs ? waitOptions.waitMs + PARTIAL_REPLY_GRACE_MS : FIRST_REPLY_GRACE_MS
   }
 
   /** Returns undefined if no request has failed, and the store has reported the lock as busy or is responding to other requests. */
   private getUnavailableError({ claim, queue, startedAtMs }: PendingClaim): Error | undefined {
+    const graceFailure = this.graceGate.explain(claim, claim.role)
+    if (graceFailure !== undefined) return createStoreError(claim.name, this.store.lastError ?? graceFailure)
+
     const { hasAnswered, lastError } = queue ?? {}
     const isUsable = lastError === undefined && (hasAnswered === true || isResponding(this.store, this.clock.now(), startedAtMs))
     return isUsable ? undefined : createStoreError(claim.name, this.store.lastError ?? lastError)

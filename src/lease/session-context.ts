@@ -3,6 +3,7 @@
 import type { LockStore } from '../store/store.js'
 import type { Clock } from '../util/time/clock.js'
 import type { Warnings } from '../warnings.js'
+import type { GraceGate } from './grace-gate.js'
 import type { Releaser } from './releaser.js'
 import type { SilenceMonitor } from './silence-monitor.js'
 
@@ -13,6 +14,7 @@ export interface SessionContext {
   readonly session: string
   readonly silenceMonitor: SilenceMonitor
   readonly releaser: Releaser
+  readonly graceGate: GraceGate
   readonly warnings: Warnings
   /** Whether the owner of a lock has raised its token, by acquiring it together with further names. */
   readonly isRaisedByOwner: (name: string, id: string) => Promise<boolean>

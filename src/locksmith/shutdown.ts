@@ -38,6 +38,7 @@ export async function shutDown(drainMs: number, session: SessionParts, requests:
   lifecycle.isClosed = true
   // Must come first, or locks would be handed off to claims that are about to be rejected.
   const claimsCanceled = coordinator.close()
+  services.graceGate.stop()
   if (drainMs > 0) await drain(drainMs, session)
   lifecycle.isDrained = true
   worker?.endWait()
@@ -62,6 +63,7 @@ export async function shutDown(drainMs: number, session: SessionParts, requests:
     waitMs = releaser.lastReplyAtMs + RELEASE_TIMEOUT_MS - clock.now()
   }
 
+  services.graceGate.close()
   await waitAtMost(DISCONNECT_TIMEOUT_MS, clock, Promise.all([leaseManager.close(), subscription.close()]))
   services.silenceMonitor.close()
 }

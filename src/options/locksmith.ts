@@ -1,8 +1,18 @@
 /** Validates the options of `createLocksmith()` and converts them to settings. No other code reads the raw options. */
 
-import { checkBoolean, checkDuration, checkInteger, checkObject, checkWaitMs, readOption, rejectUnknownOptions } from '../checks.js'
+import {
+  checkBoolean,
+  checkDuration,
+  checkInteger,
+  checkObject,
+  checkWaitMs,
+  MAX_DURATION_MS,
+  readOption,
+  rejectUnknownOptions,
+} from '../checks.js'
 import { LockOptionError, REDACTED } from '../errors.js'
 import { resolveStoreOptions, type StoreConfig } from '../store/factory.js'
+import { DEFAULT_GRACE_MS } from '../store/loss-monitor.js'
 import { relocateMisplacedOptions, toOptionsObject } from '../store/misplaced-options.js'
 import type { StoreOptions } from '../store/store-options.js'
 import type { StoreSet } from '../store/store-set.js'
@@ -44,6 +54,12 @@ export interface LocksmithOptions extends StoreOptions {
    * @default true
    */
   detectDeadlocks?: boolean | undefined
+  /**
+   * For how many milliseconds no lock is granted after the store may have lost locks, as in a restart or a failover. Use the same value in
+   * all processes, and at least their usual `ttlMs`. `0` turns the grace period off, so that a lock can then have two holders.
+   * @default 30_000
+   */
+  graceMs?: number | undefined
   /** A label for this application, which `query()` returns along with the host name and process ID. At most 256 characters. */
   name?: string | undefined
   /** Receives every warning of this locksmith, which then emits no process warnings. An error of the callback is ignored. */
@@ -58,6 +74,7 @@ const CORE_OPTIONS = [
   'handOverLimit',
   'handOverMs',
   'detectDeadlocks',
+  'graceMs',
   'renewInThread',
   'onWarning',
 ]
@@ -80,6 +97,7 @@ export interface LocksmithSettings {
   readonly handoffLimits: HandoffLimits
   readonly storeConfig: StoreConfig
   readonly detectDeadlocks: boolean
+  readonly graceMs: number
   readonly renewInThread: RenewalWorkerSettings
 }
 
@@ -121,7 +139,7 @@ function normalize(stores: StoreSet, options: LocksmithOptions): LocksmithOption
 
 function toSettings(stores: StoreSet, options: LocksmithOptions): LocksmithSettings {
   rejectUnknownOptions(options, getLocksmithOptionNames(stores), stores.factoryName, getReplacements(stores))
-  const { ttlMs, waitMs, minReplicas, name, handOverLimit, handOverMs, detectDeadlocks = true } = options
+  const { ttlMs, waitMs, minReplicas, name, handOverLimit, handOverMs, detectDeadlocks = true, graceMs = DEFAULT_GRACE_MS } = options
   if (name !== undefined && (typeof name !== 'string' || name.length > 256)) {
     throw new LockOptionError('name', name, 'must be a string of at most 256 characters')
   }
@@ -150,5 +168,6 @@ function toSettings(stores: StoreSet, options: LocksmithOptions): LocksmithSetti
     storeConfig,
     renewInThread,
     detectDeadlocks: checkBoolean('detectDeadlocks', detectDeadlocks),
+    graceMs: checkInteger('graceMs', graceMs, 0, MAX_DURATION_MS),
   }
 }

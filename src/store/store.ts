@@ -7,6 +7,7 @@
  */
 
 import type { Clock } from '../util/time/clock.js'
+import type { LossMonitor } from './loss-monitor.js'
 import type { PoolRequest } from './pools.js'
 
 /** A lock request. It is idempotent: resending an `id` returns its existing grant or queue position, and never creates a second one. */
@@ -378,6 +379,8 @@ export interface LockStore {
   readonly leaseWatchers?: Set<() => void> | undefined
   /** Whether requests of waiters are held back until there are fewer of holders, which include verifications. @internal */
   readonly isHoldingBackWaiters?: boolean | undefined
+  /** Absent if the store cannot lose a grant, or cannot tell that it has. @internal */
+  readonly lossMonitor?: LossMonitor | undefined
   /** A single attempt has had no response for half of its time limit. The store may repeat its requests on a new connection. */
   reconnectIfSilent?(): void
   /** Loads the code needed to connect, and never rejects. Wait timeouts start afterwards. Returns undefined if nothing is left to load. */

@@ -41,6 +41,8 @@ export interface HalocksmithOptions {
   retries?: number | undefined
   /** The wait per retry, in milliseconds. A lock request waits up to `retries × retryTimeout`. @default 1_000 */
   retryTimeout?: number | undefined
+  /** For how many milliseconds no lock is granted after the server may have lost locks. `0` turns that off. @default 30_000 */
+  graceMs?: number | undefined
   /** With `'queue'`, locks do not exclude halocksmith 2 processes, and a handoff takes one request less. @default 'setnx' on Redis */
   protocol?: 'queue' | 'setnx' | undefined
   /** An existing client of any supported Redis library, which is never closed. By default, halocksmith opens its own connection. */
@@ -98,7 +100,7 @@ const NAMES = {
   known: new Set([
     ...['nodes', 'sentinels', 'sentinelName', 'failover', 'failoverAfterMs', 'prefix', 'timeout', 'retries', 'retryTimeout', 'protocol'],
     ...['redisClient', 'store', 'url', 'host', 'port', 'path', 'socket', 'tls', 'username', 'password', 'auth_pass', 'database', 'db'],
-    'allowUnusualNames',
+    ...['allowUnusualNames', 'graceMs'],
   ]),
 } as const
 /** The options that select the locks. `nodes`, `host` and `port` are always read. */
@@ -112,7 +114,7 @@ export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings 
       throw new LockOptionError(option, REDACTED, `is not an option of halocksmith(). Use ${replacement}`)
   }
   const options: HalocksmithOptions = relocateMisplacedOptions(normalized, NAMES, ALL_STORES.detectClient)
-  const { timeout = 120, retries = 100, retryTimeout = 1000, redisClient, ...rest } = options
+  const { timeout = 120, retries = 100, retryTimeout = 1000, graceMs, redisClient, ...rest } = options
   const {
     nodes,
     sentinels,
@@ -140,7 +142,8 @@ export function resolveV2Options(input: V2OptionsInput | undefined): V2Settings 
   const protocol = givenProtocol === undefined && canShareLocks ? 'setnx' : givenProtocol
   const polling = protocol === 'setnx' && { pollMs: Math.min(Math.max(MIN_POLL_MS, retryMs), MAX_POLL_MS) }
   const storeOptions = { ...connection, ...(prefix !== undefined && { prefix }), allowUnusualNames, protocol, ...polling }
-  const locksmith = createLocksmithWithPolicies(ALL_STORES, store === undefined ? storeOptions : { store }, V2_DEFAULTS)
+  const locksmithOptions = { ...(store === undefined ? storeOptions : { store }), graceMs: coerceNumber(graceMs) as number | undefined }
+  const locksmith = createLocksmithWithPolicies(ALL_STORES, locksmithOptions, V2_DEFAULTS)
   const usesSetnxProtocol = store === undefined && protocol === 'setnx'
   return { locksmith, ttlMs, waitMs: waitMs > MAX_DURATION_MS ? Number.POSITIVE_INFINITY : waitMs, usesSetnxProtocol }
 }

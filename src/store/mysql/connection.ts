@@ -43,13 +43,18 @@ export class MysqlConnection {
   readonly label: string
   /** The last server that was reached is one of several primaries, and offers consistent reads. */
   mayLag = false
+  isMultiPrimary = false
   private session: Session | undefined
   private hasLoggedIn = false
   /** The name in the certificate of a server on this machine, once a check of the other one has failed. */
   private tlsName: string | undefined
   private isClosed = false
 
-  constructor(private readonly settings: MysqlSettings) {
+  /** @param onConnected called before the first statement of each connection */
+  constructor(
+    private readonly settings: MysqlSettings,
+    private readonly onConnected?: () => void,
+  ) {
     this.label = `MySQL at ${settings.address}`
   }
 
@@ -127,6 +132,11 @@ export class MysqlConnection {
       if (!session.isReady) await session.ready
       this.hasLoggedIn = true
       this.mayLag = session.features.consistency !== undefined
+      this.isMultiPrimary = session.features.isMultiPrimary
+      if (!session.isUsed) {
+        session.isUsed = true
+        this.onConnected?.()
+      }
       return await work(session)
     } catch (error) {
       const tlsName = findLoopbackIdentity(error, session?.host)
@@ -149,6 +159,7 @@ export class MysqlConnection {
 class Session {
   readonly ready: Promise<void>
   isReady = false
+  isUsed = false
   isEnded = false
   features = parseFeatures([])
   private pool: Pool | undefined

@@ -19,6 +19,7 @@ import { GuardRows } from './guard-rows.js'
 import { LockTable, selectByName, toLiteral, toNameCondition } from './lock-table.js'
 import type { MysqlSettings } from './options.js'
 import { completeRecords, getRecordColumns, type SelectRows } from './record-reads.js'
+import { MysqlIdentity, STAMP_SQL } from './server-identity.js'
 
 export const TIME_US_SQL = "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))"
 const CHANGED_ROW = 'does not keep the rows that are written to it. Drop the trigger that changes them. See docs/mysql.md#altered-tables'
@@ -29,6 +30,7 @@ export function openMysqlStore(settings: MysqlSettings, timings?: DocumentStoreT
 
 export class MysqlBackend implements BuiltInBackend {
   readonly guard: GuardBackend
+  readonly identity: MysqlIdentity
   readonly label: string
   readonly consistentReader: ConsistentReads
   readonly maxConcurrentScans = 1
@@ -41,7 +43,8 @@ export class MysqlBackend implements BuiltInBackend {
   private readonly verified = new Set<'insert' | 'update'>()
 
   constructor(settings: MysqlSettings) {
-    this.connection = new MysqlConnection(settings)
+    this.connection = new MysqlConnection(settings, () => this.identity.observer?.onConnected())
+    this.identity = new MysqlIdentity(this.connection)
     this.consistentReader = new ConsistentReads(this.connection, new MysqlConnection(settings), async (connection, keys, onProgress) => {
       const select: SelectRows = (part) => connection.selectConsistently(`${getRecordColumns(part.length)}`, this.buildJoin(part))
       return completeRecords(await select(keys), select, onProgress)
@@ -62,7 +65,8 @@ export class MysqlBackend implements BuiltInBackend {
   /** Every grant follows a recent read of the time, so that read also checks the table. */
   async read(keys: readonly string[], _withTime?: boolean, onProgress?: OnProgress): Promise<{ records: StoredRecord[]; nowMs: number }> {
     const columns = getRecordColumns(keys.length)
-    const rows = await this.table.selectAndDescribe([...columns, TIME_US_SQL], this.buildJoin(keys))
+    const rows = await this.table.selectAndDescribe([...columns, TIME_US_SQL, STAMP_SQL], this.buildJoin(keys))
+    this.identity.observer?.onStamp(`${rows[0]?.[columns.length + 1]}`)
     const select: SelectRows = (part) => this.table.selectOnPrimary(`${getRecordColumns(part.length)}`, this.buildJoin(part))
     return { records: await completeRecords(rows, select, onProgress), nowMs: Number(rows[0]?.[columns.length]) / 1_000 }
   }

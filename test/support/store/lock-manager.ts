@@ -1,3 +1,4 @@
+import { GraceGate } from '../../../src/lease/grace-gate.js'
 import { Releaser } from '../../../src/lease/releaser.js'
 import type { SessionContext } from '../../../src/lease/session-context.js'
 import { SilenceMonitor } from '../../../src/lease/silence-monitor.js'
@@ -59,6 +60,7 @@ export function createContext(store: LockStore, clock: Clock): SessionContext {
     session: 'session',
     silenceMonitor,
     releaser: new Releaser(store, clock, silenceMonitor, processWarnings),
+    graceGate: new GraceGate(store, clock, processWarnings, 0, { holdsLocks: () => false, verifyLocks: async () => true, onOpened() {} }),
     isRaisedByOwner: async () => false,
     warnings: processWarnings,
   }

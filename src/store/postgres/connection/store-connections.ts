@@ -31,7 +31,8 @@ export class StoreConnections {
 
   constructor(
     private readonly settings: PostgresSettings,
-    private readonly onLost: () => void,
+    /** These concern only the main connection. */
+    private readonly events: { onConnected(): void; onLost(): void },
   ) {
     const { driver, listenDriver } = settings
     this.connection = this.createConnection(driver, (connection) => this.setUp(connection))
@@ -95,7 +96,7 @@ export class StoreConnections {
       onConnected,
       onNotification: (channel, payload) => this.notifications.onNotification(channel, payload, connection),
       onConnectionLost: (error) => {
-        if (connection === this.connection) this.onLost()
+        if (connection === this.connection) this.events.onLost()
         this.notifications.onConnectionLost(error, connection)
       },
     }
@@ -108,6 +109,7 @@ export class StoreConnections {
     const { key, rows } = await runLocateSql(table, connection, (sql) => setUpSession(connection, sql))
     await table.prepare(connection, create, rows)
     this.keys.onConnected(key)
+    this.events.onConnected()
   }
 
   private translateError(error: unknown, driver = this.settings.driver): StoreFailure {

@@ -8,6 +8,7 @@ import { quoteLiteral } from './quote.js'
 import { buildReserveSql } from './row-reservations.js'
 import { buildWriteStatements, SERVER_TIME_SQL as NOW, type WriteStatements } from './row-writes.js'
 import { buildCreateAndGrantSql, qualify, type TableLocation } from './table-definition.js'
+import { buildIsUnloggedSql } from './unlogged-table.js'
 
 /** How long the rows of a lock name are retained after its last use. While they exist, `guard()` rejects writes from former holders. */
 const RETENTION_MS = 3_600_000
@@ -28,6 +29,11 @@ export const DATABASE_ID_SQL = `concat('database-', encode(convert_to(current_da
   extract(epoch FROM pg_postmaster_start_time()))`
 export const READ_DATABASE_ID_SQL = `SELECT ${DATABASE_ID_SQL} AS id WHERE ${REQUIRE_PRIMARY_SQL}`
 
+/** The name of a WAL file begins with the timeline. */
+export const READ_TIMELINE_SQL = `SELECT concat(system_identifier, '/', left(pg_walfile_name(pg_current_wal_lsn()), 8)) AS timeline
+  FROM pg_control_system() WHERE ${REQUIRE_PRIMARY_SQL}`
+const START_TIME_SQL = "(date_part('epoch', pg_postmaster_start_time()) * 1000)::bigint"
+
 /** The server knows the size of a value without reading it. */
 const ROW_BYTES_SQL = 'octet_length(state) + coalesce(octet_length(queue), 0)'
 /** The share of a reply for each name in the first parameter. It is NULL for a single name, which has no limit. */
@@ -46,7 +52,7 @@ export class LockTable {
   readonly qualifiedName: string
   /** For an administrator: creates the schema and the table, and grants the required privileges. */
   readonly createAndGrantSql: string
-  /** Returns the server's time, and the state row of each name. `OFFSET 0` makes the planner look up each row by its key. */
+  /** Returns the server's time and stamp, and the state row of each name. `OFFSET 0` makes the planner look up each row by its key. */
   readonly readSql: string
   /** Also checks the waiters' connections. It is a separate statement because the server checks privileges even for calls that it skips. */
   readonly readAndCheckSql: string
@@ -60,23 +66,31 @@ export class LockTable {
   /** Returns the server's time and the next {@link LIST_PAGE_SIZE} names with a prefix, plus one more row if there is another page. */
   readonly listPageSql: string
   readonly pageCountSql: string
+  /** Returns what `server-identity.ts` needs, apart from the timeline. */
+  readonly describeSql: string
 
   /**
    * @param hasChangedSql a condition that is true once the table has to be selected and checked again. Reads and writes then fail as if the
    *   table had been dropped (SQLSTATE 42P01), and are repeated after a new set-up. The default is for a table that is not checked yet
    * @param isPooled the session has no settings of this store
+   * @param hasStartTime the role may read the server's start time
    */
-  constructor(location: TableLocation, hasChangedSql = 'true', isPooled = false) {
+  constructor(location: TableLocation, hasChangedSql = 'true', isPooled = false, hasStartTime = false) {
     const qualifiedName = qualify(location)
     const isUnchanged = `(CASE WHEN ${hasChangedSql} THEN '"halocksmith: the lock table must be checked again"' END)::regclass IS NULL`
     const mayWrite = isPooled ? `${isUnchanged} AND ${SET_LOCK_TIMEOUT_SQL}` : isUnchanged
+    // Another server has another start time, and a restored table another OID.
+    const stamp = `concat(${hasStartTime ? START_TIME_SQL : "''"}, '/', ${quoteLiteral(qualifiedName)}::regclass::oid)`
     this.qualifiedName = qualifiedName
     this.createAndGrantSql = buildCreateAndGrantSql(location)
-    this.readSql = buildReadSql(qualifiedName, isUnchanged, 'NULL')
-    this.readAndCheckSql = buildReadSql(qualifiedName, isUnchanged, CHECK_KEYS_SQL)
+    this.readSql = buildReadSql(qualifiedName, isUnchanged, stamp, 'NULL')
+    this.readAndCheckSql = buildReadSql(qualifiedName, isUnchanged, stamp, CHECK_KEYS_SQL)
     this.reserveSql = buildReserveSql(qualifiedName, mayWrite, 'NULL')
     this.reserveAndCheckSql = buildReserveSql(qualifiedName, mayWrite, CHECK_KEYS_SQL)
-    this.writeSql = buildWriteStatements(qualifiedName, mayWrite)
+    this.writeSql = buildWriteStatements(qualifiedName, mayWrite, stamp)
+    this.describeSql = `SELECT ${stamp} AS stamp, (${buildIsUnloggedSql(quoteLiteral(qualifiedName))})::text AS unlogged,
+        (current_setting('fsync') = 'on')::text AS fsync, (current_setting('synchronous_standby_names') <> '')::text AS synchronous
+      WHERE ${isUnchanged} AND ${REQUIRE_PRIMARY_SQL}`
 
     const guardRow = `SELECT name FROM ${qualifiedName} WHERE part = 1 AND name = g`
     this.isGuardedSql = `SELECT g AS name
@@ -134,9 +148,9 @@ export class LockTable {
   }
 }
 
-function buildReadSql(table: string, isUnchanged: string, checkKeys: string): string {
+function buildReadSql(table: string, isUnchanged: string, stamp: string, checkKeys: string): string {
   const row = `SELECT name, number, state, CASE WHEN g->>1 = 'all' THEN queue END AS queue FROM ${table} WHERE name = g->>0 AND part = 0`
-  return `SELECT NULL AS name, ${NOW}::text AS number, NULL AS state, NULL AS queue, NULL AS omitted, NULL AS checked
+  return `SELECT NULL AS name, ${NOW}::text AS number, ${stamp} AS state, NULL AS queue, NULL AS omitted, NULL AS checked
     WHERE ${isUnchanged} AND ${REQUIRE_PRIMARY_SQL} UNION ALL
     SELECT name, number::text, ${buildDocumentSql(`bytes > ${SHARE_BYTES_SQL}`)}, CASE WHEN queue IS NOT NULL THEN ${checkKeys} END
     FROM json_array_elements($1::text::json) AS g, LATERAL (SELECT *, ${ROW_BYTES_SQL} AS bytes FROM (${row}) AS r OFFSET 0) AS s`

@@ -37,6 +37,8 @@ const GRANT_ASSIGNMENTS = 'number = t.number + $2::text::bigint, state = $3::tex
 export interface WriteResult {
   /** The server's time, if the statement returned it. */
   readonly nowMs: number | undefined
+  /** Returned together with the time. */
+  readonly stamp: string | undefined
   /** The new version of each row that was written. */
   readonly versions: ReadonlyMap<string, number>
   /** The names that were skipped because a transaction guards them. Not reported for a single write with {@link RowWrite.freeAtMs}. */
@@ -45,13 +47,16 @@ export interface WriteResult {
 
 export type WriteStatements = Readonly<Record<'batch' | 'grant' | 'regrant' | 'update', string>>
 
-/** @param isUnchanged a condition that raises an error if the table has to be checked again. It is evaluated before any row is written */
-export function buildWriteStatements(table: string, isUnchanged: string): WriteStatements {
+/**
+ * @param isUnchanged a condition that raises an error if the table has to be checked again. It is evaluated before any row is written
+ * @param stamp an expression that identifies the server and the table
+ */
+export function buildWriteStatements(table: string, isUnchanged: string, stamp: string): WriteStatements {
   return {
-    batch: buildBatchSql(table, isUnchanged),
-    grant: buildGrantSql(table, isUnchanged),
-    regrant: buildRegrantSql(table, isUnchanged),
-    update: buildUpdateSql(table, isUnchanged),
+    batch: buildBatchSql(table, isUnchanged, stamp),
+    grant: buildGrantSql(table, isUnchanged, stamp),
+    regrant: buildRegrantSql(table, isUnchanged, stamp),
+    update: buildUpdateSql(table, isUnchanged, stamp),
   }
 }
 
@@ -80,12 +85,14 @@ const getQueueLength = (write: RowWrite | undefined): number => write?.document.
 export function decodeWriteResult([write]: readonly RowWrite[], row: PostgresRow | undefined): WriteResult {
   const { result, now, written, guarded } = row ?? {}
   if (result && write !== undefined) {
-    const [version, time] = result.split(' ')
-    return { nowMs: Number(time), versions: new Map<string, number>().set(write.key, Number(version)), guarded: NO_KEYS }
+    const [version, time, stamp] = result.split(' ')
+    return { nowMs: Number(time), stamp, versions: new Map<string, number>().set(write.key, Number(version)), guarded: NO_KEYS }
   }
+  const [time, stamp] = now?.split(' ') ?? []
   const pairs: [string, string][] = JSON.parse(written ?? '[]')
   return {
-    nowMs: now ? Number(now) : undefined,
+    nowMs: time ? Number(time) : undefined,
+    stamp,
     versions: new Map(pairs.map(([key, number]) => [key, Number(number)])),
     guarded: new Set(guarded ? JSON.parse(guarded) : undefined),
   }
@@ -118,7 +125,7 @@ function toRecord(write: RowWrite, isQueueSeparate: boolean): object {
  * - The planner does not know the size of the batch, so the statement has no join that it could turn into a scan or a nested loop.
  *   `OFFSET 0` makes it look up each row by its key, and `IS TRUE` makes `IN` a hash lookup.
  */
-function buildBatchSql(table: string, isUnchanged: string): string {
+function buildBatchSql(table: string, isUnchanged: string, stamp: string): string {
   const guardRow = `SELECT FROM ${table} WHERE name = g.name AND part = 1`
   const isInTime = `${NOW} < until_ms AND (free_ms IS NULL OR free_ms <= ${NOW})`
   const hasExpectedVersion = 's.number = g.number'
@@ -159,7 +166,7 @@ function buildBatchSql(table: string, isUnchanged: string): string {
   SELECT array_to_json(ARRAY(SELECT ARRAY[name, number::text] FROM put))::text AS written,
     array_to_json(ARRAY(SELECT name FROM given WHERE is_guarded))::text AS guarded,
     (SELECT count(pg_notify(m->>0, m->>1))::text FROM done, json_array_elements(messages) AS m) AS notified,
-    ${NOW}::text AS now, ${COMMIT_DURABLY} AS commits
+    concat_ws(' ', ${NOW}, ${stamp}) AS now, ${COMMIT_DURABLY} AS commits
   WHERE ${isUnchanged}`
 }
 
@@ -167,7 +174,7 @@ function buildBatchSql(table: string, isUnchanged: string): string {
  * Grants one name if it is free and not guarded. The first expiry check keeps a failed attempt from locking any row, which would make its
  * commit wait for the disk. The second sees concurrent writes.
  */
-function buildGrantSql(table: string, isUnchanged: string): string {
+function buildGrantSql(table: string, isUnchanged: string, stamp: string): string {
   const values = '$1::text, 0, $9::text::bigint, $3::text, $4::text, $5::text::float8'
   const isFree = `${HAS_EXPIRED} AND ${buildIsUnguardedSql(table)}`
   const isFreeOrMissing = `(SELECT ${isFree} FROM ${table} AS t WHERE name = $1::text AND part = 0) IS NOT FALSE`
@@ -180,17 +187,17 @@ function buildGrantSql(table: string, isUnchanged: string): string {
     RETURNING t.number)
   INSERT INTO ${table} (name, part, number) SELECT $1::text, 1, $8::text::bigint FROM put
   ON CONFLICT (name, part) DO UPDATE SET number = excluded.number
-  RETURNING ${buildResultSql('(SELECT number FROM put)')}`
+  RETURNING ${buildResultSql('(SELECT number FROM put)', stamp)}`
 }
 
 /** Like {@link buildGrantSql}, for a name whose rows exist. `CASE` fixes the order of the checks. */
-function buildRegrantSql(table: string, isUnchanged: string): string {
+function buildRegrantSql(table: string, isUnchanged: string, stamp: string): string {
   return `WITH put AS (
     UPDATE ${table} AS t SET ${GRANT_ASSIGNMENTS} WHERE ${isUnchanged} AND name = $1::text AND part = 0
       AND CASE WHEN ${IS_GRANT_IN_TIME} AND ${HAS_EXPIRED} THEN ${buildIsUnguardedSql(table)} END
     RETURNING number)
   UPDATE ${table} SET number = $8::text::bigint WHERE name = $1::text AND part = 1 AND EXISTS (SELECT FROM put)
-  RETURNING ${buildResultSql('(SELECT number FROM put)')}`
+  RETURNING ${buildResultSql('(SELECT number FROM put)', stamp)}`
 }
 
 /** Locks the guard row, unless a transaction has. */
@@ -199,15 +206,15 @@ function buildIsUnguardedSql(table: string): string {
 }
 
 /** Updates the state of one name whose lock does not change hands, as in a release or a renewal. */
-function buildUpdateSql(table: string, isUnchanged: string): string {
+function buildUpdateSql(table: string, isUnchanged: string, stamp: string): string {
   return `UPDATE ${table} AS t SET ${buildAssignments('$3::text', '$4::text', '$5::text::float8')}
   WHERE ${isUnchanged} AND name = $1::text AND part = 0 AND number = $7::text::bigint AND ${NOW} < $6::text::float8
-  RETURNING ${buildResultSql('number')}`
+  RETURNING ${buildResultSql('number', stamp)}`
 }
 
-/** The new version and the server's time, separated by a space. They share a column because the driver's time grows with each column. */
-function buildResultSql(version: string): string {
-  return `concat_ws(' ', ${version}, ${NOW}, ${COMMIT_DURABLY}) AS result`
+/** The new version, the server's time and its stamp, separated by spaces. They share a column because the driver's time grows with each column. */
+function buildResultSql(version: string, stamp: string): string {
+  return `concat_ws(' ', ${version}, ${NOW}, ${stamp}, ${COMMIT_DURABLY}) AS result`
 }
 
 /** Returns the SET clause for the state row `t`. If the queue is unchanged, the writer does not know when its entries expire. */

@@ -148,7 +148,7 @@ export class TableSetup {
     if (getColumn(table, 'altered') === 'true') await this.checkAltered(connection, name)
     const mayUsePublic = getColumn(table, 'may_use_public') === 'true'
     if (this.location === IN_OWN_SCHEMA) changes.push(mayUsePublic ? FINDS_PUBLIC_TABLE_SQL : `EXISTS (${buildOidSql(IN_PUBLIC)})`)
-    this.current = new LockTable(this.location, changes.join(' OR '), !connection.isDirect)
+    this.current = new LockTable(this.location, changes.join(' OR '), !connection.isDirect, this.databaseId !== '')
   }
 
   private async create(connection: DriverConnection): Promise<void> {

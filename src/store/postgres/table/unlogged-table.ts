@@ -2,16 +2,18 @@
 
 import type { DriverConnection } from '../drivers/driver-connection.js'
 
-/** A partitioned table has no storage, so only its partitions count. */
-const UNLOGGED_SQL = `SELECT relname::text FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r'
-  AND oid IN (SELECT to_regclass($1::text) UNION SELECT relid FROM pg_partition_tree(to_regclass($1::text)))`
-
 export const UNLOGGED = {
-  risk: 'A crash or a failover loses its locks, and other processes can then acquire them while their holders are still running.',
+  risk: 'A crash or a failover loses its locks and results, and no lock is then granted until the grace period has ended.',
   remedy: 'Unless you accept that, run ALTER TABLE … SET LOGGED on the table or its partitions.',
+}
+
+/** A partitioned table has no storage, so only its partitions count. @param table an expression for its quoted name */
+export function buildIsUnloggedSql(table: string): string {
+  return `EXISTS (SELECT FROM pg_class WHERE relpersistence = 'u' AND relkind = 'r'
+    AND oid IN (SELECT to_regclass(${table}) UNION SELECT relid FROM pg_partition_tree(to_regclass(${table}))))`
 }
 
 /** Whether the table or one of its partitions is known to be unlogged. Never rejects. @param table its quoted name */
 export async function isUnlogged(connection: DriverConnection, table: string): Promise<boolean> {
-  return (await connection.query(UNLOGGED_SQL, table).catch(() => [])).length > 0
+  return (await connection.query(`SELECT 'true' WHERE ${buildIsUnloggedSql('$1::text')}`, table).catch(() => [])).length > 0
 }

@@ -7,9 +7,9 @@
 -- ARGV[i]   operation i: a one-letter opcode and its fields, separated by spaces (see ops/). On a quorum node it is prefixed with the
 --           proposed time in us, from which tokens and tickets are derived. A reply budget may precede all of this
 --           The last argument is not an operation, but the ID of the call: see clients/shared/call-id.ts
--- Returns   the call ID joined with the server time in us, followed by the reply of each operation: a newline-separated string, or an array
---           if any reply is an array. Each reply starts with a status code, documented in the file of its operation. An array that starts
---           with -1 is a failure and contains the server's error message
+-- Returns   the call ID joined with the server time in us, and after a claim, a space and the stamp of includes/grace-stamp. The reply of
+--           each operation follows: all is one newline-separated string, or an array if any reply is an array. Each reply starts with a
+--           status code, documented in the file of its operation. An array that starts with -1 is a failure and contains the server's error
 
 --- @include "includes/settings"
 
@@ -28,6 +28,8 @@ local misses
 local cached_claim, mode, permits, limit, ttl, claim_ticket, info, holder_record, lease_ends, state_ttl
 -- The most recently parsed numbers and their strings. Locks acquired in one batch are often released in one batch, with equal values.
 local cached_token, token_number, cached_ends, ends, cached_span, span
+-- The key of the grace record once a claim has read it, whether it lists the held locks, and whether the reply has its stamp.
+local grace_key, lists_locks, is_stamped
 
 for i = 1, #ARGV do
   local key, operation = KEYS[i], ARGV[i]
@@ -41,6 +43,13 @@ for i = 1, #ARGV do
   local lacks_result = opcode == OP_ACQUIRE_OR_RESULT and redis.pcall('EXISTS', key .. ':outcome') == 0
   if lacks_result then opcode = OP_ACQUIRE end
 
+  -- Only a single server can read the grace record together with a lock, and only if it allows undeclared keys.
+  local is_claim = opcode == OP_ACQUIRE or opcode == OP_ACQUIRE_OR_RESULT or opcode == OP_STEAL
+  if is_claim and V2_PREFIX and #KEYS == #ARGV then
+--- @include "includes/grace-stamp"
+    updates_list = lists_locks
+  end
+
   -- The files below may set `reply`, and never raise an error. They are inlined because creating a closure costs as much as a command.
   -- Those in fast-path/ are only an optimization: without them, the general operations give the same results.
   local ok, reply = true, nil
@@ -49,7 +58,7 @@ for i = 1, #ARGV do
   -- With either protocol, the removal of a holder also removes its copy at the key of halocksmith 2.
   local uses_v2_key, is_v2_claim = (opcode == OP_FORCE_RELEASE or opcode == OP_STEAL) and V2_PREFIX, false
   if V2_POLL_MS and opcode ~= OP_FORCE_RELEASE then
-    is_v2_claim = opcode == OP_ACQUIRE or opcode == OP_ACQUIRE_OR_RESULT or opcode == OP_STEAL
+    is_v2_claim = is_claim
     local ends_hold = opcode == OP_RELEASE or opcode == OP_RELEASE_WITH_RESULT or opcode == OP_DOWNGRADE
     -- If there are more keys than operations, the server requires all keys to be declared. A release at exit declares them in any case.
     uses_v2_key = ends_hold or #KEYS == #ARGV and (is_v2_claim or opcode == OP_RENEW or operation == OWNER_LOOKUP)
@@ -92,9 +101,10 @@ for i = 1, #ARGV do
 --- @include "ops/downgrade"
 --- @include "ops/steal"
 --- @include "ops/replace"
+--- @include "ops/check-grace"
       operations = {
         A = acquire, R = renew, L = release, F = force_release, Q = inspect, O = acquire_or_result, D = release_with_result, G = forget,
-        W = downgrade, S = steal, E = result_ttl, P = replace, M = pool, V = read_result,
+        W = downgrade, S = steal, E = result_ttl, P = replace, M = pool, V = read_result, K = check_grace,
       }
     end
     ok, reply = pcall(operations[opcode], key, string.sub(operation, 3))
@@ -106,6 +116,10 @@ for i = 1, #ARGV do
 
   if v2_step and type(reply) == 'string' then
 --- @include "includes/v2-after"
+  end
+
+  if updates_list then
+--- @include "includes/grace-list"
   end
 
   -- The lookup of an owner counts as a miss whatever it finds, because a replica may lack that owner's grant.

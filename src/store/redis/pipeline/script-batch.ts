@@ -113,7 +113,7 @@ export function groupByKey(operations: readonly ScriptOperation[]): Iterable<Scr
  * all on one node, instead of running it on some of them.
  */
 function declareKeys(args: string[], operations: readonly ScriptOperation[], script: LuaScript): void {
-  const stateKeys = new Set(operations.map(({ key }) => key))
+  const stateKeys = new Set(operations.filter(({ kind }) => kind !== 'grace').map(({ key }) => key))
   const derivedKeys = [...stateKeys].flatMap((state) => getKeyTypes(state).slice(1)).map(([key]) => key)
   for (const { key, kind } of operations) {
     if (RESULT_KINDS.has(kind)) derivedKeys.push(resultKey(key))

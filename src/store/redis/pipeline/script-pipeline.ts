@@ -56,6 +56,8 @@ export interface ScriptPipelineHooks {
   explainConflict?(key: string, conflict: StoreFailure): Promise<StoreFailure>
   /** Called for each reply that belongs to another command. The message names the cause and the remedy. */
   onForeignReply?(message: string): void
+  /** Called with the stamp of the grace record, before the replies of its call are delivered. */
+  onStamp?(stamp: string): void
   /** Called with true at a request, and with false soon after the last reply. */
   onBusyChange?: ((isBusy: boolean) => void) | undefined
 }
@@ -412,7 +414,8 @@ export class ScriptPipeline {
     const { operations } = batch
     const parsed = parseBatchReply(reply, operations.length, batch.callId)
     if (parsed === undefined) return this.failBatch(batch, unexpectedReplyFailure(reply))
-    const { serverNowMs, replies } = parsed
+    const { serverNowMs, stamp, replies } = parsed
+    if (stamp !== undefined) this.hooks.onStamp?.(stamp)
     // A shorter timeout applies after the first reply.
     if (!this.hasAnswered) this.timer = void this.timer?.cancel()
     if (batch.replicaAck === undefined) this.timeout.recordRoundTrip(receivedAtMs - batch.sentAtMs)

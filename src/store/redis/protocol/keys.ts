@@ -6,9 +6,11 @@
  * <prefix>{<name>}:queue           sorted set       waiters by priority and ticket (*)
  * <prefix>{<name>}:waiters         hash             the claim of each waiter (*)
  * <prefix>{<name>}:outcome         hash             the cached result of `once` (*)
+ * <prefix>{<number>}:grace         hash             the grace record: see lua/ops/check-grace.lua. The number is 0, except on a Cluster (*)
  * <prefix>voter                    hash             on a quorum node: the voter record
  * <prefix>inbox:<digest>           channel          notifications for one locksmith
  * <prefix>{<name>}:inbox:<digest>  sharded channel  on a Cluster: notifications for one locksmith about this lock (*)
+ * <prefix>grace:<database>         channel          asks all processes to verify their locks after a flush (*)
  * <prefix>promoter                 channel          elects the process that promotes a replica
  * <prefix><name>                   string           the halocksmith 2 lock. Built only by the scripts: see lua/includes/v2-key.lua
  *
@@ -64,6 +66,14 @@ export class Keyspace {
 
   stateKey(name: string): string {
     return `${this.stateKeyPrefix}${encodeName(name)}}`
+  }
+
+  graceKey(tag: number): string {
+    return `${this.stateKeyPrefix}${tag}}:grace`
+  }
+
+  graceChannel(database: string): string {
+    return `${this.prefix}grace:${database}`
   }
 
   inboxChannel(session: string): string {

@@ -111,17 +111,20 @@ export function isReplyTo(callId: string, returned: unknown): boolean {
   return replyToString(head).startsWith(callId)
 }
 
-/** Splits the script's return value into the server time and the replies. Returns undefined if it is malformed. */
+/** Splits the script's return value into the server time, the stamp of the grace record and the replies. Returns undefined if it is malformed. */
 export function parseBatchReply(
   returned: unknown,
   count: number,
   callId: string,
-): { serverNowMs: number; replies: readonly unknown[] } | undefined {
+): { serverNowMs: number; stamp: string | undefined; replies: readonly unknown[] } | undefined {
   const replies: unknown = typeof returned === 'string' ? fastSplit(returned, '\n') : returned
   if (!Array.isArray(replies) || replies.length !== count + 1) return undefined
+  const head = replyToString(replies[0])
+  const timeEnd = head.indexOf(' ', callId.length)
   // Drop the last three digits before parsing: if the server's date is off by centuries, its time in µs is not a safe integer.
-  const serverNowMs = parseDigits(replyToString(replies[0]).slice(callId.length, -3))
-  return isNatural(serverNowMs) ? { serverNowMs, replies } : undefined
+  const serverNowMs = parseDigits(head.slice(callId.length, timeEnd === -1 ? -3 : timeEnd - 3))
+  const stamp = timeEnd === -1 ? undefined : head.slice(timeEnd + 1)
+  return isNatural(serverNowMs) ? { serverNowMs, stamp, replies } : undefined
 }
 
 /** Equivalent to `text.split(separator)`, but twice as fast if there are few parts. */

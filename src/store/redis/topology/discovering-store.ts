@@ -6,6 +6,7 @@
 import { runOutsideContext } from '../../../util/async/context.js'
 import { majoritySize } from '../../../util/majority.js'
 import { type Clock, systemClock } from '../../../util/time/clock.js'
+import { type LossListener, type LossMonitor, ONLY_SERVER } from '../../loss-monitor.js'
 import type { PoolRequest } from '../../pools.js'
 import {
   ALL_CAPABILITIES,
@@ -58,6 +59,21 @@ interface SessionEntry {
 export class DiscoveringStore implements LockStore {
   readonly capabilities = ALL_CAPABILITIES
   readonly clock: Clock
+  readonly lossMonitor: LossMonitor = {
+    // Before discovery, the check assumes one server, so that it costs no round trip in the usual case.
+    getServer: (name) => (this.current === undefined ? ONLY_SERVER : this.current.store.lossMonitor?.getServer(name)),
+    watch: (listener) => {
+      this.lossListeners.set(listener, this.current?.store.lossMonitor?.watch(listener))
+      return () => {
+        this.lossListeners.get(listener)?.()
+        this.lossListeners.delete(listener)
+      }
+    },
+    check: (server, check) => this.delegate(async (store) => store.lossMonitor?.check(server, check)),
+    findGracePeriod: () => this.delegate(async (store) => store.lossMonitor?.findGracePeriod()),
+  }
+  /** Each with the function that removes it from the current store. */
+  private readonly lossListeners = new Map<LossListener, (() => void) | undefined>()
   private readonly sessions = new Map<string, SessionEntry>()
   private readonly factory: TopologyStoreFactory
   private current: TopologyStore | undefined
@@ -213,7 +229,7 @@ export class DiscoveringStore implements LockStore {
       this.discover().then(
         (current) => {
           this.opening = undefined
-          this.current = current
+          this.setCurrent(current)
           if (this.discoveryFailure !== undefined) this.notifyRestored()
           return current.store
         },
@@ -345,8 +361,8 @@ export class DiscoveringStore implements LockStore {
   private async replaceStore(previous: TopologyStore, nodes: readonly SeedNode[], topology: Topology): Promise<void> {
     this.warn('NODES', `The Redis topology changed from ${previous.kind} to ${topology.kind}`)
     this.nodes = nodes
-    this.current = this.factory.create(nodes, topology)
-    const { store } = this.current
+    const { store } = this.setCurrent(this.factory.create(nodes, topology))
+    for (const listener of this.lossListeners.keys()) listener.onDoubt()
     await previous.store.close()
     await Promise.allSettled(
       Array.from(this.sessions, async ([session, entry]) => {
@@ -354,6 +370,12 @@ export class DiscoveringStore implements LockStore {
       }),
     )
     this.notifyRestored()
+  }
+
+  private setCurrent(current: TopologyStore): TopologyStore {
+    this.current = current
+    for (const listener of this.lossListeners.keys()) this.lossListeners.set(listener, current.store.lossMonitor?.watch(listener))
+    return current
   }
 
   private notifyRestored(): void {

@@ -121,7 +121,10 @@ test('a locksmith uses two connections, regardless of the number of locks and wa
 })
 
 test('the wait behind earlier statements does not count toward the timeout', async () => {
-  const connections = new StoreConnections(resolvePostgresOptions({ url: postgres.url }, {}, '', processWarnings), () => {})
+  const connections = new StoreConnections(resolvePostgresOptions({ url: postgres.url }, {}, '', processWarnings), {
+    onConnected() {},
+    onLost() {},
+  })
   onTestFinished(() => connections.close())
   const sleep = () => connections.query(() => 'SELECT pg_backend_pid()::text AS pid FROM pg_sleep(1)', '')
   const rows = await Promise.all(Array.from({ length: 6 }, sleep))

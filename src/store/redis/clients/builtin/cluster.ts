@@ -35,6 +35,10 @@ export interface BuiltinClusterOptions {
 export interface RoutingClient extends RedisClient {
   /** Returns the address of the node that serves a key, or an empty string while that is unknown. */
   getNodeAddress?(key: string): string
+  /** On a Cluster: the address that serves each slot. A new slot map is a new array. */
+  readonly slotOwners?: SlotOwners
+  /** The number of the selected database, once the client is connected. Absent on a Cluster. */
+  readonly database?: number
   /** Allows the client to disconnect between requests while `isUnused`. Returns the function that tells it whether one is in flight. */
   limitIdle?(isUnused: () => boolean): (isBusy: boolean) => void
 }
@@ -117,6 +121,10 @@ export class BuiltinClusterClient implements RoutingClient {
 
   sendOnExit(args: readonly string[], key = ''): void {
     this.getPrimary(slotOf(key))?.client.sendOnExit(args)
+  }
+
+  get slotOwners(): SlotOwners {
+    return this.owners
   }
 
   getNodeAddress(key: string): string {

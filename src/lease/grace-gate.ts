@@ -1,0 +1,204 @@
+/**
+ * Keeps a lock from getting a second holder after its server has lost the first. Every lock request passes through here, and a grant is
+ * withheld unless a check of its server (`server-watch.ts`) shows that no grace period is running. Renewals and releases do not pass here.
+ */
+
+import type { Role } from '../options/roles.js'
+import { GraceFailure, type LossMonitor, type Pause } from '../store/loss-monitor.js'
+import { type ClaimReply, type ClaimRequest, closedFailure, type LockStore, StoreFailure } from '../store/store.js'
+import { waitAtMost } from '../util/async/timeout.js'
+import { withProcessAlive } from '../util/process/keep-alive.js'
+import type { Clock } from '../util/time/clock.js'
+import type { Warnings } from '../warnings.js'
+import { ServerWatch } from './server-watch.js'
+
+/** A request waits here for about this long. After that it fails as in an outage, and a claim that can wait repeats it within this time. */
+export const MAX_WITHHELD_MS = 2_000
+/** Each repetition of a request follows a new doubt, such as a reconnect. */
+const MAX_ATTEMPTS = 5
+
+/** What decides whether a request is exempt from a pause. */
+type GatedClaim = Pick<ClaimRequest, 'name' | 'ttlMs' | 'minReplicas'>
+
+export interface GateHost {
+  holdsLocks(isOnServer: (name: string) => boolean): boolean
+  /** See `WatchHost.verifyLocks()`. */
+  verifyLocks(isOnServer: (name: string) => boolean): Promise<boolean>
+  /** Requests that have failed here may now succeed. */
+  onOpened(): void
+}
+
+export class GraceGate {
+  /** The number of requests that wait for a check, or are repeated after one. The store has answered them, so they are not overdue. */
+  withheldCount = 0
+  private readonly monitor: LossMonitor | undefined
+  private readonly watches = new Map<string, ServerWatch>()
+  /** The servers whose pause has failed a request, and has been reported. */
+  private readonly reported = new Set<ServerWatch>()
+  private doubtCount = 0
+  private unwatch: (() => void) | undefined
+  private isStopped = false
+
+  constructor(
+    private readonly store: LockStore,
+    private readonly clock: Clock,
+    private readonly warnings: Warnings,
+    private readonly graceMs: number,
+    private readonly host: GateHost,
+  ) {
+    this.monitor = graceMs > 0 ? store.lossMonitor : undefined
+  }
+
+  /** Like `LockStore.acquire()`. Rejects with a {@link GraceFailure} during a grace period. */
+  acquire(request: ClaimRequest, role?: Role): Promise<ClaimReply> {
+    if (this.monitor === undefined) return this.store.acquire(request)
+
+    const watch = this.watch(request.name)
+    // A cached result needs no grant. After a flush, the wait is usually too short to be worth a round trip.
+    const pause = request.acceptCachedResult === true ? undefined : getBlockingPause(watch, request, role)
+    if (watch === undefined || pause === undefined || pause.cause === 'flush') return this.send(request, role, 1)
+    return this.whenOpen(watch, request, role).then(() => this.send(request, role, 1))
+  }
+
+  /** Keeps checking the server of a lock while it is held. A restored lock has had no request. */
+  watch(name: string): ServerWatch | undefined {
+    const server = this.monitor?.getServer(name)
+    if (server === undefined) return undefined
+    const watch = this.watches.get(server) ?? this.addWatch(server)
+    watch?.use()
+    return watch
+  }
+
+  allowsHandoff(name: string): boolean {
+    return this.findWatch(name)?.allowsHandoff !== false
+  }
+
+  /** Whether a grant that has arrived in a notification may be used. */
+  allowsPushedGrant(claim: GatedClaim, role: Role | undefined): boolean {
+    const watch = this.findWatch(claim.name)
+    return watch === undefined || isOpen(watch, claim, role)
+  }
+
+  /** Says why a claim cannot be granted now, if a grace period is the reason. */
+  explain(claim: GatedClaim, role: Role | undefined): GraceFailure | undefined {
+    const pause = getBlockingPause(this.findWatch(claim.name), claim, role)
+    return pause && new GraceFailure(pause)
+  }
+
+  /** Fails the requests that wait here. The checks go on for the locks that are still held. */
+  stop(): void {
+    this.isStopped = true
+    for (const watch of this.watches.values()) watch.wakeWaiters()
+  }
+
+  close(): void {
+    this.unwatch?.()
+    for (const watch of this.watches.values()) watch.close()
+  }
+
+  private send(request: ClaimRequest, role: Role | undefined, attempt: number): Promise<ClaimReply> {
+    const { doubtCount } = this
+    return this.store.acquire(request).then((reply) => {
+      // On a Cluster, the server may be known only now.
+      const watch = reply.status === 'granted' ? this.watch(request.name) : undefined
+      if (watch === undefined) return reply
+      const isUsable = watch.lastDoubt <= doubtCount && watch.refusal === undefined && isOpen(watch, request, role)
+      return isUsable ? reply : this.withhold(reply, watch, doubtCount, request, role, attempt)
+    })
+  }
+
+  /** If this rejects, the store keeps the grant, like one whose reply was lost. The claim requests it again, or cancels it. */
+  private async withhold(
+    reply: ClaimReply,
+    watch: ServerWatch,
+    doubtCount: number,
+    request: ClaimRequest,
+    role: Role | undefined,
+    attempt: number,
+  ): Promise<ClaimReply> {
+    this.withheldCount += 1
+    try {
+      await this.whenOpen(watch, request, role)
+      if (watch.refusal !== undefined) {
+        const message = `A restart or failover of the store can give a lock two holders, because its check failed: ${watch.refusal.message}`
+        this.warnings.warnOnce('NO_GRACE_PERIOD', message, 'NO_GRACE_PERIOD')
+      }
+      if (watch.lastDoubt <= doubtCount) return reply
+      if (attempt === MAX_ATTEMPTS) throw new StoreFailure('unreachable', 'the server changed during each attempt. Retry later')
+
+      // A second steal could take the lock from a later holder.
+      const repeated = await this.send({ ...request, steal: false }, role, attempt + 1)
+      return reply.isRepeated === true ? { ...repeated, isRepeated: true } : repeated
+    } finally {
+      this.withheldCount -= 1
+    }
+  }
+
+  /** A check that is under way has the store's own time limits. All other waits here are limited by {@link MAX_WITHHELD_MS}. */
+  private async whenOpen(watch: ServerWatch, request: ClaimRequest, role: Role | undefined): Promise<void> {
+    const untilMs = this.clock.now() + MAX_WITHHELD_MS
+    while (!isOpen(watch, request, role)) {
+      if (this.isStopped) throw new StoreFailure('unreachable', closedFailure().message)
+
+      const pause = getBlockingPause(watch, request, role)
+      const isTimed = pause !== undefined && pause.cause !== 'flush' && pause.remainingMs > 0
+      const endMs = this.clock.now() + (isTimed ? pause.remainingMs : 0)
+      if (pause !== undefined && (endMs > untilMs || (isTimed && !request.queue))) throw this.report(watch, pause, request, role)
+
+      const checked = watch.whenChecked()
+      await withProcessAlive(() => (isTimed ? waitAtMost(pause.remainingMs, this.clock, checked, 0) : checked))
+    }
+  }
+
+  private report(watch: ServerWatch, pause: Pause, { name }: ClaimRequest, role: Role | undefined): GraceFailure {
+    const failure = new GraceFailure(pause)
+    if (this.reported.has(watch)) return failure
+    this.reported.add(watch)
+    this.warnings.warn('GRACE_PERIOD', `No lock is granted, because ${failure.message}`, role?.shownName ?? name)
+    return failure
+  }
+
+  private findWatch(name: string): ServerWatch | undefined {
+    const server = this.monitor?.getServer(name)
+    return server === undefined ? undefined : this.watches.get(server)
+  }
+
+  private addWatch(server: string): ServerWatch | undefined {
+    const { monitor, watches, host } = this
+    if (monitor === undefined || this.isStopped) return undefined
+    this.unwatch ??= monitor.watch({
+      onDoubt: () => watches.forEach((watch) => watch.doubt()),
+      onRefused: () => watches.forEach((watch) => watch.onRefused()),
+    })
+
+    const isOnServer = (name: string) => monitor.getServer(name) === server
+    const watch: ServerWatch = new ServerWatch(monitor, server, this.graceMs, this.clock, {
+      holdsLocks: () => host.holdsLocks(isOnServer),
+      verifyLocks: () => host.verifyLocks(isOnServer),
+      nextDoubt: () => ++this.doubtCount,
+      onChecked: () => {
+        const hasOpened = watch.isCurrent && watch.pause === undefined
+        if (hasOpened && this.reported.delete(watch)) host.onOpened()
+      },
+    })
+    watches.set(server, watch)
+    return watch
+  }
+}
+
+function isOpen(watch: ServerWatch, claim: GatedClaim, role: Role | undefined): boolean {
+  return watch.isCurrent && getBlockingPause(watch, claim, role) === undefined
+}
+
+/** Returns the server's pause as it applies to a claim, or undefined if no lost grant can conflict with the claim any more. */
+function getBlockingPause(watch: ServerWatch | undefined, claim: GatedClaim, role: Role | undefined): Pause | undefined {
+  const pause = watch?.pause
+  if (pause === undefined || pause.cause === 'flush') return pause
+
+  const isReplicated = pause.minReplicas !== undefined && (claim.minReplicas ?? 0) >= pause.minReplicas
+  if (isReplicated || role?.grace === 'none') return undefined
+  if (role?.grace !== 'lease') return pause
+
+  const remainingMs = claim.ttlMs - pause.elapsedMs
+  return remainingMs > 0 ? { ...pause, remainingMs: Math.min(remainingMs, pause.remainingMs) } : undefined
+}

@@ -1,0 +1,86 @@
+/** Identifies a PostgreSQL server, and decides what it may have lost if its grace record comes from another. */
+
+import type { ServerIdentity, ServerObserver, StampedServer } from '../engine/documents/server-identity.js'
+import type { GraceRecord, Loss } from '../grace-record.js'
+import { StoreFailure } from '../store.js'
+import type { PostgresSettings, StoreConnections } from './connection/store-connections.js'
+import { isUnavailableFeature } from './failures.js'
+import { getColumn, READ_TIMELINE_SQL } from './table/lock-table.js'
+
+/** The members are stored in the grace record. */
+interface PostgresServer extends StampedServer {
+  /** The cluster's identifier and its timeline, which a promotion changes. Empty if the server does not tell. */
+  readonly timeline: string
+  readonly isUnlogged: boolean
+  readonly usesFsync: boolean
+  readonly hasSynchronousStandbys: boolean
+}
+
+/** A stamp has the server's start time, which is empty if the role may not read it, and the table's OID. */
+function parseStamp({ stamp }: PostgresServer): { startTime: string; table: string } {
+  const [startTime = '', table = ''] = stamp.split('/')
+  return { startTime, table }
+}
+
+export class PostgresIdentity implements ServerIdentity<PostgresServer> {
+  observer: ServerObserver | undefined
+  private canReadTimeline = true
+
+  constructor(
+    private readonly connections: StoreConnections,
+    private readonly table: PostgresSettings['table'],
+  ) {}
+
+  async describe(): Promise<PostgresServer> {
+    const [[row], timeline] = await Promise.all([this.connections.query(() => this.table.current.describeSql, ''), this.readTimeline()])
+    const stamp = getColumn(row, 'stamp')
+    this.observer?.onStamp(stamp)
+    const isTrue = (column: string) => getColumn(row, column) === 'true'
+    return { stamp, timeline, isUnlogged: isTrue('unlogged'), usesFsync: isTrue('fsync'), hasSynchronousStandbys: isTrue('synchronous') }
+  }
+
+  /** After the crash of one backend, the server recovers without a new start time. */
+  hidesRestart(server: PostgresServer): boolean {
+    return server.isUnlogged || parseStamp(server).startTime === ''
+  }
+
+  canLoseRecord({ isUnlogged }: PostgresServer): boolean {
+    return isUnlogged
+  }
+
+  isSameRun({ server: former }: GraceRecord<PostgresServer>, server: PostgresServer): boolean {
+    const hasOtherTimeline = former.timeline !== '' && server.timeline !== '' && former.timeline !== server.timeline
+    return haveSameStart(former, server) && !hasOtherTimeline
+  }
+
+  findLoss(record: GraceRecord<PostgresServer>, server: PostgresServer): Loss | undefined {
+    const former = record.server
+    // A table that was created anew has no record, so this one was filled from a dump or by logical replication.
+    if (parseStamp(former).table !== parseStamp(server).table) return { cause: 'restore' }
+    if (this.isSameRun(record, server)) return undefined
+
+    const hasRestarted = former.timeline !== '' && former.timeline === server.timeline
+    if (hasRestarted) return former.usesFsync && !former.isUnlogged ? undefined : { cause: 'restart' }
+    return former.hasSynchronousStandbys && !former.isUnlogged ? undefined : { cause: 'failover' }
+  }
+
+  /** Some hosts deny these functions. Locking goes on, but a restart then counts as a failover. */
+  private async readTimeline(): Promise<string> {
+    if (!this.canReadTimeline) return ''
+    try {
+      const [row] = await this.connections.connection.query(READ_TIMELINE_SQL)
+      return getColumn(row, 'timeline')
+    } catch (error) {
+      const isRefused = error instanceof StoreFailure && (error.kind === 'refused' || isUnavailableFeature({ code: error.replyCode }))
+      if (!isRefused) throw error
+      this.canReadTimeline = false
+      return ''
+    }
+  }
+}
+
+/** The roles of a fleet may differ in what they can read. */
+function haveSameStart(a: PostgresServer, b: PostgresServer): boolean {
+  const startTimes = [a, b].map((server) => parseStamp(server).startTime)
+  return startTimes.includes('') || startTimes[0] === startTimes[1]
+}

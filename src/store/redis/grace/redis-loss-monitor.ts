@@ -1,0 +1,205 @@
+/**
+ * Detects that Redis may have lost grants. A restart or a failover ends the connection, and the check on the next one finds another run ID.
+ * A flush or an eviction shows in the stamp that the reply to each claim carries. Each shard of a Cluster has a record of its own.
+ */
+
+import { randomBytes } from 'node:crypto'
+import type { Clock } from '../../../util/time/clock.js'
+import { type GraceRecord, getPause, reviseRecord } from '../../grace-record.js'
+import {
+  type GracePeriod,
+  isConnectionRefused,
+  type LossCheck,
+  type LossListener,
+  type LossMonitor,
+  type LossReport,
+  ONLY_SERVER,
+  type Pause,
+} from '../../loss-monitor.js'
+import { ContentionFailure, type StoreFailure } from '../../store.js'
+import type { RoutingClient } from '../clients/builtin/cluster.js'
+import type { ScriptPipeline } from '../pipeline/script-pipeline.js'
+import type { Keyspace } from '../protocol/keys.js'
+import { sha1 } from '../protocol/messages.js'
+import { replyToString } from '../protocol/replies.js'
+import { CallSubscription } from './call-subscription.js'
+import { encodeGrace, type GraceReply, type GraceRequest, NONE } from './grace-operation.js'
+import { mayHaveLoadedAof, REDIS_RULES, type RedisServer, syncsEveryWrite } from './server-rules.js'
+
+/** The clients retry at least once a second, so by this age of a server, those that knew its predecessor have reported that. */
+const RECONNECT_MS = 1_100
+/** A revision fails only if another process has made one, and all of them soon agree. */
+const MAX_REVISIONS = 10
+/** The numbers below this, as hash tags, cover all slots of a Cluster. */
+const TAG_COUNT = 110_000
+
+export class RedisLossMonitor implements LossMonitor {
+  /** Whether the server may evict keys, so that the operations of holders must keep the list of held locks. */
+  evicts = false
+  private readonly listeners = new Set<LossListener>()
+  private readonly caller = randomBytes(8).toString('hex')
+  /** On a Cluster: the keys of the records, for one slot map. */
+  private shardKeys: { readonly owners: unknown; readonly byAddress: ReadonlyMap<string, string> } | undefined
+  private subscription: CallSubscription | undefined
+  /** The stamp of the last reply, and that of the last check. */
+  private seenStamp: string | undefined
+  private checkedStamp: string | undefined
+  /** A claim has found no record, although it exists: a proxy has sent the claim to another server. */
+  private isRecordElsewhere = false
+
+  constructor(
+    private readonly client: RoutingClient,
+    private readonly clock: Clock,
+    private readonly keys: Keyspace,
+    private readonly pipeline: ScriptPipeline,
+  ) {}
+
+  getServer(name: string): string | undefined {
+    if (this.client.isCluster !== true) return this.pipeline.quirks.oneNamePerCall ? undefined : ONLY_SERVER
+    return this.getShardKeys().get(this.client.getNodeAddress?.(this.keys.stateKey(name)) ?? '')
+  }
+
+  watch(listener: LossListener): () => void {
+    this.listeners.add(listener)
+    return () => {
+      this.listeners.delete(listener)
+      if (this.listeners.size > 0) return
+      this.subscription?.close()
+      this.subscription = undefined
+    }
+  }
+
+  onConnected(): void {
+    if (this.pipeline.hasAnswered) this.doubt()
+  }
+
+  onDisconnected(error: Error): void {
+    // With several addresses, the error may be that of a sentinel or of a former primary.
+    const hasOneAddress = this.client.followsPrimary !== true && this.client.isCluster !== true
+    if (hasOneAddress && isConnectionRefused(error)) this.listeners.forEach((listener) => listener.onRefused())
+  }
+
+  /** Called with the stamp of a reply, before that is delivered. */
+  onStamp(stamp: string): void {
+    if (stamp === NONE && this.isRecordElsewhere) return
+    const hasChanged = this.seenStamp !== undefined && stamp !== this.seenStamp
+    this.seenStamp = stamp
+    if (hasChanged) this.doubt()
+  }
+
+  async check(server: string, check: LossCheck): Promise<LossReport | undefined> {
+    if (!this.client.isUp) await this.whenConnected()
+    const isOnlyServer = server === ONLY_SERVER
+    if (isOnlyServer && this.pipeline.quirks.oneNamePerCall) return undefined
+
+    const key = isOnlyServer ? this.keys.graceKey(0) : server
+    const subscribed = this.subscribe()
+    let reply = await this.read(key, check)
+    // On a connection of its own, the subscription takes longer, and a flush in the meantime has not counted this process.
+    if (this.subscription?.isPending) reply = await Promise.resolve(subscribed).then(() => this.read(key, check))
+
+    for (let count = 0; count < MAX_REVISIONS; count += 1) {
+      const record = reviseRecord(reply.record, await this.addDurability(key, reply), reply.nowMs, check, REDIS_RULES)
+      if (record === reply.record && reply.stamp !== NONE) return this.toReport(reply, record, check)
+
+      reply = await this.send(key, check, { seen: reply, record, graceMs: check.graceMs })
+      if (reply.isReplaced) return this.toReport(reply, reply.record ?? record, check)
+    }
+    throw new ContentionFailure('other processes changed the grace record too often. Retry later')
+  }
+
+  async findGracePeriod(): Promise<GracePeriod | undefined> {
+    await this.whenConnected()
+    const keys = this.client.isCluster === true ? [...this.getShardKeys().values()] : [this.keys.graceKey(0)]
+    const replies = await Promise.all(keys.map((key) => this.pipeline.submit(key, encodeGrace({ caller: NONE }))))
+    const [last] = replies.flatMap((reply) => findPause(reply) ?? []).sort((a, b) => b.remainingMs - a.remainingMs)
+    return last && { cause: last.cause, remainingMs: last.remainingMs }
+  }
+
+  private readonly doubt = (): void => {
+    for (const listener of this.listeners) listener.onDoubt()
+  }
+
+  private whenConnected(): Promise<void> {
+    return this.pipeline.commands.run(async () => {}, 'connecting')
+  }
+
+  /** The end of the channel's name. Channels are common to all databases, and get no prefix from a library. */
+  private get channel(): string | undefined {
+    const { database, keyPrefix, wake } = this.client
+    if (database === undefined || wake === 'none') return undefined
+    return keyPrefix ? `${database}:${sha1(keyPrefix)}` : `${database}`
+  }
+
+  private subscribe(): Promise<void> | undefined {
+    const { channel } = this
+    if (channel === undefined || this.listeners.size === 0) return undefined
+    this.subscription ??= new CallSubscription(this.client, this.clock, this.keys.graceChannel(channel), this.doubt)
+    return this.subscription.start()
+  }
+
+  private async read(key: string, check: LossCheck): Promise<GraceReply> {
+    const missedStamp = this.seenStamp === NONE ? this.checkedStamp : undefined
+    const reply = await this.send(key, check)
+    // After a flush, the record would have another stamp.
+    this.isRecordElsewhere ||= reply.stamp === missedStamp
+    return reply
+  }
+
+  private send(key: string, { verifiedStamp }: LossCheck, revision?: GraceRequest['revision']): Promise<GraceReply> {
+    const request = { caller: this.caller, channel: this.channel, call: this.subscription?.lastCall, verifiedStamp }
+    return this.pipeline.submit(key, encodeGrace(revision === undefined ? request : { ...request, revision }))
+  }
+
+  /** Scripts cannot read the configuration. A user who may not either has no proof that the restart was lossless. */
+  private async addDurability(key: string, { record, server }: GraceReply): Promise<RedisServer> {
+    if (record === undefined || !mayHaveLoadedAof(record, server)) return server
+    const config = await this.pipeline.commands
+      .command(['CONFIG', 'GET', '*append*'], key)
+      .catch((failure: StoreFailure) => (failure.kind === 'unreachable' ? Promise.reject(failure) : []))
+    return { ...server, isDurable: Array.isArray(config) && syncsEveryWrite(config.map(replyToString)) }
+  }
+
+  private toReport(reply: GraceReply, record: GraceRecord<RedisServer>, { graceMs }: LossCheck): LossReport {
+    const { stamp, server, nowMs } = reply
+    if (this.client.isCluster !== true) {
+      this.evicts = reply.evicts
+      this.checkedStamp = stamp
+      this.onStamp(stamp)
+    }
+
+    const pause = findPause(reply)
+    const mayHaveLostLocks = record.origin === undefined || record.origin.loss !== undefined
+    const youngUntilMs = Math.min(server.startedByMs ?? 0, record.sinceMs) + Math.min(RECONNECT_MS, graceMs)
+    // If the server's clock was set back, the first use is in the future.
+    const isYoung = mayHaveLostLocks && youngUntilMs > nowMs && record.sinceMs <= nowMs
+    return { stamp, record, pause, settleMs: isYoung && getPause(record, nowMs) === undefined ? youngUntilMs - nowMs : 0 }
+  }
+
+  /**
+   * Returns the key of each shard's record, by the address of its primary: the first candidate that is in one of its slots. A failover keeps
+   * the slots, and so the key.
+   */
+  private getShardKeys(): ReadonlyMap<string, string> {
+    const owners = this.client.slotOwners
+    if (this.shardKeys !== undefined && this.shardKeys.owners === owners) return this.shardKeys.byAddress
+
+    const shardCount = new Set(owners?.filter((owner) => owner !== undefined)).size
+    const byAddress = new Map<string, string>()
+    // If the prefix has a hash tag, that selects the slot of all keys.
+    const tagCount = /{[^}]+}/.test(this.keys.prefix) ? 1 : TAG_COUNT
+    for (let tag = 0; tag < tagCount && byAddress.size < shardCount; tag += 1) {
+      const key = this.keys.graceKey(tag)
+      const address = this.client.getNodeAddress?.(key)
+      if (address && !byAddress.has(address)) byAddress.set(address, key)
+    }
+    this.shardKeys = { owners, byAddress }
+    return byAddress
+  }
+}
+
+/** The answers to a call do not shorten the pause for another loss. */
+function findPause({ record, nowMs, callMs }: GraceReply): Pause | undefined {
+  const pause = record && getPause(record, nowMs)
+  return pause ?? (callMs > 0 ? { cause: 'flush', remainingMs: callMs, elapsedMs: 0 } : undefined)
+}
