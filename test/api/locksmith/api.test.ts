@@ -79,11 +79,13 @@ describeEachStore((store) => {
     ] as const)('%s on a busy lock sends %i command(s) and leaves no waiter', async (method, commands) => {
       const [a, b] = await createPair()
       await a.acquire('k')
+      // The first request of a locksmith is sent together with a check of the server.
+      await b.tryAcquire('k')
       const { total, result } = await store.countRequests(() =>
         method === 'tryAcquire' ? b.tryAcquire('k') : getRejection(b.acquire('k', { waitMs: 0 })),
       )
       expect(total).toBe(commands)
-      if (redis) expect(await redis.command('PUBSUB', 'CHANNELS')).toHaveLength(1)
+      if (redis) expect(await redis.command('PUBSUB', 'CHANNELS', '*inbox*')).toHaveLength(1)
       if (method === 'tryAcquire') expect(result).toBeNull()
       else
         expect(result).toMatchObject({
@@ -247,7 +249,7 @@ describeEachStore((store) => {
         if (redis) {
           expect((await redis.keys()).every((key) => /^(mine|theirs):/.test(key))).toBe(true)
           const channels = async () => (await redis.command('PUBSUB', 'CHANNELS')).map((channel: string) => channel.split(':')[0]).sort()
-          await until(async () => isDeepStrictEqual(await channels(), ['mine', 'theirs']), {
+          await until(async () => isDeepStrictEqual(await channels(), ['mine', 'mine', 'theirs', 'theirs']), {
             description: 'both locksmiths have subscribed',
           })
         }

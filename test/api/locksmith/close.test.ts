@@ -127,7 +127,7 @@ describeEachStore((store) => {
         const lock = await locksmith.acquire('k')
         const next = waiter.acquire('k')
         await waitForWaiters(locksmith, 'k')
-        await until(async () => (await redis.command('PUBSUB', 'CHANNELS', '*')).length === 2, {
+        await until(async () => (await redis.command('PUBSUB', 'CHANNELS', '*inbox*')).length === 2, {
           description: 'both locksmiths have subscribed',
         })
         await lock.release()

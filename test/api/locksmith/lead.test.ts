@@ -265,7 +265,7 @@ describeEachStore((store) => {
       const candidates = [createLeader({ stopsOnAbort: true }), createLeader({ stopsOnAbort: true }), createLeader({ stopsOnAbort: true })]
       const controller = new AbortController()
       const { signal } = controller
-      const calls = candidates.map(({ fn }) => create().lead('k', { ...options, signal }, fn))
+      const calls = candidates.map(({ fn }) => create({ graceMs: 500 }).lead('k', { ...options, signal }, fn))
       const terms = () => candidates.flatMap((candidate) => candidate.terms)
       await until(() => terms().length === 1)
       await waitForWaiters(create(), 'k', 2)

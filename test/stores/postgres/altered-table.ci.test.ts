@@ -83,11 +83,11 @@ test.each([
   ['an unlogged table', alter('SET UNLOGGED')],
   ['unlogged partitions', partition('UNLOGGED')],
   ['an unlogged table that the role cannot probe', `${alter('SET UNLOGGED')}; ${HIDE_COLUMNS}; ${DENY_PLPGSQL}`],
-])('locks with %s, and warns', async (_, change) => {
+])('locks with %s, which doctor reports', async (_, change) => {
   const { url } = await createTable(change)
   const onWarning = vi.fn()
   await expectExclusion(create({ url, onWarning }), create({ url, onWarning() {} }))
-  expect(onWarning.mock.calls).toEqual([[{ code: 'UNLOGGED', message: expect.stringMatching(/is unlogged.*SET LOGGED/) }]])
+  expect(onWarning).not.toHaveBeenCalled()
   const { code, out } = await call('doctor', '--url', url)
   expect([code, out.match(/is\s+unlogged/g)?.length]).toEqual([1, 1])
   expect(await call('run', '--url', url, 'job', '--', 'true')).toMatchObject({ code: 0, err: '' })

@@ -63,6 +63,7 @@ const LARGE = 'x'.repeat(1_000_000)
 /** Each case: the setup operations, the operations to run while memory is full, and their expected replies. */
 const CASES: Record<string, [before: string[], then: string[], replies: RegExp[]]> = {
   'a renewal': [held, ['R h.1 90000'], [/^1 \d+$/]],
+  'a check of the grace record': [[], ['K caller - - -'], [/^1,-,/]],
   'a renewal after a local handoff': [held, ['R h.1 90000 later info2'], [/^1 \d+$/]],
   'a renewal by one of several readers after a local handoff': [readers, ['R h.2 90000 later info2'], [/^1 \d+$/]],
   'a retried request of the holder': [held, [acquireOperation('h.1')], [/^1 /]],

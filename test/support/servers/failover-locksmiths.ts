@@ -21,7 +21,7 @@ export function useFailoverLocksmiths(getConnection: () => LocksmithOptions): (o
 
 /** Resolves when exactly `count` locksmiths are subscribed to grant notifications on a server. */
 export async function waitForSubscribers(server: RedisServer, count = 1): Promise<void> {
-  await until(async () => (await server.command('PUBSUB', 'CHANNELS', '__halocksmith:*')).length === count, {
+  await until(async () => (await server.command('PUBSUB', 'CHANNELS', '__halocksmith:inbox:*')).length === count, {
     description: `${count} locksmiths are connected to ${server.port}`,
     timeoutMs: 10_000,
   })

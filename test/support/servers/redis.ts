@@ -143,12 +143,12 @@ export class TestRedis {
     return counts.reduce((sum, count) => sum + count, 0)
   }
 
-  /** Returns an atomic snapshot of all keys that start with `prefix`. */
+  /** Returns an atomic snapshot of all keys that start with `prefix`, except for grace records, which every used prefix keeps. */
   async leftovers(prefix = ''): Promise<Leftover[]> {
     const rows: [string, string, number, string[], number][] = await this.command('EVAL', LIST_KEYS, 0)
     return rows
       .map(([key, type, ttlMs, fields, aheadMs]) => ({ key, type, ttlMs, fields, aheadMs }))
-      .filter(({ key }) => key.startsWith(prefix))
+      .filter((leftover) => leftover.key.startsWith(prefix) && !isGraceRecord(leftover))
   }
 
   /**
@@ -207,6 +207,11 @@ for _, key in ipairs(redis.call('KEYS', '*')) do
   rows[#rows + 1] = { key, type, redis.call('PTTL', key), type == 'hash' and redis.call('HKEYS', key) or {}, math.max(0, (token or 0) / 1000 - now) }
 end
 return rows`
+
+/** Whether a key is a grace record that will expire. */
+function isGraceRecord({ key, type, ttlMs }: Leftover): boolean {
+  return /\{\d+\}:grace$/.test(key) && type === 'hash' && ttlMs > 0
+}
 
 /** Whether a key is a free lock's last token: a hash with only `token`, which expires about an hour after now or after the token's time. */
 export function isLastToken({ type, fields, ttlMs, aheadMs }: Leftover): boolean {

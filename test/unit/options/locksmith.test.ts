@@ -27,6 +27,7 @@ describe('locksmith options', () => {
       label: undefined,
       handoffLimits: { maxCount: 16, maxDurationMs: 50 },
       detectDeadlocks: true,
+      graceMs: 30_000,
       renewInThread: { stallHint: '', storeConfig: undefined },
     })
     expect(Object.isFrozen(setup.defaults)).toBe(true)

@@ -10,7 +10,6 @@ import { DATABASE_ID_SQL, getColumn, LockTable } from './lock-table.js'
 import { buildRowSecuritySql, checkPolicies } from './row-security.js'
 import { buildCreateSql, buildOidSql, qualify, TABLE_FORMAT, type TableLocation } from './table-definition.js'
 import { buildIsAlteredSql, probeTable } from './table-probe.js'
-import { isUnlogged, UNLOGGED } from './unlogged-table.js'
 
 /**
  * Created by a role that may not create schemas. It takes precedence, also in 3.5.3: processes with another order would use the other table,
@@ -145,7 +144,7 @@ export class TableSetup {
     const changes = [
       isSecured ? await checkPolicies(connection, this.location, getColumn(table, 'role'), this.prefix) : buildRowSecuritySql(name),
     ]
-    if (getColumn(table, 'altered') === 'true') await this.checkAltered(connection, name)
+    if (getColumn(table, 'altered') === 'true') await probeTable(connection, name, this.prefix)
     const mayUsePublic = getColumn(table, 'may_use_public') === 'true'
     if (this.location === IN_OWN_SCHEMA) changes.push(mayUsePublic ? FINDS_PUBLIC_TABLE_SQL : `EXISTS (${buildOidSql(IN_PUBLIC)})`)
     this.current = new LockTable(this.location, changes.join(' OR '), !connection.isDirect, this.databaseId !== '')
@@ -166,13 +165,6 @@ export class TableSetup {
     const prefersOwnSchema = this.location === IN_OWN_SCHEMA && (await connection.query(SHADOWS_PUBLIC_SQL, '')).length === 0
     if (prefersOwnSchema) return [IN_OWN_SCHEMA, IN_PUBLIC]
     return this.option === undefined ? DEFAULT_LOCATIONS : [this.location]
-  }
-
-  private async checkAltered(connection: DriverConnection, table: string): Promise<void> {
-    if (await isUnlogged(connection, table)) {
-      this.warnings.warnOnce('UNLOGGED', `The lock table ${table} is unlogged. ${UNLOGGED.risk} ${UNLOGGED.remedy.slice(0, -1)}`)
-    }
-    await probeTable(connection, table, this.prefix)
   }
 
   private async reportBackupProblem(connection: DriverConnection): Promise<void> {

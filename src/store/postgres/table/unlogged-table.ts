@@ -1,4 +1,4 @@
-/** Detects an unlogged lock table. It is a valid choice of speed over durability, so it is only reported. */
+/** Detects an unlogged lock table. It is a valid choice of speed over durability, so only `doctor` reports it. */
 
 import type { DriverConnection } from '../drivers/driver-connection.js'
 

@@ -54,6 +54,12 @@ export class RedisLossMonitor implements LossMonitor {
     private readonly pipeline: ScriptPipeline,
   ) {}
 
+  /** Whether a flush or an eviction is noticed before the next grant, as far as is known. */
+  get detectsFlush(): boolean {
+    const { oneNamePerCall, declareAllKeys } = this.pipeline.quirks
+    return !oneNamePerCall && !declareAllKeys && !this.isRecordElsewhere && this.channel !== undefined
+  }
+
   getServer(name: string): string | undefined {
     if (this.client.isCluster !== true) return this.pipeline.quirks.oneNamePerCall ? undefined : ONLY_SERVER
     return this.getShardKeys().get(this.client.getNodeAddress?.(this.keys.stateKey(name)) ?? '')

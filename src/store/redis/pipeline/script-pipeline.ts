@@ -168,7 +168,8 @@ export class ScriptPipeline {
   private get needsEvidence(): boolean {
     if (this.canMixNames || this.quirks.oneNamePerCall || this.batchLimit === 1) return false
     // A burst of calls with the script's source has to wait for the answer, so that should be there before the first one.
-    return hasSeveralNames(this.pending) || this.ackQueue.size > 0 || this.quirks.sendFullScript
+    const hasSeveralLocks = hasSeveralNames(this.pending) && hasSeveralNames(this.pending.filter(({ kind }) => kind !== 'grace'))
+    return hasSeveralLocks || this.ackQueue.size > 0 || this.quirks.sendFullScript
   }
 
   /**

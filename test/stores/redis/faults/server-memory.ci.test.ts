@@ -1,6 +1,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import { expect, onTestFinished, test } from 'vitest'
+import { expect, onTestFinished, test, vi } from 'vitest'
 import type { Locksmith } from '../../../../src/index.js'
+import { BuiltinClient } from '../../../../src/store/redis/clients/builtin/client.js'
 import { CLIENT_KINDS, expectRejection, type FaultFixture, useFaultFixtures } from '../../../support/faults/fixture.js'
 import { DEFAULT_HANDOFF } from '../../../support/mode.mjs'
 import { startQuorumServers } from '../../../support/servers/quorum.js'
@@ -191,22 +192,32 @@ function collectWarnings() {
 }
 
 // Not concurrent, because warnings are process-wide.
-test.for(['allkeys-lru', 'allkeys-random', 'volatile-lru', 'volatile-ttl'])('%s: warns once', async (policy, context) => {
-  const fixture = await openFixture(context, { args: ['--maxmemory', '64mb', '--maxmemory-policy', policy] })
-  const { published, emitted } = collectWarnings()
-  const locksmith = await fixture.createLocksmith()
-  await fixture.warmUp(locksmith)
-  await fixture.eventually(async () => expect(emitted).toHaveLength(1))
-  expect(emitted[0]?.code).toBe('HALOCKSMITH_EVICTION')
-  expect(emitted[0]?.message).toContain(policy)
-  await fixture.redis.killClients()
-  await fixture.warmUp(locksmith, locksmith)
-  await locksmith.query()
-  expect(published).toEqual(['EVICTION'])
-  expect(emitted).toHaveLength(1)
-})
+test.for(['allkeys-lru', 'allkeys-random', 'volatile-lru', 'volatile-ttl'])(
+  '%s: warns once if evictions go unnoticed',
+  async (policy, context) => {
+    const fixture = await openFixture(context, { args: ['--maxmemory', '64mb', '--maxmemory-policy', policy] })
+    const { published, emitted } = collectWarnings()
+    // Like a custom adapter, this client does not tell its database, so it cannot be asked to verify its locks.
+    const database = vi.spyOn(BuiltinClient.prototype, 'database', 'get').mockReturnValue(undefined as never)
+    context.onTestFinished(() => database.mockRestore())
+    const locksmith = await fixture.createLocksmith()
+    await fixture.warmUp(locksmith)
+    await fixture.eventually(async () => expect(emitted).toHaveLength(1))
+    expect(emitted[0]?.code).toBe('HALOCKSMITH_EVICTION')
+    expect(emitted[0]?.message).toContain(policy)
+    await fixture.redis.killClients()
+    await fixture.warmUp(locksmith, locksmith)
+    await locksmith.query()
+    expect(published).toEqual(['EVICTION'])
+    expect(emitted).toHaveLength(1)
+  },
+)
 
-const HARMLESS = ['--maxmemory 64mb --maxmemory-policy noeviction', '--maxmemory-policy allkeys-lru']
+const HARMLESS = [
+  '--maxmemory 64mb --maxmemory-policy noeviction',
+  '--maxmemory-policy allkeys-lru',
+  '--maxmemory 64mb --maxmemory-policy volatile-lru',
+]
 test.for(HARMLESS)('%s: no warning', async (settings, context) => {
   const fixture = await openFixture(context, { args: settings.split(' ') })
   const { published, emitted } = collectWarnings()
