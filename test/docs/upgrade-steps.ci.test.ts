@@ -250,6 +250,46 @@ describe('a Redis client', () => {
   })
 })
 
+describe('a server that may have lost locks', () => {
+  const replicas = useReplicaSet({ replicas: 1, sentinels: 1 })
+
+  testRow('Need a lock right after', async (_doctor, shorter, off) => {
+    const open = (version: Version, prefix: string, options = {}) => version.open({ url: redis.url, prefix, onWarning() {}, ...options })
+    const [released, current] = [open(before, 'a:'), open(after, 'b:')]
+    const [withShorter, without] = [open(after, 'c:', toOptions(shorter)), open(after, 'd:', toOptions(off))]
+    for (const locksmith of [released, current, withShorter, without]) await locksmith.using('job', () => {})
+
+    await redis.server.restart()
+    const attempt = (locksmith: Locksmith) => locksmith.tryAcquire('job').catch((error) => error.message)
+    for (const locksmith of [released, without, withShorter]) await locksmith.acquire('job', { waitMs: 20_000 })
+    await until(async () => /grace period/.test(await attempt(current)))
+  })
+
+  testRow('Lock while a replica is down', async (command) => {
+    const { sentinels, sentinelAddresses, nodes } = replicas.set
+    const primary = await replicas.set.primary()
+    const [sentinel] = sentinels as [(typeof sentinels)[number]]
+    const open = (version: Version) => version.open({ sentinels: sentinelAddresses, onWarning() {} })
+    const canLock = (locksmith: Locksmith) => locksmith.using('job', { waitMs: 1_000 }, () => true).catch(() => false)
+    const [released, current] = [open(before), open(after)]
+    for (const locksmith of [released, current]) await locksmith.using('job', () => {})
+
+    await nodes.find((node) => node !== primary)?.kill()
+    await sentinel.kill()
+    await until(async () => !(await canLock(current)), { timeoutMs: 20_000 })
+    await released.using('other', () => {})
+
+    await sentinel.restart()
+    await sentinel.command(...command.split(' '))
+    const connected = open(after)
+    await connected.using('next', () => {})
+    await sentinel.kill()
+    const killedAtMs = performance.now()
+    // The last confirmation of a sentinel counts for a few seconds.
+    await until(async () => (await connected.using('next', () => performance.now())) > killedAtMs + 4_000, { timeoutMs: 20_000 })
+  })
+})
+
 describe('callbacks', () => {
   testRow('Let a callback or', async (option) => {
     const lose = (locksmith: Locksmith, options = {}) => locksmith.using('job', options, () => locksmith.forceRelease('job'))

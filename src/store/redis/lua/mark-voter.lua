@@ -12,6 +12,7 @@
 --             saved    see includes/voter.lua
 --             blank    the run id and time at which the node was found without a record. Unique per node and per data loss
 --             peers    the `blank` values of all nodes that had no record at the same time
+--             review   when to look for a reason to shorten the quarantine: see quorum/review-requests.ts
 -- ARGV[1]   the quarantine in ms from now; - leaves it unchanged
 -- ARGV[2]   the new `longest`, unless it is smaller
 -- ARGV[3]   leases to add to `leases`, with times in ms from now
