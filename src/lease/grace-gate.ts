@@ -5,7 +5,7 @@
 
 import type { Role } from '../options/roles.js'
 import { GraceFailure, type LossMonitor, type Pause } from '../store/loss-monitor.js'
-import { type ClaimReply, type ClaimRequest, closedFailure, type LockStore, StoreFailure } from '../store/store.js'
+import { type ClaimReply, type ClaimRequest, closedFailure, type Grant, type LockStore, StoreFailure } from '../store/store.js'
 import { waitAtMost } from '../util/async/timeout.js'
 import { withProcessAlive } from '../util/process/keep-alive.js'
 import type { Clock } from '../util/time/clock.js'
@@ -14,8 +14,8 @@ import { ServerWatch } from './server-watch.js'
 
 /** A request waits here for about this long. After that it fails as in an outage, and a claim that can wait repeats it within this time. */
 export const MAX_WITHHELD_MS = 2_000
-/** Each repetition of a request follows a new doubt, such as a reconnect. */
-const MAX_ATTEMPTS = 5
+/** Each further confirmation of a grant follows a new doubt, such as a reconnect. */
+const MAX_CONFIRMATIONS = 5
 
 /** What decides whether a request is exempt from a pause. */
 type GatedClaim = Pick<ClaimRequest, 'name' | 'ttlMs' | 'minReplicas'>
@@ -29,7 +29,7 @@ export interface GateHost {
 }
 
 export class GraceGate {
-  /** The number of requests that wait for a check, or are repeated after one. The store has answered them, so they are not overdue. */
+  /** The number of requests that wait for a check, or are confirmed after one. The store has answered them, so they are not overdue. */
   withheldCount = 0
   private readonly monitor: LossMonitor | undefined
   private readonly watches = new Map<string, ServerWatch>()
@@ -56,8 +56,8 @@ export class GraceGate {
     const watch = this.watch(request.name)
     // A cached result needs no grant. After a flush, the wait is usually too short to be worth a round trip.
     const pause = request.acceptCachedResult === true ? undefined : getBlockingPause(watch, request, role)
-    if (watch === undefined || pause === undefined || pause.cause === 'flush') return this.send(request, role, 1)
-    return this.whenOpen(watch, request, role).then(() => this.send(request, role, 1))
+    if (watch === undefined || pause === undefined || pause.cause === 'flush') return this.send(request, role)
+    return this.whenOpen(watch, request, role).then(() => this.send(request, role))
   }
 
   /** Keeps checking the server of a lock while it is held. A restored lock has had no request. */
@@ -96,42 +96,56 @@ export class GraceGate {
     for (const watch of this.watches.values()) watch.close()
   }
 
-  private send(request: ClaimRequest, role: Role | undefined, attempt: number): Promise<ClaimReply> {
+  private send(request: ClaimRequest, role: Role | undefined): Promise<ClaimReply> {
     const { doubtCount } = this
     return this.store.acquire(request).then((reply) => {
+      if (reply.status !== 'granted') return reply
       // On a Cluster, the server may be known only now.
-      const watch = reply.status === 'granted' ? this.watch(request.name) : undefined
+      const watch = this.watch(request.name)
       if (watch === undefined) return reply
       const isUsable = watch.lastDoubt <= doubtCount && watch.refusal === undefined && isOpen(watch, request, role)
-      return isUsable ? reply : this.withhold(reply, watch, doubtCount, request, role, attempt)
+      return isUsable ? reply : this.withhold(reply, watch, doubtCount, request, role)
     })
   }
 
-  /** If this rejects, the store keeps the grant, like one whose reply was lost. The claim requests it again, or cancels it. */
+  /**
+   * A grant from before a doubt may be lost, so a renewal has to confirm it. If this rejects, the store keeps the grant, like one whose reply
+   * was lost. The claim requests it again, or cancels it.
+   *
+   * @param doubtCount its value when the request was sent
+   */
   private async withhold(
-    reply: ClaimReply,
+    granted: ClaimReply & Grant,
     watch: ServerWatch,
     doubtCount: number,
     request: ClaimRequest,
     role: Role | undefined,
-    attempt: number,
   ): Promise<ClaimReply> {
+    const { name, id, ttlMs, minReplicas } = request
+    let [reply, knownDoubt] = [granted, doubtCount]
     this.withheldCount += 1
     try {
-      await this.whenOpen(watch, request, role)
-      if (watch.refusal !== undefined) {
-        const message = `A restart or failover of the store can give a lock two holders, because its check failed: ${watch.refusal.message}`
-        this.warnings.warnOnce('NO_GRACE_PERIOD', message, 'NO_GRACE_PERIOD')
-      }
-      if (watch.lastDoubt <= doubtCount) return reply
-      if (attempt === MAX_ATTEMPTS) throw new StoreFailure('unreachable', 'the server changed during each attempt. Retry later')
+      for (let count = 0; count < MAX_CONFIRMATIONS; count += 1) {
+        await this.whenOpen(watch, request, role)
+        this.reportRefusal(watch)
+        if (watch.lastDoubt <= knownDoubt) return reply
 
-      // A second steal could take the lock from a later holder.
-      const repeated = await this.send({ ...request, steal: false }, role, attempt + 1)
-      return reply.isRepeated === true ? { ...repeated, isRepeated: true } : repeated
+        knownDoubt = this.doubtCount
+        const renewed = await this.store.renew(name, id, ttlMs, undefined, minReplicas)
+        const isSameGrant = renewed.status === 'held' && (renewed.fencingToken ?? reply.fencingToken) === reply.fencingToken
+        if (!isSameGrant) return { ...(await this.acquire(request, role)), isRepeated: true }
+        reply = { ...reply, validUntilMs: renewed.validUntilMs }
+      }
+      throw new StoreFailure('unreachable', 'the server changed each time that a grant was confirmed. Retry later')
     } finally {
       this.withheldCount -= 1
     }
+  }
+
+  private reportRefusal({ refusal }: ServerWatch): void {
+    if (refusal === undefined) return
+    const message = `A restart or failover of the store can give a lock two holders, because its check failed: ${refusal.message}`
+    this.warnings.warnOnce('NO_GRACE_PERIOD', message, 'NO_GRACE_PERIOD')
   }
 
   /** A check that is under way has the store's own time limits. All other waits here are limited by {@link MAX_WITHHELD_MS}. */

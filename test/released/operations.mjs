@@ -189,6 +189,8 @@ export async function readKeys(redis) {
   /** @type {Keys} */
   const found = {}
   for (const key of /** @type {string[]} */ (await redis.command('KEYS', '*')).sort()) {
+    // 3.5.3 has no grace record, and every check changes it.
+    if (key.endsWith('}:grace')) continue
     const type = String(await redis.command('TYPE', key))
     const ttlMs = Number(await redis.command('PTTL', key))
     // The TTL is rounded up, because a slow machine may read it seconds later.

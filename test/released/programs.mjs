@@ -49,7 +49,7 @@ export async function recordLocks({ createLocksmith }, { redis, port }) {
       // A serialized lock may be written once more.
       if (!isDeepStrictEqual(keys, await readKeys(redis))) continue
       // A waiter may subscribe only after its first request, and then update its record.
-      const channels = /** @type {string[]} */ (await redis.command('PUBSUB', 'CHANNELS', '*')).sort()
+      const channels = /** @type {string[]} */ (await redis.command('PUBSUB', 'CHANNELS', '*inbox:*')).sort()
       if (channels.length < 2 || !JSON.stringify(keys).includes(' p [')) continue
       return {
         serialized,
@@ -116,7 +116,7 @@ export async function recordPromoterChannel({ createLocksmith }, set) {
   const acquiring = locksmith.acquire('k')
   for (;;) {
     const channels = /** @type {string[]} */ (await replica?.command('PUBSUB', 'CHANNELS', '*'))
-    const [channel] = channels.filter((name) => !name.includes(':inbox:'))
+    const [channel] = channels.filter((name) => !/:(inbox|grace):/.test(name))
     if (channel === undefined) continue
     await acquiring
     await locksmith.close()

@@ -6,6 +6,7 @@ import { eventually } from '../util/until.js'
 
 const NO_SERVER = 'no Redis server is running: move setup that needs one into beforeEach, which is skipped without a server'
 const HOUR_MS = 3_600_000
+const GRACE_KEY = /\{\d+\}:grace$/
 /** How long the last token may outlive its lock, with a margin for rounding and slow tests. */
 const TOKEN_TTL_MS = HOUR_MS + 600_000
 
@@ -113,9 +114,10 @@ export class TestRedis {
     await this.command('FLUSHALL')
   }
 
+  /** Omits grace records, which every used prefix keeps. */
   async keys(pattern = '*'): Promise<string[]> {
     const keys: string[] = await this.command('KEYS', pattern)
-    return keys.sort()
+    return keys.filter((key) => !GRACE_KEY.test(key)).sort()
   }
 
   /**
@@ -210,7 +212,7 @@ return rows`
 
 /** Whether a key is a grace record that will expire. */
 function isGraceRecord({ key, type, ttlMs }: Leftover): boolean {
-  return /\{\d+\}:grace$/.test(key) && type === 'hash' && ttlMs > 0
+  return GRACE_KEY.test(key) && type === 'hash' && ttlMs > 0
 }
 
 /** Whether a key is a free lock's last token: a hash with only `token`, which expires about an hour after now or after the token's time. */

@@ -152,9 +152,12 @@ export class RedisLossMonitor implements LossMonitor {
     return reply
   }
 
-  private send(key: string, { verifiedStamp }: LossCheck, revision?: GraceRequest['revision']): Promise<GraceReply> {
-    const request = { caller: this.caller, channel: this.channel, call: this.subscription?.lastCall, verifiedStamp }
-    return this.pipeline.submit(key, encodeGrace(revision === undefined ? request : { ...request, revision }))
+  private async send(key: string, { verifiedStamp }: LossCheck, revision?: GraceRequest['revision']): Promise<GraceReply> {
+    const { caller, channel } = this
+    const confirmed = this.subscription?.confirmed
+    const reply = await this.pipeline.submit(key, encodeGrace({ caller, channel, subscribedUs: confirmed?.byUs, verifiedStamp, revision }))
+    if (confirmed !== undefined) confirmed.byUs ??= reply.timeUs
+    return reply
   }
 
   /** Scripts cannot read the configuration. A user who may not either has no proof that the restart was lossless. */

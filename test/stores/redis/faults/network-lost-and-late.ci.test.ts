@@ -158,7 +158,7 @@ const CANCELED_REPLY = ['4']
 async function deliverLate(fixture: FaultFixture, lost: CommandRule): Promise<string[]> {
   const { name, args } = await lost.hit()
   const [time, ...replies] = String(await fixture.redis.command(name, ...args)).split('\n')
-  expect(time).toMatch(new RegExp(`^${args.at(-1)}\\d{16}$`))
+  expect(time).toMatch(new RegExp(`^${args.at(-1)}\\d{16}( \\w+)?$`))
   return replies
 }
 

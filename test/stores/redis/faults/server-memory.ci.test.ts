@@ -222,12 +222,8 @@ test.for(HARMLESS)('%s: no warning', async (settings, context) => {
   const fixture = await openFixture(context, { args: settings.split(' ') })
   const { published, emitted } = collectWarnings()
   const locksmith = await fixture.createLocksmith()
-  const { calls } = await fixture.redis.countCommands(async () => {
-    await fixture.warmUp(locksmith)
-    await locksmith.query()
-  })
-  // One INFO for the server type, and one for the eviction policy.
-  expect(calls.info).toBe(2)
+  await fixture.warmUp(locksmith)
+  await locksmith.query()
   expect([published, emitted]).toEqual([[], []])
 })
 

@@ -6,12 +6,14 @@
 --   evicts    1 if the server may evict keys
 --   described, pruned   when `server` and `evicts` were last read, and when expired fields were last deleted
 --   called, call_ms     when the processes were first asked to verify their locks after a flush, and for how long their answers are awaited
---   call, awaited       the ID of the latest request for answers, and the number of subscribers that have yet to answer it
+--   call, awaited       the time in us of the latest request for answers, and the number of subscribers that have yet to answer it
 --   …}        a field that expires at the time in its value: an answer, or a held lock (see includes/grace-list)
 --
--- Fields: caller channel call verified_stamp, followed by `stamp run call_ms record` to replace the record if it still has that stamp and the
---         server that run ID. Each is `-` if there is none. `channel` is the end of its name. Without a caller, nothing is written
--- Reply: [1, stamp, record, the record's server, used, this server, its uptime in s, the remaining ms of the call, whether it was replaced]
+-- Fields: caller channel subscribed verified_stamp, followed by `stamp run call_ms record` to replace the record if it still has that stamp and the
+--         server that run ID. Each is `-` if there is none. `channel` is the end of its name, and `subscribed` a time in us by which the
+--         caller had subscribed to it. Without a caller, nothing is written
+-- Reply: [1, stamp, record, the record's server, used, this server, its uptime in s, the remaining ms of the call, 1 if the record was
+--         replaced, the time in us]
 
 -- The same as RECORD_TTL_MS of store/grace-record.ts.
 local GRACE_RECORD_TTL_MS = '34560000000'
@@ -75,7 +77,7 @@ local function publish_call(key, channel)
 end
 
 -- Counts the caller's answer, and repeats the request if that is due. Returns for how many ms the remaining answers are awaited.
-local function continue_call(key, caller, channel, answered_call)
+local function continue_call(key, caller, channel, subscribed_us)
   local values = redis.call('HMGET', key, 'call', 'awaited', 'called', 'call_ms')
   local call, awaited, called, call_ms = values[1], tonumber(values[2]) or 0, tonumber(values[3]) or 0, tonumber(values[4]) or 0
   -- If the clock was set back, the call must not last longer by as much.
@@ -84,7 +86,9 @@ local function continue_call(key, caller, channel, answered_call)
   if caller == '-' then return remaining_ms end
 
   bypass_oom(key)
-  local is_new_answer = answered_call == call and redis.call('HSET', key, '{' .. call .. caller .. '}', format_int(now + call_ms)) == 1
+  -- A later subscriber was not counted, so its answer would stand in for that of another.
+  local was_counted = subscribed_us and subscribed_us <= tonumber(call)
+  local is_new_answer = was_counted and redis.call('HSET', key, '{' .. call .. caller .. '}', format_int(now + call_ms)) == 1
   if is_new_answer then
     redis.call('HSET', key, 'awaited', awaited - 1)
     return awaited > 1 and remaining_ms or 0
@@ -97,11 +101,11 @@ local function continue_call(key, caller, channel, answered_call)
 end
 
 local function check_grace(key, fields)
-  local caller, channel, call, verified_stamp, revision = string.match(fields, '^(%S+) (%S+) (%S+) (%S+) ?(.*)$')
+  local caller, channel, subscribed, verified_stamp, revision = string.match(fields, '^(%S+) (%S+) (%S+) (%S+) ?(.*)$')
   local expected_stamp, expected_run, call_ms, new_record = string.match(revision, '^(%S+) (%S+) (%d+) (.*)$')
   local values = redis.call('HMGET', key, 'stamp', 'record', 'server', 'used', 'described', 'pruned', 'evicts')
   local stamp, record, stored_server, used, evicts = values[1] or '-', values[2] or '', values[3] or '', tonumber(values[4]) or 0, values[7]
-  if caller == '-' then return { 1, stamp, record, stored_server, format_int(used), '', 0, continue_call(key, caller), 0 } end
+  if caller == '-' then return { 1, stamp, record, stored_server, format_int(used), '', 0, continue_call(key, caller), 0, server_us_text } end
 
   local about = read_info('server')
   local run = string.match(about, 'run_id:(%w+)') or '-'
@@ -134,6 +138,7 @@ local function check_grace(key, fields)
   end
 
   local uptime = string.match(about, 'uptime_in_seconds:(%d+)') or '-'
-  local remaining_ms = continue_call(key, caller, channel, verified_stamp == stamp and call)
-  return { 1, stamp, record, stored_server, format_int(used), server .. ' ' .. (evicts or '0'), uptime, remaining_ms, is_replaced and 1 or 0 }
+  local remaining_ms = continue_call(key, caller, channel, verified_stamp == stamp and tonumber(subscribed))
+  local facts = server .. ' ' .. (evicts or '0')
+  return { 1, stamp, record, stored_server, format_int(used), facts, uptime, remaining_ms, is_replaced and 1 or 0, server_us_text }
 end
