@@ -19,12 +19,16 @@ export interface PgBouncerOptions {
   readonly port?: number
   /** Requires TLS from clients, with the server's certificate. The server must have TLS enabled. Default: false. */
   readonly tls?: boolean
+  /** The port of a proxy in front of the server. Default: the server's own. */
+  readonly serverPort?: number
 }
 
 /** A PgBouncer. In transaction pooling mode, each transaction may use a different server connection. */
 export interface PgBouncer {
   /** Pass it to {@link PostgresServer.url}. */
   readonly port: number
+  /** Closes the server connections, and holds the queries of clients until `work` has ended. */
+  whilePaused(work: () => Promise<unknown>): Promise<void>
   close(): Promise<void>
 }
 
@@ -36,7 +40,7 @@ export function findPgBouncer(): string | undefined {
 /** @throws Error if PgBouncer is not installed */
 export async function startPgBouncer(
   server: PostgresServer,
-  { poolSize = 20, mode = 'transaction', port: requestedPort, tls = false }: PgBouncerOptions = {},
+  { poolSize = 20, mode = 'transaction', port: requestedPort, tls = false, serverPort = server.port }: PgBouncerOptions = {},
 ): Promise<PgBouncer> {
   const program = findPgBouncer()
   if (program === undefined) throw new Error(NO_PGBOUNCER)
@@ -47,13 +51,14 @@ export async function startPgBouncer(
   await writeFile(
     settings,
     `[databases]
-* = host=${HOST} port=${server.port}
+* = host=${HOST} port=${serverPort}
 [pgbouncer]
 listen_addr = ${HOST}
 listen_port = ${port}
 unix_socket_dir =
 auth_type = scram-sha-256
 auth_file = ${users}
+admin_users = postgres
 pool_mode = ${mode}
 default_pool_size = ${poolSize}
 max_client_conn = 1000
@@ -85,5 +90,11 @@ ${tls ? `client_tls_sslmode = require\nclient_tls_cert_file = ${server.settings.
     await close()
     throw new Error(`${(error as Error).message}\n${logText}`)
   }
-  return { port, close }
+
+  const whilePaused = async (work: () => Promise<unknown>) => {
+    const admin = { port, database: 'pgbouncer' }
+    await server.query('PAUSE', undefined, admin)
+    await work().finally(() => server.query('RESUME', undefined, admin))
+  }
+  return { port, whilePaused, close }
 }

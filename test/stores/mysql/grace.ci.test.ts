@@ -1,0 +1,130 @@
+import { describe, expect, type TestContext, test, vi } from 'vitest'
+import { DatabaseLossMonitor } from '../../../src/store/engine/documents/database-loss-monitor.js'
+import { expectConstantCost, expectNoPause, FAILOVER, Fleet, LONG_LEASE, RESTART, RESTORE, SHORT_GRACE_MS } from '../../support/grace.js'
+import { requireRelease, V3_5_3 } from '../../support/released.js'
+import { MYSQL_SERVERS, MysqlServer, SETUP_TIMEOUT_MS } from '../../support/servers/record-servers.js'
+import { TcpProxy } from '../../support/servers/tcp-proxy.js'
+import { until } from '../../support/util/until.js'
+
+/** The grace period on MySQL and MariaDB. Each test has servers of its own. */
+
+vi.setConfig({ testTimeout: SETUP_TIMEOUT_MS, maxConcurrency: 3 })
+
+/** Commits stay in the server's memory until the next flush of its log, which this delays. */
+const NON_DURABLE_ARGS = ['--innodb-flush-log-at-trx-commit=0', '--innodb-flush-log-at-timeout=2700', '--skip-log-bin']
+
+async function crash(server: MysqlServer): Promise<void> {
+  await server.stop()
+  await server.start()
+}
+
+/** Resolves when the replica has applied everything so far, and receives nothing more. */
+async function replicateOnce(primary: MysqlServer, replica: MysqlServer): Promise<void> {
+  const keyword = replica.isMariadb ? 'MASTER' : 'SOURCE'
+  const settings = { HOST: "'127.0.0.1'", PORT: primary.port, USER: "'replication'", PASSWORD: "'secret'", SSL: replica.isMariadb ? 0 : 1 }
+  const options = Object.entries(settings).map(([name, value]) => `${keyword}_${name} = ${value}`)
+  await primary.query(`CREATE USER replication@localhost IDENTIFIED BY 'secret'; GRANT REPLICATION SLAVE ON *.* TO replication@localhost;
+    CREATE TABLE replicated (id INT PRIMARY KEY)`)
+  await replica.query(`CHANGE ${replica.isMariadb ? 'MASTER' : 'REPLICATION SOURCE'} TO ${options.join(', ')}; START REPLICA`)
+
+  const hasCaughtUp = async () => (await replica.query("SHOW TABLES LIKE 'replicated'")).length > 0
+  await until(hasCaughtUp, { timeoutMs: 20_000, intervalMs: 50 })
+  await replica.query('STOP REPLICA')
+}
+
+describe.each(MYSQL_SERVERS)('%s', (name) => {
+  /** Connections through the proxy are never refused, so a slow start of the server does not shorten the grace period. */
+  async function startServer(context: TestContext, args?: readonly string[]) {
+    const server = await MysqlServer.startNew(name, args)
+    context.onTestFinished(() => server.dispose())
+    const proxy = await TcpProxy.listen(server.port)
+    context.onTestFinished(() => proxy.close())
+    return { server, proxy, url: server.url({ port: proxy.port }) }
+  }
+
+  describe.concurrent('a lock keeps one holder', () => {
+    test('when an asynchronous replica is promoted', async (context) => {
+      const { server, proxy, url } = await startServer(context, ['--server-id=1', '--log-bin=binlog'])
+      const { server: replica } = await startServer(context, ['--server-id=2'])
+      // The address leads to either server with one login.
+      replica.password = server.password
+      await (replica.isMariadb ? crash(replica) : replica.renewIdentity())
+
+      await new Fleet(context, { url, graceMs: SHORT_GRACE_MS }).expectOneHolder({
+        prepare: () => replicateOnce(server, replica),
+        async cause() {
+          await server.stop()
+          proxy.routeTo(replica.port)
+          proxy.resetConnections()
+        },
+        reason: FAILOVER,
+      })
+    })
+
+    test('when a server crashes that does not flush each commit', async (context) => {
+      const { server, url } = await startServer(context, NON_DURABLE_ARGS)
+      await new Fleet(context, { url, graceMs: SHORT_GRACE_MS }).expectOneHolder({
+        prepare: () => server.query('FLUSH ENGINE LOGS'),
+        cause: () => crash(server),
+        reason: RESTART,
+      })
+    })
+
+    test('when a backup is restored on the running server', async (context) => {
+      const { server, url } = await startServer(context)
+      const fleet = new Fleet(context, { url, graceMs: SHORT_GRACE_MS })
+      const earlier = await fleet.connect()
+      await server.query('CREATE TABLE backup LIKE halocksmith; INSERT INTO backup SELECT * FROM halocksmith')
+
+      // A backup is recognized by its record, which is older than one that a process has seen.
+      const readRecord = async (table: string) => JSON.stringify(await server.query(`SELECT * FROM ${table} WHERE name LIKE '%grace%'`))
+      const isRecordNewer = async () => (await readRecord('halocksmith')) !== (await readRecord('backup'))
+      await until(() => earlier.using('in use', isRecordNewer), { intervalMs: 50 })
+      await earlier.close()
+
+      await fleet.expectOneHolder({
+        cause: () => server.query('RENAME TABLE halocksmith TO replaced, backup TO halocksmith'),
+        reason: RESTORE,
+      })
+    })
+  })
+
+  describe.concurrent('there is no grace period', () => {
+    test('after a dropped connection, or a crash of a durable server', async (context) => {
+      const { server, proxy, url } = await startServer(context)
+      const fleet = new Fleet(context, { url })
+      await fleet.expectLossless(async () => proxy.resetConnections())
+      await fleet.expectLossless(() => crash(server))
+    })
+
+    test('after DROP TABLE, TRUNCATE or DELETE', async (context) => {
+      const { server, proxy, url } = await startServer(context)
+      const fleet = new Fleet(context, { url })
+      const locksmith = await fleet.connect()
+      for (const statement of ['DROP TABLE', 'TRUNCATE', 'DELETE FROM']) {
+        await server.query(`${statement} halocksmith`)
+        await expectNoPause(locksmith)
+        // A new connection causes a check.
+        proxy.resetConnections()
+        for (const member of [locksmith, fleet.create(), locksmith]) await expectNoPause(member)
+      }
+    })
+
+    test('beside 3.5.3, which does not list the record', async (context) => {
+      const { url } = await startServer(context)
+      const released = requireRelease(V3_5_3, '.').createLocksmith({ url })
+      context.onTestFinished(() => released.close())
+      await released.acquire('k', LONG_LEASE)
+
+      const current = new Fleet(context, { url }).create()
+      await expectNoPause(current)
+      expect(await current.tryAcquire('k')).toBeNull()
+      for (const locksmith of [released, current]) expect(await locksmith.query()).toMatchObject({ held: [{ name: 'k' }], pending: [] })
+    })
+  })
+
+  test('a lock and a check take as many requests among 30 locksmiths as among 3', async (context) => {
+    const { proxy, url } = await startServer(context)
+    await expectConstantCost(context, proxy, url, DatabaseLossMonitor.prototype)
+  })
+})
