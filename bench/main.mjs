@@ -36,6 +36,7 @@ const WORKLOADS = [
   'handoff',
   'v2-api',
   'clients',
+  'cpu',
   'idle-waiters',
   'queue',
   'crowd',

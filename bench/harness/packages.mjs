@@ -15,7 +15,7 @@ const { bin, exports } = readManifest(PACKAGE_ROOT)
 export const BENCH_DIR = fileURLToPath(new URL('bench', ROOT))
 export const CLI = fileURLToPath(new URL(bin.halocksmith, PACKAGE_ROOT))
 
-/** The build that `clients` compares with. By default it is the measured build itself, so the ratios show the noise. */
+/** The build that `clients` and `cpu` compare with. By default it is the measured build itself, so the ratios show the noise. */
 export const BASELINE = describeBuild(BENCH_BASELINE ? pathToFileURL(join(BENCH_BASELINE, '/')) : PACKAGE_ROOT)
 
 /** @param {URL} root */

@@ -14,7 +14,7 @@ import { installMongodb } from '../support/servers/record-servers.js'
 const root = new URL('../../', import.meta.url)
 const WORKLOADS = readdirSync(new URL('bench/workloads', root)).map((file) => file.replace('.mjs', ''))
 const NOT_APPLICABLE: Record<string, string[]> = {
-  sqlite: ['v2-api', 'clients', 'network', 'occasional', 'polling', 'guarded', 'round-trips', 'statements'],
+  sqlite: ['v2-api', 'clients', 'cpu', 'network', 'occasional', 'polling', 'guarded', 'round-trips', 'statements'],
   postgres: ['v2-api', 'clients', 'polling', 'lockfile', 'crowd', 'first-lock', 'bundle'],
   redis: ['polling', 'guarded', 'lockfile', 'crowd', 'first-lock', 'bundle', 'round-trips', 'statements'],
 }
