@@ -99,6 +99,7 @@ export class GraceGate {
   private send(request: ClaimRequest, role: Role | undefined): Promise<ClaimReply> {
     const { doubtCount } = this
     return this.store.acquire(request).then((reply) => {
+      if (reply.status === 'waiting') this.reportIfPaused(request, role)
       if (reply.status !== 'granted') return reply
       // On a Cluster, the server may be known only now.
       const watch = this.watch(request.name)
@@ -116,17 +117,22 @@ export class GraceGate {
    */
   private async withhold(
     granted: ClaimReply & Grant,
-    watch: ServerWatch,
+    firstWatch: ServerWatch,
     doubtCount: number,
     request: ClaimRequest,
     role: Role | undefined,
   ): Promise<ClaimReply> {
     const { name, id, ttlMs, minReplicas } = request
-    let [reply, knownDoubt] = [granted, doubtCount]
+    let [reply, watch, knownDoubt] = [granted, firstWatch, doubtCount]
     this.withheldCount += 1
     try {
       for (let count = 0; count < MAX_CONFIRMATIONS; count += 1) {
         await this.whenOpen(watch, request, role)
+        // On a Cluster, the check may have found the lock's shard, which has a check of its own.
+        const checked = watch
+        watch = this.watch(name) ?? checked
+        if (watch !== checked) continue
+
         this.reportRefusal(watch)
         if (watch.lastDoubt <= knownDoubt) return reply
 
@@ -140,6 +146,13 @@ export class GraceGate {
     } finally {
       this.withheldCount -= 1
     }
+  }
+
+  /** The holder that a request waits for may be a withheld grant of another process. */
+  private reportIfPaused(request: ClaimRequest, role: Role | undefined): void {
+    const watch = this.findWatch(request.name)
+    const pause = getBlockingPause(watch, request, role)
+    if (watch !== undefined && pause !== undefined && pause.cause !== 'flush') this.report(watch, pause, request, role)
   }
 
   private reportRefusal({ refusal }: ServerWatch): void {

@@ -54,7 +54,7 @@ export interface LossListener {
 }
 
 export interface LossMonitor {
-  /** Identifies the server of a lock, across failovers. Returns undefined if losses cannot be detected there, or it is unknown so far. */
+  /** Identifies the server of a lock, across failovers. The first check may change the result. Undefined if losses cannot be detected. */
   getServer(name: string): string | undefined
   /** Returns a function that removes the listener. */
   watch(listener: LossListener): () => void

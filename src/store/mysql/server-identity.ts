@@ -9,7 +9,7 @@ export const STAMP_SQL = "CONCAT_WS(' ', @@server_id, @@port, @@hostname)"
 
 /** The only way to the start time that needs no privilege and that a proxy sends to the primary. Every 16 million calls add a second. */
 const START_SECONDS_SQL = '(UUID_SHORT() >> 24) & 0xFFFFFFFF'
-const IS_DURABLE_SQL = '@@innodb_flush_log_at_trx_commit = 1 AND (@@sync_binlog = 1 OR NOT @@log_bin)'
+const IS_DURABLE_SQL = '@@innodb_flush_log_at_trx_commit IN (1, 3) AND (@@sync_binlog = 1 OR NOT @@log_bin)'
 
 /** The members are stored in the grace record. */
 interface MysqlServer extends StampedServer {

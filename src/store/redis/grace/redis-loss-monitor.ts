@@ -4,6 +4,7 @@
  */
 
 import { randomBytes } from 'node:crypto'
+import { lazy } from '../../../util/lazy.js'
 import type { Clock } from '../../../util/time/clock.js'
 import { type GraceRecord, getPause, reviseRecord } from '../../grace-record.js'
 import {
@@ -25,21 +26,20 @@ import { replyToString } from '../protocol/replies.js'
 import { CallSubscription } from './call-subscription.js'
 import { encodeGrace, type GraceReply, type GraceRequest, NONE } from './grace-operation.js'
 import { mayHaveLoadedAof, REDIS_RULES, type RedisServer, syncsEveryWrite } from './server-rules.js'
+import type { ShardRecords } from './shard-records.js'
 
 /** The clients retry at least once a second, so by this age of a server, those that knew its predecessor have reported that. */
 const RECONNECT_MS = 1_100
 /** A revision fails only if another process has made one, and all of them soon agree. */
 const MAX_REVISIONS = 10
-/** The numbers below this, as hash tags, cover all slots of a Cluster. */
-const TAG_COUNT = 110_000
+
+const shardRecords = lazy((): typeof import('./shard-records.js') => require('./shard-records.js'))
 
 export class RedisLossMonitor implements LossMonitor {
-  /** Whether the server may evict keys, so that the operations of holders must keep the list of held locks. */
-  evicts = false
   private readonly listeners = new Set<LossListener>()
   private readonly caller = randomBytes(8).toString('hex')
-  /** On a Cluster: the keys of the records, for one slot map. */
-  private shardKeys: { readonly owners: unknown; readonly byAddress: ReadonlyMap<string, string> } | undefined
+  /** Undefined except on a Cluster. */
+  private readonly shards: ShardRecords | undefined
   private subscription: CallSubscription | undefined
   /** The stamp of the last reply, and that of the last check. */
   private seenStamp: string | undefined
@@ -52,7 +52,9 @@ export class RedisLossMonitor implements LossMonitor {
     private readonly clock: Clock,
     private readonly keys: Keyspace,
     private readonly pipeline: ScriptPipeline,
-  ) {}
+  ) {
+    this.shards = client.isCluster === true ? new (shardRecords().ShardRecords)(client, pipeline.commands, keys, clock) : undefined
+  }
 
   /** Whether a flush or an eviction is noticed before the next grant, as far as is known. */
   get detectsFlush(): boolean {
@@ -61,8 +63,9 @@ export class RedisLossMonitor implements LossMonitor {
   }
 
   getServer(name: string): string | undefined {
-    if (this.client.isCluster !== true) return this.pipeline.quirks.oneNamePerCall ? undefined : ONLY_SERVER
-    return this.getShardKeys().get(this.client.getNodeAddress?.(this.keys.stateKey(name)) ?? '')
+    if (this.shards === undefined) return this.pipeline.quirks.oneNamePerCall ? undefined : ONLY_SERVER
+    // The check of this placeholder finds the shards.
+    return this.shards.getKey(name) ?? ONLY_SERVER
   }
 
   watch(listener: LossListener): () => void {
@@ -75,6 +78,7 @@ export class RedisLossMonitor implements LossMonitor {
     }
   }
 
+  /** Also called if the server lacks the script, which shows a new server where a library or a proxy hides the reconnect. */
   onConnected(): void {
     if (this.pipeline.hasAnswered) this.doubt()
   }
@@ -95,6 +99,7 @@ export class RedisLossMonitor implements LossMonitor {
 
   async check(server: string, check: LossCheck): Promise<LossReport | undefined> {
     if (!this.client.isUp) await this.whenConnected()
+    if (this.shards !== undefined) await this.shards.refresh()
     const isOnlyServer = server === ONLY_SERVER
     if (isOnlyServer && this.pipeline.quirks.oneNamePerCall) return undefined
 
@@ -116,7 +121,8 @@ export class RedisLossMonitor implements LossMonitor {
 
   async findGracePeriod(): Promise<GracePeriod | undefined> {
     await this.whenConnected()
-    const keys = this.client.isCluster === true ? [...this.getShardKeys().values()] : [this.keys.graceKey(0)]
+    await this.shards?.refresh()
+    const keys = this.shards?.allKeys ?? [this.keys.graceKey(0)]
     const replies = await Promise.all(keys.map((key) => this.pipeline.submit(key, encodeGrace({ caller: NONE }))))
     const [last] = replies.flatMap((reply) => findPause(reply) ?? []).sort((a, b) => b.remainingMs - a.remainingMs)
     return last && { cause: last.cause, remainingMs: last.remainingMs }
@@ -132,7 +138,7 @@ export class RedisLossMonitor implements LossMonitor {
 
   /** The end of the channel's name. Channels are common to all databases, and get no prefix from a library. */
   private get channel(): string | undefined {
-    const { database, keyPrefix, wake } = this.client
+    const { lockDatabase: database, keyPrefix, wake } = this.client
     if (database === undefined || wake === 'none') return undefined
     return keyPrefix ? `${database}:${sha1(keyPrefix)}` : `${database}`
   }
@@ -172,7 +178,9 @@ export class RedisLossMonitor implements LossMonitor {
   private toReport(reply: GraceReply, record: GraceRecord<RedisServer>, { graceMs }: LossCheck): LossReport {
     const { stamp, server, nowMs } = reply
     if (this.client.isCluster !== true) {
-      this.evicts = reply.evicts
+      const { quirks } = this.pipeline
+      const evicts = reply.evicts && !quirks.declareAllKeys
+      if (evicts !== (quirks.evicts === true)) this.pipeline.quirks = { ...quirks, evicts }
       this.checkedStamp = stamp
       this.onStamp(stamp)
     }
@@ -183,27 +191,6 @@ export class RedisLossMonitor implements LossMonitor {
     // If the server's clock was set back, the first use is in the future.
     const isYoung = mayHaveLostLocks && youngUntilMs > nowMs && record.sinceMs <= nowMs
     return { stamp, record, pause, settleMs: isYoung && getPause(record, nowMs) === undefined ? youngUntilMs - nowMs : 0 }
-  }
-
-  /**
-   * Returns the key of each shard's record, by the address of its primary: the first candidate that is in one of its slots. A failover keeps
-   * the slots, and so the key.
-   */
-  private getShardKeys(): ReadonlyMap<string, string> {
-    const owners = this.client.slotOwners
-    if (this.shardKeys !== undefined && this.shardKeys.owners === owners) return this.shardKeys.byAddress
-
-    const shardCount = new Set(owners?.filter((owner) => owner !== undefined)).size
-    const byAddress = new Map<string, string>()
-    // If the prefix has a hash tag, that selects the slot of all keys.
-    const tagCount = /{[^}]+}/.test(this.keys.prefix) ? 1 : TAG_COUNT
-    for (let tag = 0; tag < tagCount && byAddress.size < shardCount; tag += 1) {
-      const key = this.keys.graceKey(tag)
-      const address = this.client.getNodeAddress?.(key)
-      if (address && !byAddress.has(address)) byAddress.set(address, key)
-    }
-    this.shardKeys = { owners, byAddress }
-    return byAddress
   }
 }
 

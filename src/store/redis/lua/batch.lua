@@ -28,8 +28,8 @@ local misses
 local cached_claim, mode, permits, limit, ttl, claim_ticket, info, holder_record, lease_ends, state_ttl
 -- The most recently parsed numbers and their strings. Locks acquired in one batch are often released in one batch, with equal values.
 local cached_token, token_number, cached_ends, ends, cached_span, span
--- The key of the grace record once a claim has read it, whether it lists the held locks, and whether the reply has its stamp.
-local grace_key, lists_locks, is_stamped
+-- The key of the grace record once a claim has read it, and on a server that evicts, the changes to its list of held locks.
+local grace_key, listed
 
 for i = 1, #ARGV do
   local key, operation = KEYS[i], ARGV[i]
@@ -45,14 +45,18 @@ for i = 1, #ARGV do
 
   -- Only a single server can read the grace record together with a lock, and only if it allows undeclared keys.
   local is_claim = opcode == OP_ACQUIRE or opcode == OP_ACQUIRE_OR_RESULT or opcode == OP_STEAL
-  if is_claim and V2_PREFIX and #KEYS == #ARGV then
+  if is_claim and not grace_key and V2_PREFIX and #KEYS == #ARGV then
 --- @include "includes/grace-stamp"
-    updates_list = lists_locks
+  end
+  if is_claim and listed and grace_key then
+--- @include "includes/grace-eviction"
   end
 
   -- The files below may set `reply`, and never raise an error. They are inlined because creating a closure costs as much as a command.
   -- Those in fast-path/ are only an optimization: without them, the general operations give the same results.
   local ok, reply = true, nil
+  -- The entry for `listed`. The fast paths know it without a read.
+  local list_entry = true
 
   local OWNER_LOOKUP = 'Q o'
   -- With either protocol, the removal of a holder also removes its copy at the key of halocksmith 2.
@@ -101,10 +105,14 @@ for i = 1, #ARGV do
 --- @include "ops/downgrade"
 --- @include "ops/steal"
 --- @include "ops/replace"
+      -- Checks are rare, so their functions are created only for them.
+      local function run_grace_check(key, fields)
 --- @include "ops/check-grace"
+        return check_grace(key, fields)
+      end
       operations = {
         A = acquire, R = renew, L = release, F = force_release, Q = inspect, O = acquire_or_result, D = release_with_result, G = forget,
-        W = downgrade, S = steal, E = result_ttl, P = replace, M = pool, V = read_result, K = check_grace,
+        W = downgrade, S = steal, E = result_ttl, P = replace, M = pool, V = read_result, K = run_grace_check,
       }
     end
     ok, reply = pcall(operations[opcode], key, string.sub(operation, 3))
@@ -118,9 +126,7 @@ for i = 1, #ARGV do
 --- @include "includes/v2-after"
   end
 
-  if updates_list then
---- @include "includes/grace-list"
-  end
+  if listed and opcode ~= OP_INSPECT and opcode ~= OP_CHECK_GRACE then listed[key] = list_entry end
 
   -- The lookup of an owner counts as a miss whatever it finds, because a replica may lack that owner's grant.
   local is_miss = operation == OWNER_LOOKUP
@@ -138,11 +144,16 @@ for i = 1, #ARGV do
 
   has_array = has_array or type(reply) == 'table'
   -- Most batches contain one operation and need no reply table.
-  local is_whole_reply = #ARGV == 1 and not has_array and not misses
+  local is_whole_reply = #ARGV == 1 and not has_array and not misses and not listed
   if is_whole_reply then return reply_head .. '\n' .. reply end
 
-  replies = replies or { reply_head }
+  replies = replies or { false }
   replies[i + 1] = reply
+end
+
+replies[1] = reply_head
+if listed and next(listed) then
+--- @include "includes/grace-list"
 end
 
 -- On a replica, each miss becomes a failure. A replica rejects even a deletion that deletes nothing. That probe comes last, because a

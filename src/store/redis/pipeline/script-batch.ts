@@ -66,7 +66,7 @@ export function findBatchEnd(operations: readonly ScriptOperation[], from: numbe
 export function buildScriptCommand(
   operations: readonly ScriptOperation[],
   script: LuaScript,
-  { declareAllKeys, sendFullScript }: Omit<ServerQuirks, 'oneNamePerCall'>,
+  { declareAllKeys, sendFullScript, evicts }: Omit<ServerQuirks, 'oneNamePerCall'>,
   callId: string,
 ): string[] {
   const count = operations.length
@@ -80,6 +80,7 @@ export function buildScriptCommand(
     args[3 + count + i] = getText?.() ?? text
   }
   args[3 + 2 * count] = callId
+  if (evicts === true) args[3 + count] = `+${args[3 + count]}`
   const budgetBytes = getReplyBudgetBytes(operations)
   if (budgetBytes > 0) args[3 + count] = `<${budgetBytes} ${args[3 + count]}`
   if (declareAllKeys) declareKeys(args, operations, script)

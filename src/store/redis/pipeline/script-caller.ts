@@ -21,6 +21,7 @@ export interface ScriptCallerHost {
   /** @param ackedReplicas the reply to WAIT, if one was sent */
   onReply(batch: ScriptBatch, reply: unknown, ackedReplicas: number | undefined): void
   onError(batch: ScriptBatch, error: unknown): void
+  onScriptMissing(): void
 }
 
 /** Whether a call failed because the server restarted or its script cache was flushed. */
@@ -143,6 +144,7 @@ export class ScriptCaller {
   }
 
   private onScriptMissing(batch: ScriptBatch, args: readonly string[], replicaAck?: ReplicaAck): void {
+    this.host.onScriptMissing()
     if (!this.distrustsNoScript(batch)) return this.retry(batch, args, replicaAck)
     this.checkOrder(batch).then(
       // A batch that has failed meanwhile may have lost its connection, so the check may have passed on another.

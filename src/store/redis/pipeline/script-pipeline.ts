@@ -58,6 +58,8 @@ export interface ScriptPipelineHooks {
   onForeignReply?(message: string): void
   /** Called with the stamp of the grace record, before the replies of its call are delivered. */
   onStamp?(stamp: string): void
+  /** Called when the server lacks the script, before the call is repeated. */
+  onScriptMissing?(): void
   /** Called with true at a request, and with false soon after the last reply. */
   onBusyChange?: ((isBusy: boolean) => void) | undefined
 }
@@ -128,6 +130,7 @@ export class ScriptPipeline {
       isInFlight: (batch) => this.inFlight.has(batch),
       onReply: (batch, reply, ackedReplicas) => this.deliver(batch, reply, ackedReplicas),
       onError: (batch, error) => this.onCommandError(batch, error),
+      onScriptMissing: () => hooks.onScriptMissing?.(),
     })
     this.commands = new CommandRunner(client, clock, {
       getTimeoutMs: () => this.timeoutMs,

@@ -22,9 +22,6 @@ const CLAIM_OPCODES = { acquire: 'A', acquireOrResult: 'O', steal: 'S' } as cons
 type ResultOperationKind = 'forget' | 'resultTtl' | 'readResult'
 type HolderOperationKind = 'renew' | 'replace' | 'pool' | 'downgrade' | 'release' | 'releaseWithResult'
 
-/** A claim needs no mark, because it reads the grace record anyway. */
-const LISTED_KINDS: ReadonlySet<string> = new Set(['renew', 'release', 'releaseWithResult', 'forceRelease'])
-
 export interface Operation<T> {
   readonly kind: keyof typeof CLAIM_OPCODES | HolderOperationKind | ResultOperationKind | 'forceRelease' | 'inspect' | 'grace'
   /** Whether a held lock depends on it, so that it goes before the queued operations of waiters. Default: false */
@@ -48,12 +45,6 @@ export interface Operation<T> {
 /** Whether a second execution could remove a holder or a result that is newer than the first execution. */
 export function mustNotRepeat({ kind, retryable }: Operation<unknown>): boolean {
   return !retryable && (kind === 'forceRelease' || kind === 'forget' || kind === 'steal')
-}
-
-/** On a server that evicts keys, makes the operation of a holder update the list of held locks: see `lua/includes/grace-list.lua`. */
-export function withListUpdate<T>(operation: Operation<T>): Operation<T> {
-  const { kind, text, getText } = operation
-  return LISTED_KINDS.has(kind) ? { ...operation, getText: () => `+${getText?.() ?? text}` } : operation
 }
 
 /** `0`: do not queue; `1`: queue; `2:…`: yield a grant, then queue; `3:…`: only yield it. See `lua/ops/acquire.lua`. */

@@ -6,6 +6,8 @@ export interface ServerQuirks {
   readonly declareAllKeys: boolean
   /** Every call must contain the script's source, for example because the server has no EVALSHA. */
   readonly sendFullScript: boolean
+  /** The server may evict keys, so every call must update the list of held locks. A check of the grace record tells. */
+  readonly evicts?: boolean
 }
 
 export function getDefaultQuirks(isCluster: boolean): ServerQuirks {
@@ -31,6 +33,7 @@ export function detectQuirks(message: string, known: ServerQuirks): ServerQuirks
 
 export function mergeQuirks(a: ServerQuirks, b: ServerQuirks): ServerQuirks {
   return {
+    ...a,
     oneNamePerCall: a.oneNamePerCall || b.oneNamePerCall,
     declareAllKeys: a.declareAllKeys || b.declareAllKeys,
     sendFullScript: a.sendFullScript || b.sendFullScript,

@@ -198,7 +198,7 @@ test.for(['allkeys-lru', 'allkeys-random', 'volatile-lru', 'volatile-ttl'])(
     const fixture = await openFixture(context, { args: ['--maxmemory', '64mb', '--maxmemory-policy', policy] })
     const { published, emitted } = collectWarnings()
     // Like a custom adapter, this client does not tell its database, so it cannot be asked to verify its locks.
-    const database = vi.spyOn(BuiltinClient.prototype, 'database', 'get').mockReturnValue(undefined as never)
+    const database = vi.spyOn(BuiltinClient.prototype, 'lockDatabase', 'get').mockReturnValue(undefined as never)
     context.onTestFinished(() => database.mockRestore())
     const locksmith = await fixture.createLocksmith()
     await fixture.warmUp(locksmith)

@@ -38,7 +38,7 @@ export interface RoutingClient extends RedisClient {
   /** On a Cluster: the address that serves each slot. A new slot map is a new array. */
   readonly slotOwners?: SlotOwners
   /** The number of the selected database, once the client is connected. Absent on a Cluster. */
-  readonly database?: number
+  readonly lockDatabase?: number | undefined
   /** Allows the client to disconnect between requests while `isUnused`. Returns the function that tells it whether one is in flight. */
   limitIdle?(isUnused: () => boolean): (isBusy: boolean) => void
 }

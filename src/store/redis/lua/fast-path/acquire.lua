@@ -71,6 +71,7 @@
             redis.pcall('PEXPIRE', key, string.format('%.0f', token_lead_ms + ttl + CLOCK_MARGIN_MS))
           end
 
+          list_entry = lease_ends
           local NO_WAITERS = '0'
           reply = REPLY_GRANTED .. ' ' .. token_text .. ' ' .. ttl .. ' ' .. NO_WAITERS
         end

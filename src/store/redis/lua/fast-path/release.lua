@@ -43,7 +43,7 @@
             redis.pcall('HSET', key, 'token', string.format('%.0f', last_token))
             redis.pcall('PEXPIRE', key, string.format('%.0f', expires - now))
           end
-          if is_released then reply = REPLY_DONE end
+          if is_released then reply, list_entry = REPLY_DONE, false end
         end
       end
     end

@@ -1,7 +1,7 @@
 -- Defines the opcodes and status codes that batch.lua and its inlined files use. The files in ops/ document all requests and replies.
 
 local OP_ACQUIRE, OP_ACQUIRE_OR_RESULT, OP_STEAL = 'A', 'O', 'S'
-local OP_RELEASE, OP_INSPECT = 'L', 'Q'
+local OP_RELEASE, OP_INSPECT, OP_CHECK_GRACE = 'L', 'Q', 'K'
 local OP_RENEW, OP_RELEASE_WITH_RESULT, OP_DOWNGRADE, OP_FORCE_RELEASE = 'R', 'D', 'W', 'F'
 
 -- The replies to a claim.
