@@ -29,6 +29,8 @@ export interface GraceRecord<Server> {
 
 /** What a store knows about its kind of server. */
 export interface ServerRules<Server> {
+  /** Otherwise, {@link isRefreshDue} decides. */
+  readonly isRefreshedByEachCheck?: boolean
   /** Whether the server has been running ever since it used the record. */
   isSameRun(record: GraceRecord<Server>, server: Server): boolean
   /** Returns what may have been lost on the way from the record's server to this one, which has found the record. */
@@ -67,9 +69,13 @@ export function getPause({ pause }: GraceRecord<unknown>, nowMs: number): Pause 
   return { cause, minReplicas, elapsedMs: nowMs - fromMs, remainingMs: untilMs - nowMs }
 }
 
-/** Whether a database's record has to show that it is still in use. Most checks of a large fleet find that another has seen to it. */
-export function isRefreshDue({ usedMs }: GraceRecord<unknown>, nowMs: number, graceMs: number): boolean {
-  return nowMs - usedMs > getCheckIntervalMs(graceMs) / 2
+/**
+ * Whether a database's record has to show that it is still in use. A process leaves that to another which has done it since `seenUsedMs`.
+ * In a fleet, only one therefore writes the record, and a slow one does not compete for it.
+ */
+export function isRefreshDue({ usedMs }: GraceRecord<unknown>, seenUsedMs: number, nowMs: number, graceMs: number): boolean {
+  const intervalCount = usedMs > seenUsedMs ? 1.5 : 0.5
+  return nowMs - usedMs > intervalCount * getCheckIntervalMs(graceMs)
 }
 
 /** Makes the record that of this server, if it has come from another or from a backup. */
@@ -88,8 +94,9 @@ function adopt<Server>(
 
   const usedMs = Math.max(stored.usedMs, nowMs)
   const record = { server, sinceMs: nowMs, usedMs, origin: { usedMs: stored.usedMs, loss }, pause: stored.pause }
-  // A lease can begin one interval after the last check, and that check may have found the refresh not yet due.
-  const mayHaveHolders = nowMs - stored.usedMs < graceMs + 1.5 * getCheckIntervalMs(graceMs)
+  // A lease can begin one interval after the last check, and a database's check may have found the refresh not yet due.
+  const lagMs = (rules.isRefreshedByEachCheck === true ? 1.5 : 2.5) * getCheckIntervalMs(graceMs)
+  const mayHaveHolders = nowMs - stored.usedMs < graceMs + lagMs
   return loss !== undefined && mayHaveHolders ? extendPause(record, loss, nowMs, nowMs + graceMs, nowMs) : record
 }
 

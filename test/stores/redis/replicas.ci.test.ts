@@ -83,7 +83,7 @@ describe.for(['the built-in client', ...Object.keys(CLIENTS)])('%s', (via) => {
   test('grants the lock when enough replicas acknowledge, even if the script is not cached yet', async () => {
     const locksmith = await open({ ...(await optionsVia(via)), minReplicas: 2 })
     const redis = await inspectPrimary()
-    await locksmith.using('warm-up', () => {})
+    await locksmith.using('warm-up', { minReplicas: 0 }, () => {})
     await redis.command('SCRIPT', 'FLUSH')
     const { calls } = await redis.countCommands(async () => {
       const lock = await locksmith.acquire('a')

@@ -9,7 +9,7 @@ import { until } from '../../support/util/until.js'
 /** Locks and waiters during a Sentinel failover. */
 
 const servers = useReplicaSet({ replicas: 2, sentinels: 3 })
-const makeLocksmith = useFailoverLocksmiths(() => ({ sentinels: servers.set.sentinelAddresses }))
+const makeLocksmith = useFailoverLocksmiths(() => ({ sentinels: servers.set.sentinelAddresses, graceMs: 1_000 }))
 
 const FAILOVERS = [
   ['an operator triggers a failover', (set: typeof servers.set) => set.failover()],

@@ -13,6 +13,7 @@ interface Server {
 }
 
 const RULES: ServerRules<Server> = {
+  isRefreshedByEachCheck: true,
   isSameRun: (record, server) => record.server.run === server.run,
   findLoss: (record, server) => (record.server.run === server.run ? undefined : server.loss),
   canLoseRecord: (server) => server.isVolatile === true,
@@ -134,5 +135,8 @@ describe('a pause', () => {
 })
 
 test('a refresh is due after half an interval between checks', () => {
-  expect([1_500, 1_501].map((ageMs) => isRefreshDue(usedAgo(ageMs), NOW_MS, GRACE_MS))).toEqual([false, true])
+  const isDue = (ageMs: number, seenAgeMs = ageMs) => isRefreshDue(usedAgo(ageMs), NOW_MS - seenAgeMs, NOW_MS, GRACE_MS)
+  expect([isDue(1_500), isDue(1_501)]).toEqual([false, true])
+  // Another process has refreshed it since the last check.
+  expect([isDue(4_500, 6_000), isDue(4_501, 6_000)]).toEqual([false, true])
 })

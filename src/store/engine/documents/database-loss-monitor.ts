@@ -64,9 +64,10 @@ export class DatabaseLossMonitor implements LossMonitor, ServerObserver {
 
   async check(_server: string, check: LossCheck): Promise<LossReport | undefined> {
     try {
-      const report = await this.revise(check, undefined)
+      const seen = { usedMs: (check.remembered as GraceRecord<unknown> | undefined)?.usedMs }
+      const report = await this.revise(check, seen, undefined)
       if (this.identity.isMonitored === false) return undefined
-      return report ?? (await this.revise(check, await this.identity.describe()))
+      return report ?? (await this.revise(check, seen, await this.identity.describe()))
     } catch (error) {
       if (isConnectionRefused(error as Error)) this.listeners.forEach((listener) => listener.onRefused())
       throw error
@@ -84,18 +85,28 @@ export class DatabaseLossMonitor implements LossMonitor, ServerObserver {
     for (const listener of this.listeners) listener.onDoubt()
   }
 
-  /** Resolves to undefined if the server has to be described first. */
-  private revise(check: LossCheck, described: StampedServer | undefined): Promise<LossReport | undefined> {
+  /**
+   * Resolves to undefined if the server has to be described first.
+   *
+   * @param seen the record's last use as of the previous check, or else of this check's first read
+   */
+  private revise(
+    check: LossCheck,
+    seen: { usedMs: number | undefined },
+    described: StampedServer | undefined,
+  ): Promise<LossReport | undefined> {
     return this.access.update((text, earliestMs, latestMs) => {
       const stored = parseRecord(text)
       const nowMs = Math.ceil(latestMs)
-      const server = described ?? (stored && this.recognize(stored, nowMs, check))
+      seen.usedMs ??= stored?.usedMs
+      const isDue = stored !== undefined && isRefreshDue(stored, seen.usedMs ?? 0, earliestMs, check.graceMs)
+      const server = described ?? (stored && this.recognize(stored.server, check.isRoutine, isDue))
       if (server === undefined) return { result: undefined }
       // The server has changed again since it was described.
       if (server.stamp !== this.stamp) throw new StoreFailure('unreachable', 'the server changed while it was checked. Retry later')
 
       const revised = reviseRecord(stored, server, nowMs, check, this.identity)
-      const mustWrite = revised !== stored || isRefreshDue(revised, nowMs, check.graceMs)
+      const mustWrite = revised !== stored || isDue
       const record = mustWrite ? { ...revised, server, usedMs: Math.max(revised.usedMs, nowMs) } : revised
       const result = { stamp: `${server.stamp} ${record.sinceMs}`, record, pause: getPause(record, earliestMs) }
       return mustWrite ? { text: JSON.stringify(record), result } : { result }
@@ -103,10 +114,9 @@ export class DatabaseLossMonitor implements LossMonitor, ServerObserver {
   }
 
   /** Returns the record's server if that is evidently this one, and its description is recent enough. */
-  private recognize(stored: GraceRecord<StampedServer>, nowMs: number, { isRoutine, graceMs }: LossCheck): StampedServer | undefined {
-    const { server } = stored
+  private recognize(server: StampedServer, isRoutine: boolean, isDue: boolean): StampedServer | undefined {
     // Settings can change at any time. One process of the fleet reads them again, when no request waits for it.
-    const isOutdated = isRoutine ? isRefreshDue(stored, nowMs, graceMs) : this.identity.hidesRestart(server)
+    const isOutdated = isRoutine ? isDue : this.identity.hidesRestart(server)
     return server.stamp === this.stamp && !isOutdated ? server : undefined
   }
 }

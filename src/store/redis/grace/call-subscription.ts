@@ -13,8 +13,9 @@ import { isCommandDenied } from '../clients/shared/library-errors.js'
 const SUBSCRIBE_TIMEOUT_MS = 1_000
 
 export class CallSubscription {
-  /** Set while the server is known to count this subscriber. `byUs` is a time of the server by which it did. Its answers count from then. */
-  confirmed: { byUs?: string } | undefined
+  /** The ID of the last call that was sent to this subscriber. */
+  lastCall: string | undefined
+  isConfirmed = false
   /** Whether the first attempt to subscribe is still awaited. */
   isPending = true
   private subscribing: Promise<(() => Promise<void>) | undefined> | undefined
@@ -42,18 +43,14 @@ export class CallSubscription {
   }
 
   private async subscribe(): Promise<(() => Promise<void>) | undefined> {
-    // A call is its own time, and whoever receives it was counted.
-    const message = (callUs: string) => {
-      if (this.confirmed !== undefined && /^\d{1,20}$/.test(callUs)) this.confirmed.byUs ??= callUs
-      this.onCall()
-    }
-    const restored = () => {
-      this.confirmed = {}
+    const message = (call: string) => {
+      if (!/^\d{1,20}$/.test(call)) return
+      this.lastCall = call
       this.onCall()
     }
     try {
-      const unsubscribe = await withNativeTimers(() => this.client.subscribe(this.channel, { message, restored }))
-      this.confirmed = {}
+      const unsubscribe = await withNativeTimers(() => this.client.subscribe(this.channel, { message, restored: this.onCall }))
+      this.isConfirmed = true
       this.isPending = false
       return unsubscribe
     } catch (error) {

@@ -13,8 +13,8 @@ export interface GraceRequest {
   readonly caller: string
   /** The end of the name of the channel for calls. */
   readonly channel?: string | undefined
-  /** The {@link GraceReply.timeUs} of a reply that followed the subscription to that channel. */
-  readonly subscribedUs?: string | undefined
+  /** The last call that was received on that channel. */
+  readonly call?: string | undefined
   readonly verifiedStamp?: string | undefined
   /** Replaces the record, unless it or the server has changed since the reply `seen`. */
   readonly revision?: { readonly seen: GraceReply; readonly record: GraceRecord<RedisServer>; readonly graceMs: number } | undefined
@@ -26,16 +26,16 @@ export interface GraceReply {
   readonly server: RedisServer
   readonly evicts: boolean
   readonly nowMs: number
-  /** The same time, as the script compares it with that of a call. */
-  readonly timeUs: string
+  /** The call that this operation has published, or {@link NONE}. */
+  readonly ownCall: string
   /** For how long the answers to a call are still awaited, or 0. */
   readonly callMs: number
   readonly isReplaced: boolean
 }
 
 export function encodeGrace(request: GraceRequest): Operation<GraceReply> {
-  const { caller, channel = NONE, subscribedUs = NONE, verifiedStamp = NONE, revision } = request
-  let text = `K ${caller} ${channel} ${subscribedUs} ${verifiedStamp}`
+  const { caller, channel = NONE, call = NONE, verifiedStamp = NONE, revision } = request
+  let text = `K ${caller} ${channel} ${call} ${verifiedStamp}`
   if (revision !== undefined) {
     const { seen, record, graceMs } = revision
     // The script keeps the server and its last use in fields of their own.
@@ -46,8 +46,8 @@ export function encodeGrace(request: GraceRequest): Operation<GraceReply> {
 }
 
 function parseGraceReply({ fields, serverNowMs: nowMs }: OperationReply): GraceReply {
-  const [, stamp = '', json = '', storedServer = '', used, server = '', uptime, callMs, isReplaced, timeUs] = fields.map(replyToString)
-  if (timeUs === undefined) throw unexpectedReplyFailure(fields)
+  const [, stamp = '', json = '', storedServer = '', used, server = '', uptime, callMs, isReplaced, ownCall] = fields.map(replyToString)
+  if (ownCall === undefined) throw unexpectedReplyFailure(fields)
 
   // The uptime is a difference of whole seconds.
   const startedByMs = uptime === NONE ? undefined : (Math.floor(nowMs / 1_000) - Number(uptime) + 1) * 1_000
@@ -58,7 +58,7 @@ function parseGraceReply({ fields, serverNowMs: nowMs }: OperationReply): GraceR
     server: { ...parseServer(server), startedByMs },
     evicts: server.endsWith(' 1'),
     nowMs,
-    timeUs,
+    ownCall,
     callMs: Number(callMs),
     isReplaced: isReplaced === '1',
   }

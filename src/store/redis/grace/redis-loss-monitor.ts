@@ -159,10 +159,11 @@ export class RedisLossMonitor implements LossMonitor {
   }
 
   private async send(key: string, { verifiedStamp }: LossCheck, revision?: GraceRequest['revision']): Promise<GraceReply> {
-    const { caller, channel } = this
-    const confirmed = this.subscription?.confirmed
-    const reply = await this.pipeline.submit(key, encodeGrace({ caller, channel, subscribedUs: confirmed?.byUs, verifiedStamp, revision }))
-    if (confirmed !== undefined) confirmed.byUs ??= reply.timeUs
+    const { caller, channel, subscription } = this
+    // On the connection of the commands, a subscription is alive whenever they run. A first run then does not depend on a notification.
+    const isCounted = subscription?.isConfirmed === true && this.client.subscribesInline === true
+    const reply = await this.pipeline.submit(key, encodeGrace({ caller, channel, call: subscription?.lastCall, verifiedStamp, revision }))
+    if (isCounted && reply.ownCall > (subscription.lastCall ?? NONE)) subscription.lastCall = reply.ownCall
     return reply
   }
 

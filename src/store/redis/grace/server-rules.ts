@@ -37,6 +37,7 @@ export function syncsEveryWrite(config: readonly string[]): boolean {
 }
 
 export const REDIS_RULES: ServerRules<RedisServer> = {
+  isRefreshedByEachCheck: true,
   isSameRun: (record, server) => record.server.runId === server.runId,
   findLoss(record, server): Loss | undefined {
     const former = record.server

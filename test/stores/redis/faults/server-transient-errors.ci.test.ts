@@ -118,7 +118,7 @@ test.concurrent.for(CLIENT_KINDS)(
   'LOADING, %s: acquire rejects with the code or waits, and a held lock stays held',
   async (via, context) => {
     const fixture = await openFixture(context, { args: ['--rdbcompression', 'no'] })
-    const locksmith = await fixture.createLocksmith({ via, ttlMs: 20_000 })
+    const locksmith = await fixture.createLocksmith({ via, ttlMs: 20_000, graceMs: 1_000 })
     const lock = await locksmith.acquire(`held ${fixture.name}`)
     await fixture.redis.command('MSET', ...FILLER)
     const restarting = fixture.server.restart({ keepData: true, args: LOADS_SLOWLY })

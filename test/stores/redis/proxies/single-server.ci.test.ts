@@ -130,13 +130,15 @@ test.each(CLIENTS.filter(({ id }) => id !== URL_OPTION))(
 describe.each(['redis 0.7', 'haredis'])('%s, which cannot be duplicated, with no_ready_check', (id) => {
   const evictingRedis = useRedis({ args: ['--maxmemory', '1gb', '--maxmemory-policy', 'allkeys-lru'] })
 
-  test('is batched, and warns about eviction', async ({ skip }) => {
+  test('is batched, and lists its locks on a server that evicts', async ({ skip }) => {
     const { skip: reason } = getClientLibrary(id, 'minimal')
     skip(reason !== undefined, `not applicable: ${reason}`)
     const relay = await startProxy(evictingRedis)
     const { locksmith, warningCodes } = await connect(id, 'minimal', relay.port)
     await waitUntilBatched(locksmith, relay)
-    await until(() => warningCodes.has('EVICTION'))
+    await locksmith.acquire('report')
+    expect(await evictingRedis.command('HEXISTS', '__halocksmith:{0}:grace', '__halocksmith:{report}')).toBe(1)
+    expect(warningCodes).not.toContain('EVICTION')
   })
 })
 

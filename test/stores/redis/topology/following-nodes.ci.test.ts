@@ -8,7 +8,7 @@ import { eventually, until } from '../../../support/util/until.js'
 /** A primary with replicas and no sentinels: the locksmith follows whichever of its nodes is the primary. */
 
 const servers = useReplicaSet({ replicas: 2 })
-const createFollower = useFailoverLocksmiths(() => ({ nodes: servers.set.addresses }))
+const createFollower = useFailoverLocksmiths(() => ({ nodes: servers.set.addresses, graceMs: 1_000 }))
 
 async function getReplica(): Promise<RedisServer> {
   const [replica] = await servers.set.replicas()

@@ -14,10 +14,12 @@ import { until } from '../../../support/util/until.js'
 const servers = useReplicaSet({ replicas: 2 })
 const spawn = useWorkers()
 const FAILOVER_AFTER_MS = 1_000
+const GRACE_MS = 1_000
 const createPromoter = useFailoverLocksmiths(() => ({
   nodes: servers.set.addresses,
   failover: 'promote',
   failoverAfterMs: FAILOVER_AFTER_MS,
+  graceMs: GRACE_MS,
 }))
 
 /** Retries, because a server that does not report its role quickly is ignored. */
@@ -73,7 +75,7 @@ describe('when the primary is down', () => {
     const workers = Array.from({ length: 3 }, () =>
       spawn('cycler.mjs', {
         name: 'k',
-        locksmith: { nodes: servers.set.addresses, failover: 'promote', failoverAfterMs: FAILOVER_AFTER_MS },
+        locksmith: { nodes: servers.set.addresses, failover: 'promote', failoverAfterMs: FAILOVER_AFTER_MS, graceMs: GRACE_MS },
       }),
     )
     const tokens: number[] = []

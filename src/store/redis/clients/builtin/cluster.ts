@@ -39,6 +39,8 @@ export interface RoutingClient extends RedisClient {
   readonly slotOwners?: SlotOwners
   /** The number of the selected database, once the client is connected. Absent on a Cluster. */
   readonly lockDatabase?: number | undefined
+  /** Whether subscriptions use the connection of the commands, and are restored before any of them. */
+  readonly subscribesInline?: boolean
   /** Allows the client to disconnect between requests while `isUnused`. Returns the function that tells it whether one is in flight. */
   limitIdle?(isUnused: () => boolean): (isBusy: boolean) => void
 }

@@ -9,11 +9,11 @@
 --   call, awaited       the time in us of the latest request for answers, and the number of subscribers that have yet to answer it
 --   …}        a field that expires at the time in its value: an answer, or a held lock (see includes/grace-list)
 --
--- Fields: caller channel subscribed verified_stamp, followed by `stamp run call_ms record` to replace the record if it still has that stamp and the
---         server that run ID. Each is `-` if there is none. `channel` is the end of its name, and `subscribed` a time in us by which the
---         caller had subscribed to it. Without a caller, nothing is written
+-- Fields: caller channel call verified_stamp, followed by `stamp run call_ms record` to replace the record if it still has that stamp and the
+--         server that run ID. Each is `-` if there is none. `channel` is the end of its name, and `call` the last one that the caller has
+--         received there. Without a caller, nothing is written
 -- Reply: [1, stamp, record, the record's server, used, this server, its uptime in s, the remaining ms of the call, 1 if the record was
---         replaced, the time in us]
+--         replaced, the call that this operation has published]
 
 -- The same as RECORD_TTL_MS of store/grace-record.ts.
 local GRACE_RECORD_TTL_MS = '34560000000'
@@ -68,16 +68,19 @@ local function prune_grace_record(key)
   redis.call('PEXPIRE', key, GRACE_RECORD_TTL_MS)
 end
 
+local own_call = '-'
+
 -- Asks all processes to verify their locks. PUBLISH also counts the subscribers of patterns, which never answer.
 local function publish_call(key, channel)
   local name = string.sub(INBOX, 1, -#'inbox:' - 1) .. 'grace:' .. channel
   local receivers = channel ~= '-' and try_command('PUBLISH', name, server_us_text) or 0
   local counts = receivers > 0 and try_command('PUBSUB', 'NUMSUB', name)
+  own_call = server_us_text
   redis.call('HSET', key, 'call', server_us_text, 'awaited', counts and counts[2] or receivers)
 end
 
 -- Counts the caller's answer, and repeats the request if that is due. Returns for how many ms the remaining answers are awaited.
-local function continue_call(key, caller, channel, subscribed_us)
+local function continue_call(key, caller, channel, answered_call)
   local values = redis.call('HMGET', key, 'call', 'awaited', 'called', 'call_ms')
   local call, awaited, called, call_ms = values[1], tonumber(values[2]) or 0, tonumber(values[3]) or 0, tonumber(values[4]) or 0
   -- If the clock was set back, the call must not last longer by as much.
@@ -86,9 +89,8 @@ local function continue_call(key, caller, channel, subscribed_us)
   if caller == '-' then return remaining_ms end
 
   bypass_oom(key)
-  -- A later subscriber was not counted, so its answer would stand in for that of another.
-  local was_counted = subscribed_us and subscribed_us <= tonumber(call)
-  local is_new_answer = was_counted and redis.call('HSET', key, '{' .. call .. caller .. '}', format_int(now + call_ms)) == 1
+  -- Only who has received the call was counted. Any other answer would stand in for that of a subscriber.
+  local is_new_answer = answered_call == call and redis.call('HSET', key, '{' .. call .. caller .. '}', format_int(now + call_ms)) == 1
   if is_new_answer then
     redis.call('HSET', key, 'awaited', awaited - 1)
     return awaited > 1 and remaining_ms or 0
@@ -101,11 +103,11 @@ local function continue_call(key, caller, channel, subscribed_us)
 end
 
 local function check_grace(key, fields)
-  local caller, channel, subscribed, verified_stamp, revision = string.match(fields, '^(%S+) (%S+) (%S+) (%S+) ?(.*)$')
+  local caller, channel, call, verified_stamp, revision = string.match(fields, '^(%S+) (%S+) (%S+) (%S+) ?(.*)$')
   local expected_stamp, expected_run, call_ms, new_record = string.match(revision, '^(%S+) (%S+) (%d+) (.*)$')
   local values = redis.call('HMGET', key, 'stamp', 'record', 'server', 'used', 'described', 'pruned', 'evicts')
   local stamp, record, stored_server, used, evicts = values[1] or '-', values[2] or '', values[3] or '', tonumber(values[4]) or 0, values[7]
-  if caller == '-' then return { 1, stamp, record, stored_server, format_int(used), '', 0, continue_call(key, caller), 0, server_us_text } end
+  if caller == '-' then return { 1, stamp, record, stored_server, format_int(used), '', 0, continue_call(key, caller), 0, own_call } end
 
   local about = read_info('server')
   local run = string.match(about, 'run_id:(%w+)') or '-'
@@ -138,7 +140,7 @@ local function check_grace(key, fields)
   end
 
   local uptime = string.match(about, 'uptime_in_seconds:(%d+)') or '-'
-  local remaining_ms = continue_call(key, caller, channel, verified_stamp == stamp and tonumber(subscribed))
+  local remaining_ms = continue_call(key, caller, channel, verified_stamp == stamp and call)
   local facts = server .. ' ' .. (evicts or '0')
-  return { 1, stamp, record, stored_server, format_int(used), facts, uptime, remaining_ms, is_replaced and 1 or 0, server_us_text }
+  return { 1, stamp, record, stored_server, format_int(used), facts, uptime, remaining_ms, is_replaced and 1 or 0, own_call }
 end
