@@ -136,6 +136,54 @@ export const FAULTS = {
       foundBy: { file: 'test/stores/postgres/faults/pgpool.ci.test.ts', title: 'crosses a statement, with a URL' },
     },
   ],
+  'One holder after the store has lost writes': [
+    {
+      name: 'the gate ignores a pause',
+      file: 'src/lease/grace-gate.ts',
+      code: 'return watch.isCurrent && getBlockingPause(watch, claim, role) === undefined',
+      replacement: 'return watch.isCurrent',
+      foundBy: { file: 'test/stores/redis/grace/restarts.ci.test.ts', title: 'from an older snapshot' },
+    },
+    {
+      name: 'an evicted lock counts as a new one',
+      file: 'src/store/redis/lua/includes/grace-eviction.lua',
+      code: 'if is_listed and not',
+      replacement: 'if false and not',
+      foundBy: { file: 'test/stores/redis/grace/flush.ci.test.ts', title: 'if the record has survived' },
+    },
+    {
+      name: 'every failover of PostgreSQL counts as synchronous',
+      file: 'src/store/postgres/server-identity.ts',
+      code: 'former.hasSynchronousStandbys && !former.isUnlogged',
+      replacement: '!former.isUnlogged',
+      foundBy: { file: 'test/stores/postgres/grace.ci.test.ts', title: 'after a failover, while a cached result' },
+    },
+    {
+      name: 'every restart of MySQL counts as durable',
+      file: 'src/store/mysql/server-identity.ts',
+      code: 'isDurable: Number(isDurable) === 1',
+      replacement: 'isDurable: true',
+      foundBy: { file: 'test/stores/mysql/grace.ci.test.ts', title: 'does not flush each commit' },
+    },
+  ],
+  'No pause without a possible loss': [
+    {
+      name: 'a durable restart of Redis counts as a loss',
+      file: 'src/store/redis/grace/server-rules.ts',
+      code: ' || server.isDurable === true',
+      replacement: '',
+      foundBy: { file: 'test/stores/redis/grace/restarts.ci.test.ts', title: 'with appendfsync always' },
+    },
+  ],
+  'A pause explains itself, and stops only new grants': [
+    {
+      name: 'each refused request causes a warning',
+      file: 'src/lease/grace-gate.ts',
+      code: 'if (this.reported.has(watch)) return failure',
+      replacement: '',
+      foundBy: { file: 'test/stores/redis/grace/pause.ci.test.ts', title: 'one warning GRACE_PERIOD' },
+    },
+  ],
   'Two thirds of `ttlMs`': [
     {
       name: 'a holder of several names starts if one of them has enough lease',
