@@ -54,8 +54,10 @@ export class GraceGate {
     if (this.monitor === undefined) return this.store.acquire(request)
 
     const watch = this.watch(request.name)
-    // A cached result needs no grant. After a flush, the wait is usually too short to be worth a round trip.
-    const pause = request.acceptCachedResult === true ? undefined : getBlockingPause(watch, request, role)
+    // A cached result needs no grant, and a waiter keeps its place in the queue only by polling.
+    const needsReply = request.acceptCachedResult === true || request.ticket > 0
+    const pause = needsReply ? undefined : getBlockingPause(watch, request, role)
+    // After a flush, the wait is usually too short to be worth another round trip.
     if (watch === undefined || pause === undefined || pause.cause === 'flush') return this.send(request, role)
     return this.whenOpen(watch, request, role).then(() => this.send(request, role))
   }

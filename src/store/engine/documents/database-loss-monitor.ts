@@ -28,7 +28,8 @@ export interface RecordAccess {
 export class DatabaseLossMonitor implements LossMonitor, ServerObserver {
   private readonly listeners = new Set<LossListener>()
   private stamp: string | undefined
-  private writeTimeMs = 0
+  /** The result of the last check. */
+  private record: GraceRecord<unknown> | undefined
 
   constructor(
     private readonly identity: ServerIdentity,
@@ -56,18 +57,23 @@ export class DatabaseLossMonitor implements LossMonitor, ServerObserver {
     if (this.stamp !== undefined) this.doubt()
   }
 
-  onRecord(writeTimeMs: number): void {
-    const isOlder = writeTimeMs < this.writeTimeMs
-    this.writeTimeMs = writeTimeMs
-    if (isOlder) this.doubt()
+  onRecord(text: string | undefined): void {
+    const [known, record] = [this.record, parseRecord(text)]
+    if (known === undefined) return
+    const isContinued = record?.sinceMs === known.sinceMs && record.usedMs >= known.usedMs
+    if (isContinued) return
+    this.record = undefined
+    this.doubt()
   }
 
   async check(_server: string, check: LossCheck): Promise<LossReport | undefined> {
     try {
       const seen = { usedMs: (check.remembered as GraceRecord<unknown> | undefined)?.usedMs }
-      const report = await this.revise(check, seen, undefined)
+      let report = await this.revise(check, seen, undefined)
       if (this.identity.isMonitored === false) return undefined
-      return report ?? (await this.revise(check, seen, await this.identity.describe()))
+      report ??= await this.revise(check, seen, await this.identity.describe())
+      this.record = report?.record as GraceRecord<unknown> | undefined
+      return report
     } catch (error) {
       if (isConnectionRefused(error as Error)) this.listeners.forEach((listener) => listener.onRefused())
       throw error

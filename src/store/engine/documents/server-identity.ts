@@ -26,6 +26,6 @@ export interface ServerObserver {
   onStamp(stamp: string): void
   /** A connection was opened. */
   onConnected(): void
-  /** A read has found the record, as it was written at this time. */
-  onRecord(writeTimeMs: number): void
+  /** A read of locks has also read the record. */
+  onRecord(text: string | undefined): void
 }

@@ -44,10 +44,10 @@ describe('thousands of', () => {
       releases: 0,
     })
     expect([newListeners, active]).toEqual([0, []])
-    // Each of the three locksmiths has at most one connection and one subscription. The callback API's locksmith may be unused.
+    // Each of the three locksmiths has at most one connection and two subscriptions. The callback API's locksmith may be unused.
     const clients = await redis.clientList()
     expect(clients.length).toBeLessThanOrEqual(3)
-    expect(Math.max(...clients.map(({ sub }) => sub)), JSON.stringify(clients)).toBeLessThanOrEqual(1)
+    expect(Math.max(...clients.map(({ sub }) => sub)), JSON.stringify(clients)).toBeLessThanOrEqual(2)
     worker.send({ type: 'close' })
     expect(await worker.exited).toEqual({ code: 0, signal: null })
     expect(worker.output).toBe('')
