@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises'
 import { describe, expect, type TestContext, test, vi } from 'vitest'
 import { DatabaseLossMonitor } from '../../../src/store/engine/documents/database-loss-monitor.js'
 import { expectConstantCost, expectNoPause, FAILOVER, Fleet, LONG_LEASE, RESTART, RESTORE, SHORT_GRACE_MS } from '../../support/grace.js'
@@ -13,10 +14,26 @@ vi.setConfig({ testTimeout: SETUP_TIMEOUT_MS, maxConcurrency: 3 })
 /** Commits stay in the server's memory until the next flush of its log, which this delays. */
 const NON_DURABLE_ARGS = ['--innodb-flush-log-at-trx-commit=0', '--innodb-flush-log-at-timeout=2700', '--skip-log-bin']
 
+/** A restore on a running server may go unnoticed for a second. */
+const UNNOTICED_MS = 1_100
+
 async function crash(server: MysqlServer): Promise<void> {
   await server.stop()
   await server.start()
 }
+
+/** Resolves when the grace record is newer than the backup's, which is how a process recognizes a restore. */
+async function createBackup(server: MysqlServer, fleet: Fleet): Promise<void> {
+  const locksmith = await fleet.connect({ graceMs: SHORT_GRACE_MS })
+  await server.query('CREATE TABLE backup LIKE halocksmith; INSERT INTO backup SELECT * FROM halocksmith')
+
+  const readRecord = async (table: string) => JSON.stringify(await server.query(`SELECT * FROM ${table} WHERE name LIKE '%grace%'`))
+  const isRecordNewer = async () => (await readRecord('halocksmith')) !== (await readRecord('backup'))
+  await until(() => locksmith.using('in use', isRecordNewer), { intervalMs: 50 })
+  await locksmith.close()
+}
+
+const restoreBackup = (server: MysqlServer) => server.query('RENAME TABLE halocksmith TO replaced, backup TO halocksmith')
 
 /** Resolves when the replica has applied everything so far, and receives nothing more. */
 async function replicateOnce(primary: MysqlServer, replica: MysqlServer): Promise<void> {
@@ -73,19 +90,8 @@ describe.each(MYSQL_SERVERS)('%s', (name) => {
     test('when a backup is restored on the running server', async (context) => {
       const { server, url } = await startServer(context)
       const fleet = new Fleet(context, { url, graceMs: SHORT_GRACE_MS })
-      const earlier = await fleet.connect()
-      await server.query('CREATE TABLE backup LIKE halocksmith; INSERT INTO backup SELECT * FROM halocksmith')
-
-      // A backup is recognized by its record, which is older than one that a process has seen.
-      const readRecord = async (table: string) => JSON.stringify(await server.query(`SELECT * FROM ${table} WHERE name LIKE '%grace%'`))
-      const isRecordNewer = async () => (await readRecord('halocksmith')) !== (await readRecord('backup'))
-      await until(() => earlier.using('in use', isRecordNewer), { intervalMs: 50 })
-      await earlier.close()
-
-      await fleet.expectOneHolder({
-        cause: () => server.query('RENAME TABLE halocksmith TO replaced, backup TO halocksmith'),
-        reason: RESTORE,
-      })
+      await createBackup(server, fleet)
+      await fleet.expectOneHolder({ cause: () => restoreBackup(server).then(() => delay(UNNOTICED_MS)), reason: RESTORE })
     })
   })
 
