@@ -10,7 +10,7 @@ import { type LockWorker, spawnLockWorker } from './processes/lock-worker.js'
 import { withReservedPort } from './servers/ports.js'
 import type { TcpProxy } from './servers/tcp-proxy.js'
 import { HANG_MS, settles } from './util/settles.js'
-import { eventually } from './util/until.js'
+import { eventually, until } from './util/until.js'
 
 export const SHORT_GRACE_MS = 4_000
 /** No test lasts until its first renewal. */
@@ -117,8 +117,9 @@ export function tryWhenConnected(locksmith: Locksmith, name: string): Promise<He
 }
 
 export async function expectPause(locksmith: Locksmith, reason: RegExp, name = 'free'): Promise<void> {
-  const outcome = await tryWhenConnected(locksmith, name)
-  expect(outcome instanceof Error ? outcome.message : `no refusal: ${outcome?.state ?? 'busy'}`).toMatch(reason)
+  // A grant that another locksmith has withheld keeps the lock busy until it is canceled.
+  const outcome = await until(() => tryWhenConnected(locksmith, name), { description: 'the lock is not busy', intervalMs: 50 })
+  expect(outcome instanceof Error ? outcome.message : 'the lock was granted').toMatch(reason)
 }
 
 /** The locksmith should have the default `graceMs`, so that a pause could not have ended by now. */
