@@ -1,7 +1,17 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { describe, expect, type TestContext, test, vi } from 'vitest'
 import { DatabaseLossMonitor } from '../../../src/store/engine/documents/database-loss-monitor.js'
-import { expectConstantCost, expectNoPause, FAILOVER, Fleet, LONG_LEASE, RESTART, RESTORE, SHORT_GRACE_MS } from '../../support/grace.js'
+import {
+  expectConstantCost,
+  expectNoPause,
+  expectPause,
+  FAILOVER,
+  Fleet,
+  LONG_LEASE,
+  RESTART,
+  RESTORE,
+  SHORT_GRACE_MS,
+} from '../../support/grace.js'
 import { requireRelease, V3_5_3 } from '../../support/released.js'
 import { MYSQL_SERVERS, MysqlServer, SETUP_TIMEOUT_MS } from '../../support/servers/record-servers.js'
 import { TcpProxy } from '../../support/servers/tcp-proxy.js'
@@ -93,6 +103,17 @@ describe.each(MYSQL_SERVERS)('%s', (name) => {
       await createBackup(server, fleet)
       await fleet.expectOneHolder({ cause: () => restoreBackup(server).then(() => delay(UNNOTICED_MS)), reason: RESTORE })
     })
+  })
+
+  test.concurrent('a restored backup is noticed within a second, also after another process has reported it', async (context) => {
+    const { server, url } = await startServer(context)
+    // No routine check is due during the test.
+    const fleet = new Fleet(context, { url, graceMs: 3_600_000 })
+    await createBackup(server, fleet)
+    const [first, second] = [await fleet.connect(), await fleet.connect()]
+    await restoreBackup(server)
+    await delay(UNNOTICED_MS)
+    for (const locksmith of [first, second]) await expectPause(locksmith, RESTORE)
   })
 
   describe.concurrent('there is no grace period', () => {
