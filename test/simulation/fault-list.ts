@@ -1,6 +1,6 @@
 /** The faults that planted-faults.ts plants in the built package. */
 
-import type { Feature, Scenario } from './scenario.js'
+import type { Feature, Scenario, StoreFault, StoreName } from './scenario.js'
 import type { SeedFilter } from './seeds.js'
 import { readPackageCode } from './world/package.js'
 
@@ -54,6 +54,16 @@ const YEAR = { workloads: ['year'] }
 const MAINTENANCE = { workloads: ['maintenance'] }
 const OVERLOAD = { workloads: ['overload'] }
 const LATE = { workloads: ['lateRequests'] }
+const selectLosses = (store: StoreName, fault: StoreFault, accepts = (_: Scenario) => true): SeedFilter => ({
+  stores: [store],
+  workloads: ['losses'],
+  accepts: (scenario) => scenario.eventFaults.includes(fault) && accepts(scenario),
+})
+const hasLongerLease = ({ leasesMs, graceMs }: Scenario) => Math.max(...leasesMs) > graceMs
+const hasNewcomers = ({ features }: Scenario) => features.includes('newcomers')
+const FLUSHES = selectLosses('redis', 'deleteData')
+const GATE = ['this.monitor = graceMs > 0 ? store.lossMonitor : void 0', 'this.monitor = void 0'] as const
+const VERIFICATION = ['!needsVerification || await this.host.verifyLocks()', 'true'] as const
 const BACKLOG_ORDER = 'of operations) this.waiting.add(operation.key, operation, operation.isHolder === true'
 const OLD_BACKLOG_ORDER = 'of operations) this.waiting.add(operation.key, operation, false'
 
@@ -264,6 +274,34 @@ export const FAULTS: Record<string, Fault> = {
   ],
   'a long extension is not announced': [{ workloads: ['longExtension'] }, 'await this.admission.announceLease(ttlMs);', ''],
   'a review ignores the leases that are held': [{ workloads: ['longExtension'] }, 'Math.max(...leasesMs) +', ''],
+  'no grace period on Redis': [selectLosses('redis', 'failover'), ...GATE],
+  'no grace period on PostgreSQL': [selectLosses('postgres', 'failover'), ...GATE],
+  'no grace period on MySQL': [selectLosses('mysql', 'failover'), ...GATE],
+  'a grace period does not await the answers after a flush': [FLUSHES, 'if awaited <= 0 or remaining_ms <= 0 then', 'if true then'],
+  'a grace period verifies no locks after a flush': [FLUSHES, ...VERIFICATION],
+  'a grace period verifies no longer lease': [selectLosses('postgres', 'failover', hasLongerLease), ...VERIFICATION],
+  'no grace period after an eviction': [selectLosses('redis', 'evictKey'), 'if is_listed and not', 'if false and not'],
+  'no grace period on an empty server': [selectLosses('redis', 'replaceServer'), 'known && findLossSince(known, record, rules)', 'void 0'],
+  'no grace period for a new process': [
+    selectLosses('postgres', 'failover', hasNewcomers),
+    'loss !== void 0 && mayHaveHolders ?',
+    'false ?',
+  ],
+  'no grace period for the quota of a limiter': [
+    selectLosses('redis', 'failover', ({ operations }) => operations[0] === 'rateLimit'),
+    'role?.grace === "none"',
+    'role?.grace',
+  ],
+  'a grace period after a durable restart': [
+    selectLosses('redis', 'outage', ({ redis }) => redis.isDurable),
+    ' || server.isDurable === true',
+    '',
+  ],
+  'a grace period after a synchronous failover': [
+    selectLosses('postgres', 'failover', ({ setup }) => setup.hasSynchronousStandby),
+    'former.hasSynchronousStandbys && !former.isUnlogged',
+    'false',
+  ],
   'holders wait behind waiters on a database': [{ ...DATABASES, ...OVERLOAD }, 'if (isOfHolder) {', 'if (true) {'],
   'releases wait behind waiters on a database': [{ ...DATABASES, ...OVERLOAD }, '? "release" : "waiter"', '? "waiter" : "waiter"'],
   'holders wait behind waiters on Redis': [{ ...REDIS, ...OVERLOAD }, BACKLOG_ORDER, OLD_BACKLOG_ORDER],

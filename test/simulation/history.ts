@@ -157,6 +157,32 @@ interface ServerFault extends Period {
   readonly isDown?: boolean
 }
 
+/** An event after which a single server may lack writes that it has acknowledged. `deletion`: of all rows of a running database. */
+export interface DataLoss {
+  readonly kind: 'restart' | 'replacement' | 'failover' | 'restore' | 'flush' | 'eviction' | 'deletion'
+  readonly atMs: number
+  /** The last use that the grace record shows afterward. `-NEVER` if it is gone. */
+  readonly recordUsedAtMs: number
+  /** A Redis server that serves requests from its start. */
+  readonly isYoung?: boolean
+  /** The connections to a database have stayed open. */
+  readonly keepsConnections?: boolean
+  /** When the data that a database continues with was current. */
+  readonly copiedAtMs?: number
+  /** When a process next wrote the grace record. A grace period counts from this time at the latest. */
+  checkedAtMs: number
+  /** That process. */
+  checker?: SimulatedProcess
+}
+
+/** A message on Redis that asks all processes to verify their locks. */
+export interface VerificationCall {
+  readonly atMs: number
+  /** It does not repeat an earlier message. */
+  readonly isFirst: boolean
+  readonly subscribers: readonly SimulatedProcess[]
+}
+
 export class History {
   readonly participants: Participant[] = []
   readonly calls: Call[] = []
@@ -177,11 +203,31 @@ export class History {
   /** When a server of a quorum failed as the scenario has planned. The time for which it stays down excuses nothing. */
   readonly failuresMs: number[] = []
   readonly clockChanges: { readonly atMs: number; readonly byMs: number }[] = []
+  /** When the store may have lost data. On a quorum, a majority has. */
   readonly deletionsMs: number[] = []
-  /** When any Redis server lost data. */
+  /** When any server may have continued with older data, or with a part of it. */
   readonly partialLossesMs: number[] = []
+  /** Not for a quorum. */
+  readonly losses: DataLoss[] = []
+  /** When a single server restarted or failed over, with settings which prove that it has lost nothing. */
+  readonly losslessChangesMs: number[] = []
+  readonly verificationCalls: VerificationCall[] = []
   /** Unhandled rejections, uncaught exceptions and failed assertions of the workload. */
   readonly crashes: unknown[] = []
 
   constructor(readonly scenario: Scenario) {}
+
+  addLoss(loss: Omit<DataLoss, 'checkedAtMs'>): void {
+    const { kind, atMs } = loss
+    this.losses.push({ ...loss, checkedAtMs: NEVER })
+    this.deletionsMs.push(atMs)
+    if (kind !== 'flush' && kind !== 'deletion') this.partialLossesMs.push(atMs)
+  }
+
+  onGraceRecordWritten(process: SimulatedProcess): void {
+    for (const loss of this.losses.filter(({ checker }) => checker === undefined)) {
+      loss.checkedAtMs = process.world.nowMs
+      loss.checker = process
+    }
+  }
 }

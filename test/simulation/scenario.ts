@@ -1,6 +1,7 @@
 /** What a seed decides in advance. Each seed enables only some faults and features, because frequent faults hide rare ones. */
 
 import type { RateLimiterOptions } from '../../src/rate-limit/index.js'
+import { DEFAULT_GRACE_MS } from '../../src/store/loss-monitor.js'
 import { majoritySize } from '../../src/util/majority.js'
 import { QUARANTINE_MS } from './redis/deployment.js'
 import type { Dice } from './world/dice.js'
@@ -13,7 +14,8 @@ export const STORES = [...DATABASES, 'redis', 'quorum'] as const
  * A new workload takes its share from its neighbor, so that all other seeds keep their scenarios.
  */
 export const WORKLOADS = {
-  mixed: 39,
+  mixed: 31,
+  losses: 8,
   overload: 2,
   transactions: 4,
   longWindow: 3,
@@ -41,8 +43,15 @@ export const WORKLOADS = {
 const PROCESS_FAULTS = ['pause', 'preempt', 'suspend', 'freeze', 'kill', 'close', 'partition', 'setProcessClock'] as const
 const SERVER_FAULTS = ['outage', 'setServerClockBack'] as const
 const REDIS_FAULTS = ['hang', 'slowServer', 'partitionServer', 'flushScripts'] as const
-/** These suspend mutual exclusion, so few seeds have them. */
+/** These suspend many promises, so few seeds have them. */
 const DESTRUCTIVE_FAULTS = ['setServerClockForward', 'deleteData'] as const
+/** Further ways to lose writes, for each store that has a grace period. An `outage` does too, unless the server is durable. */
+const LOSSES = {
+  redis: ['failover', 'replaceServer', 'evictKey'],
+  postgres: ['failover', 'restoreDump'],
+  mysql: ['failover', 'restoreDump'],
+} as const
+type MonitoredStore = keyof typeof LOSSES
 const OPERATIONS = [
   'mutex',
   'severalNames',
@@ -130,17 +139,75 @@ export interface PlannedFailure {
 export type StoreName = (typeof STORES)[number]
 export type Workload = keyof typeof WORKLOADS
 export type ProcessFault = (typeof PROCESS_FAULTS)[number] | 'forceRelease'
-export type StoreFault = (typeof SERVER_FAULTS | typeof REDIS_FAULTS | typeof DESTRUCTIVE_FAULTS)[number]
+export type StoreFault = (typeof SERVER_FAULTS | typeof REDIS_FAULTS | typeof DESTRUCTIVE_FAULTS | (typeof LOSSES)[MonitoredStore])[number]
 export type Operation = (typeof OPERATIONS)[number] | 'forceRelease' | 'steal'
-export type Feature = (typeof FEATURES)[number] | 'block' | 'reset' | 'killAtStart'
+export type Feature = (typeof FEATURES)[number] | 'block' | 'reset' | 'killAtStart' | 'newcomers'
 export type Scenario = ReturnType<typeof createMixedScenario>
 
 export function createScenario(dice: Dice): Scenario {
   const [store, workload] = [dice.pick(STORES), dice.pickWeighted(WORKLOADS)]
-  const requiredStore = workload === 'transactions' ? dice.pick(DATABASES) : QUORUM_WORKLOADS.includes(workload) ? 'quorum' : undefined
-  const mixed = createMixedScenario(dice, requiredStore ?? store, workload)
+  const mixed = createMixedScenario(dice, selectRequiredStore(dice, workload) ?? store, workload)
   const scenario = { ...mixed, ...getOverrides(dice, mixed) }
-  return { ...scenario, faultsEndMs: dice.pick([scenario.durationMs - 3_000, scenario.durationMs - 3_000, scenario.durationMs / 4]) }
+  const faultsEndMs = dice.pick([scenario.durationMs - 3_000, scenario.durationMs - 3_000, scenario.durationMs / 4])
+  return { ...scenario, faultsEndMs, ...(isMonitored(scenario.store) && createGrace(dice, scenario, scenario.store)) }
+}
+
+/** Whether the store notices a loss of data, and then has a grace period. */
+export function isMonitored(store: StoreName): store is MonitoredStore {
+  return store in LOSSES
+}
+
+function selectRequiredStore(dice: Dice, workload: Workload): StoreName | undefined {
+  if (workload === 'transactions') return dice.pick(DATABASES)
+  if (workload === 'losses') return dice.pick(['redis', 'redis', 'postgres', 'mysql'] as const)
+  return QUORUM_WORKLOADS.includes(workload) ? 'quorum' : undefined
+}
+
+/** Selects how the server can lose writes, and the grace period. */
+function createGrace(dice: Dice, { workload, leasesMs, eventFaults: otherFaults }: Scenario, store: MonitoredStore): Partial<Scenario> {
+  const hasFaults = otherFaults.length > 0
+  const takesLosses = hasFaults && ['mixed', 'workflows', 'smallLimit'].includes(workload)
+  const eventFaults = [...otherFaults, ...dice.subset(LOSSES[store], takesLosses ? 0.04 : 0)]
+  const setup = {
+    hasAof: dice.chance(0.4),
+    evicts: eventFaults.includes('evictKey') || dice.chance(0.1),
+    syncsLog: dice.chance(workload === 'losses' ? 0.4 : 0.8),
+    isUnlogged: store === 'postgres' && dice.chance(workload === 'losses' ? 0.25 : 0.1),
+    hasSynchronousStandby: store === 'postgres' && dice.chance(0.4),
+    hasProxy: store === 'mysql' && dice.chance(0.3),
+  }
+  // A process checks its server ten times in each grace period, and its waiters poll throughout a pause.
+  if (workload === 'year') return { setup, graceMs: eventFaults.includes('outage') ? 0 : 100 * DAY_MS }
+  if (!hasFaults) return { setup }
+
+  const leaseMs = Math.max(...leasesMs)
+  const graceMs = dice.pick([DEFAULT_GRACE_MS, DEFAULT_GRACE_MS, leaseMs, leaseMs, 3 * leaseMs, Math.max(1_000, leaseMs / 4)])
+  // Without a grace period, the other defenses against a lost lock are tested.
+  const isOff = workload !== 'losses' && dice.chance(eventFaults.includes('deleteData') ? 0.4 : 0.05)
+  return { eventFaults, setup, graceMs: isOff ? 0 : graceMs }
+}
+
+/** Most seeds have one kind of loss and no other fault, which could excuse an overlap. */
+function createLosses(dice: Dice, mixed: Scenario): Partial<Scenario> {
+  const store = mixed.store as MonitoredStore
+  const kinds: StoreFault[] = ['outage', 'outage', ...LOSSES[store], ...(store === 'redis' ? ['deleteData' as const] : [])]
+  const losses = [dice.pick(kinds), ...dice.subset(kinds, 0.1)]
+  const processFaults = dice.subset(['pause', 'kill', 'close', 'partition'] as const, 0.15)
+  const { eventFaults, messageFaults } = dice.chance(0.25) ? mixed : { ...NO_FAULTS, eventFaults: processFaults }
+  const operation = dice.pick(['mutex', 'mutex', 'readWrite', 'semaphore', 'severalNames', 'rateLimit', 'rateLimit'] as const)
+  return {
+    eventFaults: [...losses, ...losses, ...eventFaults],
+    messageFaults,
+    meanFaultIntervalMs: dice.pick([4_000, 10_000]),
+    durationMs: 40_000,
+    names: ['a', 'b'].slice(0, dice.intInRange([1, 2])),
+    taskCount: 1,
+    maxIdleMs: dice.pick([500, 2_000]),
+    maxLatencyMs: dice.pick([0.3, 2, 10]),
+    leasesMs: [dice.pick([1_000, 3_000, 8_000, 8_000, 30_000])],
+    operations: [operation, ...dice.subset(mixed.operations, 0.2)],
+    features: [...mixed.features, 'longWork', ...dice.subset(['newcomers'] as const, 0.5)],
+  }
 }
 
 function createMixedScenario(dice: Dice, store: StoreName, workload: Workload) {
@@ -212,6 +279,20 @@ function createMixedScenario(dice: Dice, store: StoreName, workload: Workload) {
     checkEveryMs: undefined as number | undefined,
     /** For `year`: the days with work, the lease of the leader and of a lock that is kept, and when all use of long leases ends. */
     calendar: { workdays: [] as number[], longLeaseMs: 0, longLeasesEndMs: 0 },
+    graceMs: DEFAULT_GRACE_MS,
+    /** What decides whether a single server can lose writes, besides `redis.isDurable`. */
+    setup: {
+      /** On Redis. */
+      hasAof: false,
+      evicts: false,
+      /** On a database, a commit is on disk before its reply. */
+      syncsLog: true,
+      /** On PostgreSQL. */
+      isUnlogged: false,
+      hasSynchronousStandby: false,
+      /** On MySQL, a proxy hides a failover from the connections. */
+      hasProxy: false,
+    },
     redis: {
       serverCount: store === 'quorum' ? dice.pick([3, 3, 3, 4, 5]) : 1,
       isDurable: dice.chance(0.5),
@@ -426,6 +507,8 @@ function getOverrides(dice: Dice, mixed: Scenario): Partial<Scenario> {
   switch (mixed.workload) {
     case 'mixed':
       return {}
+    case 'losses':
+      return createLosses(dice, mixed)
     case 'overload':
       return { ...calm, ...createOverload(dice, mixed) }
     case 'transactions':

@@ -11,6 +11,7 @@ import type {
   PostgresRow,
   SqlParameters,
 } from '../../../src/store/postgres/drivers/driver-connection.js'
+import { READ_TIMELINE_SQL } from '../../../src/store/postgres/table/lock-table.js'
 import type { LockStore } from '../../../src/store/store.js'
 import { findRequestId, withRequestId } from '../../support/store/guard-replies.js'
 import { atomically, Connection, type Link, PROBE } from '../world/network.js'
@@ -35,6 +36,7 @@ const TABLE = {
     lookUpSql: 'lookUp',
     listPageSql: 'listPage',
     pageCountSql: 'SELECT',
+    describeSql: 'describe',
     buildPruneSql: () => 'prune',
   },
 } as unknown as PostgresSettings['table']
@@ -110,13 +112,25 @@ export class PostgresDatabase extends Database {
     }
   }
 
+  private get stamp(): string {
+    return `${this.server.startedMs}/${this.server.table}`
+  }
+
   private execute(session: Session, sql: string, parameters: any): PostgresRow[] {
+    if (sql === READ_TIMELINE_SQL) return [{ timeline: `1/${this.server.number}` }]
+
     const { link } = session.connection
     const [statement, argument = ''] = sql.split(/[ ;]/, 2)
     const time = { number: `${this.nowMs}`, state: `${this.nowMs}` }
     switch (statement) {
-      case 'read':
-        return [time, ...JSON.parse(parameters).flatMap(([name, lines]: string[]) => this.read(name as string, lines === 'all'))]
+      case 'describe': {
+        const { isUnlogged, syncsLog, hasSynchronousStandby } = link.scenario.setup
+        return [{ stamp: this.stamp, unlogged: `${isUnlogged}`, fsync: `${syncsLog}`, synchronous: `${hasSynchronousStandby}` }]
+      }
+      case 'read': {
+        const rows = JSON.parse(parameters).flatMap(([name, lines]: string[]) => this.read(name as string, lines === 'all'))
+        return [{ ...time, state: this.stamp }, ...rows]
+      }
       case 'reserve':
         return [time, ...JSON.parse(parameters).flatMap((request: any) => this.reserve(link, request.name, !request.holdersOnly, request))]
       case 'batch': {
@@ -182,7 +196,7 @@ export class PostgresDatabase extends Database {
     const outcomes = writes.map((write) => [write.name, this.write(link, write, step)])
     const written = outcomes.filter(([, outcome]) => typeof outcome === 'number')
     const guarded = outcomes.filter(([, outcome]) => outcome === 'guarded').map(([name]) => name)
-    return [{ written: JSON.stringify(written), guarded: JSON.stringify(guarded), now: `${this.nowMs}` }]
+    return [{ written: JSON.stringify(written), guarded: JSON.stringify(guarded), now: `${this.nowMs} ${this.stamp}` }]
   }
 
   private writeOne(link: Link, statement: string, [name, step, state, queue, ends_ms, until_ms, ...rest]: any[]): PostgresRow[] {
@@ -194,7 +208,7 @@ export class PostgresDatabase extends Database {
       { name, state, queue, ends_ms, until_ms, ...(statement === 'update' ? { number: first } : grant) },
       Number(step),
     )
-    return typeof outcome === 'number' ? [{ result: `${outcome} ${this.nowMs}` }] : []
+    return typeof outcome === 'number' ? [{ result: `${outcome} ${this.nowMs} ${this.stamp}` }] : []
   }
 
   /** Returns the new version if the row was written. */
@@ -204,14 +218,14 @@ export class PostgresDatabase extends Database {
     const isInTime = this.nowMs < Number(write.until_ms) && freeMs <= this.nowMs
     const matches = isInTime && (row === undefined ? write.is_new : row.version === write.number || row.endsMs < freeMs)
     if (!matches || (token !== undefined && this.isLocked(name))) {
-      this.logWrite(link, name, undefined)
+      this.onWrite(link, name, undefined)
       return matches ? 'guarded' : 'skipped'
     }
     const kept = write.queue === '' ? row : undefined
     const queue = kept?.queue ?? (write.queue || null)
     const version = row === undefined ? write.number : row.version + step
     this.rows.set(name, { version, state, queue, endsMs: Math.max(kept?.endsMs ?? 0, Number(write.ends_ms)) })
-    this.logWrite(link, name, `${state}\n${queue ?? ''}`)
+    this.onWrite(link, name, `${state}\n${queue ?? ''}`)
     if (token !== undefined) this.guardRows.set(name, token)
     for (const [channel, payload] of write.messages ?? []) {
       for (const { connection, channels, events } of this.sessions.values()) {

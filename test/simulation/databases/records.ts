@@ -7,6 +7,8 @@ import type {
   RecordReservation,
   RecordWrite,
 } from '../../../src/store/engine/records/backend.js'
+import type { MysqlConnection } from '../../../src/store/mysql/connection.js'
+import { MysqlIdentity } from '../../../src/store/mysql/server-identity.js'
 import type { LockStore } from '../../../src/store/store.js'
 import { findRequestId } from '../../support/store/guard-replies.js'
 import { atomically, Connection, type Link, type Steps } from '../world/network.js'
@@ -25,17 +27,29 @@ export class RecordDatabase extends Database {
 
   private readonly dialect = this.history.scenario.store as GuardBackend['dialect']
 
-  open({ createRecordStore }: Package, link: Link): { store: LockStore } {
+  open({ createRecordStore, StoreFailure }: Package, link: Link): { store: LockStore } {
     const poolSize = this.dialect === 'mysql' ? 1 : link.scenario.poolSize
     let pool: Connection[] = []
-    const send: Send = (label, steps, operationCount = READ_COST) => {
+    const usedConnections = new WeakSet<Connection>()
+    const send: Send = async (label, steps, operationCount = READ_COST) => {
       pool = pool.filter(({ isClosed }) => !isClosed).sort((a, b) => a.requestCount - b.requestCount)
       if (pool[0]?.requestCount !== 0 && pool.length < poolSize) pool.unshift(new Connection(link))
-      return (pool[0] as Connection).request(label, this.serve(operationCount, steps))
+      const connection = pool[0] as Connection
+      const result = await connection.request(label, this.serve(operationCount, steps))
+      // The first reply stands for the login.
+      if (!usedConnections.has(connection)) identity?.observer?.onConnected()
+      usedConnections.add(connection)
+      return result
     }
+    const identity = this.dialect === 'mysql' ? this.createIdentity(send, StoreFailure) : undefined
     const disconnect = () => pool.forEach((connection) => connection.close())
     const backend: BuiltInBackend = {
-      read: (keys, withTime) => send(withTime ? 'a read' : 'a poll', this.read(keys, withTime), READ_COST * keys.length),
+      ...(identity && { identity }),
+      read: async (keys, withTime) => {
+        const { stamp, ...result } = await send(withTime ? 'a read' : 'a poll', this.read(keys, withTime), READ_COST * keys.length)
+        identity?.observer?.onStamp(stamp)
+        return result
+      },
       write: (records) => send('a write', this.write(link, records), records.length),
       reserve: (key, reservation) =>
         send(
@@ -72,13 +86,27 @@ export class RecordDatabase extends Database {
     return { inTransaction: () => true, client: { db: () => ({ collection: () => ({ findOneAndUpdate }) }) } }
   }
 
+  private get stamp(): string {
+    return `${this.server.number} 3306 db${this.server.number}`
+  }
+
+  /** The real rules, whose one statement is answered here. */
+  private createIdentity(send: Send, StoreFailure: Package['StoreFailure']): MysqlIdentity {
+    const describe = () => [[this.stamp, Math.floor(this.server.startedMs / 1_000), Number(this.history.scenario.setup.syncsLog)]]
+    const selectOnPrimary = () =>
+      send('the description of the server', atomically(describe)).catch(({ message }) => {
+        throw new StoreFailure('unreachable', message)
+      })
+    return new MysqlIdentity({ isMultiPrimary: false, selectOnPrimary } as unknown as MysqlConnection)
+  }
+
   /** The clock is read before or after the records. */
-  private *read(keys: readonly string[], withTime: boolean): Steps<{ records: Row[]; nowMs?: number }> {
-    const find = () => keys.map((key) => this.rows.get(key)).filter((row) => row !== undefined)
-    if (!withTime) return { records: find() }
-    const [records, nowMs] = [find(), Math.floor(this.nowMs)]
+  private *read(keys: readonly string[], withTime: boolean): Steps<{ records: Row[]; stamp: string; nowMs?: number }> {
+    const find = () => ({ records: keys.map((key) => this.rows.get(key)).filter((row) => row !== undefined), stamp: this.stamp })
+    if (!withTime) return find()
+    const [found, nowMs] = [find(), Math.floor(this.nowMs)]
     yield
-    return this.world.dice.chance(0.5) ? { records: find(), nowMs } : { records, nowMs: Math.floor(this.nowMs) }
+    return this.world.dice.chance(0.5) ? { ...find(), nowMs } : { ...found, nowMs: Math.floor(this.nowMs) }
   }
 
   private *write(link: Link, records: readonly RecordWrite[]): Steps<number> {
@@ -87,7 +115,7 @@ export class RecordDatabase extends Database {
       if (record !== records[0]) yield link.scenario.recordMs
       const { key, value, expectedVersion } = record
       const matches = (this.rows.get(key)?.version ?? 0) === expectedVersion
-      this.logWrite(link, key, matches ? value.slice(value.indexOf('\n') + 1) : undefined)
+      this.onWrite(link, key, matches ? value.slice(value.indexOf('\n') + 1) : undefined)
       if (!matches) continue
       this.rows.set(key, { reservedUntilMs: 0, ...record })
       count += 1

@@ -1,6 +1,7 @@
 /** The conditions under which the manual makes its promises. */
 
-import { type Call, type History, type Hold, type LockRequest, NEVER, type Participant } from '../history.js'
+import { type Call, type DataLoss, type History, type Hold, type LockRequest, NEVER, type Participant } from '../history.js'
+import { isMonitored } from '../scenario.js'
 import { getOverlapMs, type Period } from '../world/world.js'
 import { applies, type Exceptions, type Tally } from './tally.js'
 
@@ -31,6 +32,8 @@ export const POLL_MS = 2_000
 export const TURN_LEASE_MS = 5_000
 /** After this long without a request, a waiter is removed from the queue. */
 export const WAITER_LIFE_MS = 30_000
+/** After a fault has ended, a process reconnects within a second, and repeats a failed request or polls within two. */
+export const RECOVERY_MS = 3_000
 const REVOKING_METHODS = new Set(['forceRelease', 'forceReleaseHolder', 'steal'])
 
 export const sharesName = (a: Call, b: Call): boolean => a.names.some((name) => b.names.includes(name))
@@ -104,7 +107,74 @@ export function getDisorder(history: History, fromMs: number, untilMs: number): 
     'slow network or overload': !isWellSized(history),
     'recent fault': !isUndisturbed(history, history.participants, fromMs, untilMs),
     'lost data': hasLostData(history, fromMs - AFTERMATH_MS, untilMs),
+    'grace period': mayBeInGracePeriod(history, fromMs - RECOVERY_MS, untilMs),
   }
+}
+
+const gracePeriods = new WeakMap<History, Period[]>()
+
+/** When a grace period is due: after a possible loss of writes, and while the processes verify their locks after a flush. */
+export function getGracePeriods(history: History): readonly Period[] {
+  const { scenario, losses } = history
+  if (!isMonitored(scenario.store) || scenario.graceMs === 0) return []
+
+  let periods = gracePeriods.get(history)
+  if (periods === undefined) {
+    const pauses = losses.filter((loss) => causesPause(history, loss))
+    periods = [...pauses.map(({ atMs, checkedAtMs }) => getFullPause(history, atMs, checkedAtMs)), ...getVerifications(history)]
+    gracePeriods.set(history, periods)
+  }
+  return periods
+}
+
+export function mayBeInGracePeriod(history: History, fromMs: number, untilMs: number): boolean {
+  return getGracePeriods(history).some((period) => period.fromMs <= untilMs && period.untilMs >= fromMs)
+}
+
+/** If the grace record is deleted, a process cannot tell that a restart since its last check was lossless. */
+function causesPause({ scenario, losses, losslessChangesMs }: History, { kind, checkedAtMs }: DataLoss): boolean {
+  if (!isOnRunningServer(kind)) return true
+  const changesMs = [...losslessChangesMs, ...losses.filter((loss) => !isOnRunningServer(loss.kind)).map(({ atMs }) => atMs)]
+  return scenario.setup.isUnlogged || changesMs.some((atMs) => atMs < checkedAtMs)
+}
+
+export const isOnRunningServer = (kind: DataLoss['kind']): boolean => ['flush', 'eviction', 'deletion'].includes(kind)
+
+/** A process counts the rest of a pause from the reply that reports it, so a late reply prolongs it. So does a clock that is set back. */
+function getFullPause(history: History, fromMs: number, checkedAtMs: number): Period {
+  const { scenario, clockChanges, participants, serverFaults } = history
+  let untilMs = checkedAtMs + scenario.graceMs / MIN_RATE + getStepMs(history)
+  for (const { atMs, byMs } of clockChanges)
+    if (byMs < 0 && atMs > fromMs - SAMPLE_AGE_MS && atMs < untilMs) untilMs += Math.min(-byMs, 2 * scenario.graceMs)
+
+  const faults = [...serverFaults, ...participants.flatMap(({ process }) => process.disturbances)]
+  const delays = faults.filter((fault) => fault.fromMs < untilMs && fault.untilMs > checkedAtMs && fault.untilMs < NEVER)
+  return { fromMs, untilMs: untilMs + Math.max(0, ...delays.map((fault) => fault.untilMs - fault.fromMs)) }
+}
+
+/** The first use of a Redis server looks like a flush. The answers take a few round trips, unless a subscriber cannot give its own. */
+function getVerifications(history: History): Period[] {
+  const { verificationCalls, losses, participants } = history
+  const firstCalls = verificationCalls.filter(({ isFirst }) => isFirst)
+  const dueCalls = firstCalls.filter(({ atMs }, index) => index <= losses.filter((loss) => loss.atMs <= atMs).length)
+  return dueCalls.map(({ atMs, subscribers }) => {
+    const untilMs = atMs + getStepMs(history)
+    const asked = participants.filter(({ process }) => subscribers.includes(process))
+    const hasLeft = ({ process, closedAtMs }: Participant) => Math.min(process.killedAtMs, closedAtMs) < untilMs
+    const isPrompt = !asked.some(hasLeft) && isUndisturbed(history, asked, atMs, untilMs)
+    return isPrompt ? { fromMs: atMs, untilMs } : getFullPause(history, atMs, atMs)
+  })
+}
+
+/** Returns the parts of the time from `fromMs` to `untilMs` that none of the periods covers. */
+export function getGaps(periods: readonly Period[], fromMs: number, untilMs: number): Period[] {
+  const gaps: Period[] = []
+  let sinceMs = fromMs
+  for (const period of [...periods, { fromMs: untilMs, untilMs: NEVER }].sort((a, b) => a.fromMs - b.fromMs)) {
+    if (period.fromMs > sinceMs) gaps.push({ fromMs: sinceMs, untilMs: period.fromMs })
+    sinceMs = Math.max(sinceMs, period.untilMs)
+  }
+  return gaps
 }
 
 /** A quorum takes tickets and tokens from the clocks of the processes. */
@@ -124,12 +194,13 @@ export function isUndisturbed(
   return isClear(outages) && isClear(serverFaults) && participants.every(({ process }) => isClear(process.disturbances))
 }
 
-/** Whether data was deleted, or the server's clock was set forward. */
-export function hasLostData({ deletionsMs, clockChanges }: History, fromMs: number, untilMs: number): boolean {
-  return (
-    deletionsMs.some((atMs) => atMs >= fromMs && atMs <= untilMs) ||
-    clockChanges.some(({ atMs, byMs }) => byMs > 0 && atMs + SAMPLE_AGE_MS >= fromMs && atMs <= untilMs)
-  )
+/** Whether data may have been lost, or the server's clock was set forward. */
+export function hasLostData(history: History, fromMs: number, untilMs: number): boolean {
+  return history.deletionsMs.some((atMs) => atMs >= fromMs && atMs <= untilMs) || isClockSetForward(history, fromMs, untilMs)
+}
+
+export function isClockSetForward({ clockChanges }: History, fromMs: number, untilMs: number): boolean {
+  return clockChanges.some(({ atMs, byMs }) => byMs > 0 && atMs + SAMPLE_AGE_MS >= fromMs && atMs <= untilMs)
 }
 
 /** Whether a call can have had an effect in this period. One that has failed may be executed at any later time. */

@@ -1,6 +1,7 @@
 /** Checks a history after the run. A stalled process is ahead of the others, so events are compared by their times, not by their order. */
 
 import type { History } from '../history.js'
+import { GRACE } from './grace.js'
 import { JOBS } from './jobs.js'
 import { LIMITER_PROGRESS } from './limiter-progress.js'
 import { LIMITER_SAFETY } from './limiter-safety.js'
@@ -21,6 +22,7 @@ export const INVARIANTS = {
   ...TIME_LIMITS,
   ...ORDER,
   ...PROGRESS,
+  ...GRACE,
   ...LIMITER_PROGRESS,
   ...LIMITER_SIZE,
   ...OVERLOAD,

@@ -46,7 +46,7 @@ export const JOBS: Record<string, Invariant> = {
         const startMs = getWaitEndMs(request)
         if (request.calledAtMs > hold.endMs || startMs < hold.endMs) continue
         const isChecked = tally.checks(
-          { 'not yet queued': getQueuedByMs(history, request) > hold.endMs },
+          { 'not yet queued': getQueuedByMs(history, request) > hold.endMs, 'shorter interval': isStaleFor(hold, request) },
           getDisorder(history, request.calledAtMs, startMs),
           ...[hold, ...request.holds].map((one) => getRevocations(history, one, startMs)),
         )
@@ -93,6 +93,13 @@ function findSharedRun({ requests }: History, { method, result, error, holds, se
   const getEndMs = (run: LockRequest) => run.settledAtMs + Number(run.options.everyMs)
   const runs = requests.filter((run) => returnsNothing(run) && run.holds.some(({ startMs }) => startMs <= settledAtMs))
   return runs.sort((a, b) => getEndMs(a) - getEndMs(b)).at(-1)
+}
+
+/** Whether the call has a shorter interval than the run, which had passed between the two calls. */
+function isStaleFor({ request: run }: Hold, { options, calledAtMs }: LockRequest): boolean {
+  const { everyMs = NEVER } = options
+  const isShorter = everyMs < (run.options.everyMs ?? Number(run.options.keepMs))
+  return isShorter && calledAtMs - run.calledAtMs > MIN_RATE * (1 - EARLY_SHARE) * everyMs
 }
 
 /** Whether a run was told of a loss, or had a successor, before its callback returned. */

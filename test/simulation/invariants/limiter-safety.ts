@@ -11,23 +11,24 @@ import {
   getMinPauseEndMs,
   getMinUsage,
   getResults,
+  getReuses,
   getStartedCalls,
   isCorrected,
   mayBeCleared,
+  mayBeReused,
   needsQuota,
 } from './limiter-usage.js'
 
 export const LIMITER_SAFETY: Record<string, Invariant> = {
-  /** A reset or a loss of data excuses only the calls that were made before it. */
+  /** A reset, or a loss of data that the grace period does not cover, excuses only the calls that were made before it. */
   *'rate limit'(history, tally) {
     const { windowMs, maxCalls = NEVER, maxWeight = NEVER } = history.scenario.rateLimit
     for (const call of getStartedCalls(history)) {
       const { calledAtMs, startMs, label } = call
-      if (!tally.checks({ 'paused at its start': call.isPreempted, 'reset or lost data': mayBeCleared(history, calledAtMs, startMs) }))
-        continue
-      tally.allow({ 'reset or lost data in the window': Number(mayBeCleared(history, startMs - windowMs, startMs)) })
+      if (!tally.checks({ 'paused at its start': call.isPreempted }, getReuses(history, calledAtMs, startMs))) continue
+      tally.allow({ 'reset or lost data in the window': Number(mayBeReused(history, startMs - windowMs, startMs)) })
       tally.allow({ 'failed correction': Number((call.actualWeight ?? 0) > call.weight && !isCorrected(history, call)) })
-      const { calls, weight } = getMinUsage(history, getFirstGrantMs(history, call), startMs, startMs)
+      const { calls, weight } = getMinUsage(history, getFirstGrantMs(history, call), startMs, startMs, mayBeReused)
       if (calls > maxCalls || (call.weight > 0 && weight > maxWeight))
         yield [startMs, `${label} starts as one of ${calls} calls with the weight ${weight} within ${windowMs} ms`]
     }

@@ -2,7 +2,8 @@
 
 import { type Call, type History, type LimitedCall, NEVER, type Pause } from '../history.js'
 import { getDisorder, getStepMs, hasLostData, isOrderly, MIN_RATE, mayTakeEffect, TOLERANCE_MS, WAITER_LIFE_MS } from './conditions.js'
-import type { Exceptions } from './tally.js'
+import { getQuotaLimits } from './loss-limits.js'
+import { applies, type Exceptions } from './tally.js'
 
 /** A permit outlasts its window by 1% for the drift of clocks, and by another 1% if it is pooled or merged. The clocks drift too. */
 const MAX_PERMIT_SHARE = 1.03
@@ -45,19 +46,26 @@ export function mayBeCleared(history: History, fromMs: number, untilMs: number):
   return hasLostData(history, fromMs, untilMs) || history.resets.some((reset) => mayTakeEffect(reset, fromMs, untilMs))
 }
 
-/** The quota that the store must count for the callbacks that started by `startedByMs`, at any time from `fromMs` to `untilMs`. */
-export function getMinUsage(history: History, fromMs: number, untilMs: number, startedByMs: number): Usage {
+/** Why quota that was used in this period may be used again. Unlike {@link mayBeCleared}, it takes the grace period into account. */
+export function getReuses(history: History, fromMs: number, untilMs: number): Exceptions {
+  return { reset: history.resets.some((reset) => mayTakeEffect(reset, fromMs, untilMs)), ...getQuotaLimits(history, fromMs, untilMs) }
+}
+
+export const mayBeReused = (history: History, fromMs: number, untilMs: number): boolean => applies(getReuses(history, fromMs, untilMs))
+
+/** The quota that must count for the callbacks that started by `startedByMs`, at any time from `fromMs` to `untilMs`. */
+export function getMinUsage(history: History, fromMs: number, untilMs: number, startedByMs: number, isExcused = mayBeCleared): Usage {
   const { windowMs } = history.scenario.rateLimit
   let [calls, weight] = [0, 0]
   for (const call of history.limitedCalls) {
     const { startMs, endMs, settledAtMs, actualWeight = call.weight } = call
     const isInWindow = startMs <= startedByMs && startMs > untilMs - windowMs && !call.isPreempted
-    if (isInWindow && !mayBeCleared(history, call.calledAtMs, untilMs)) {
+    if (isInWindow && !isExcused(history, call.calledAtMs, untilMs)) {
       calls += 1
       weight += endMs <= untilMs ? Math.min(call.weight, actualWeight) : call.weight
     }
     const hasExcess = actualWeight > call.weight && settledAtMs < fromMs && endMs > untilMs - MIN_RATE * windowMs + TOLERANCE_MS
-    if (hasExcess && isCorrected(history, call) && !mayBeCleared(history, call.calledAtMs, untilMs)) weight += actualWeight - call.weight
+    if (hasExcess && isCorrected(history, call) && !isExcused(history, call.calledAtMs, untilMs)) weight += actualWeight - call.weight
   }
   return { calls, weight }
 }

@@ -6,6 +6,8 @@ import {
   dependsOnWrongClock,
   formatMs,
   getDisorder,
+  getGaps,
+  getGracePeriods,
   getQueuedByMs,
   getRevocations,
   getRoundTripMs,
@@ -17,6 +19,7 @@ import {
   isWellSized,
   mayBeRevoked,
   POLL_MS,
+  RECOVERY_MS,
   sharesName,
   TOLERANCE_MS,
   TURN_LEASE_MS,
@@ -32,8 +35,6 @@ const HAND_OVER_MS = 50
 const WATCH_INTERVAL_MS = 100
 const ROUND_TRIPS_TO_ACQUIRE = 20
 const REDIS_TIMEOUT_MS = 2_000
-/** After a fault has ended, a process reconnects within a second, and repeats a failed request or polls within two. */
-const RECOVERY_MS = 3_000
 /** The longest interval between two attempts to subscribe on Redis, and the timeout of one. */
 const MAX_RESUBSCRIBE_MS = 35_000
 /** On PostgreSQL, a waiter that was far back in the queue polls this much later, so it takes longer to make up for a lost notification. */
@@ -45,6 +46,7 @@ export const ORDER: Record<string, Invariant> = {
       const [endMs, limitMs] = [getWaitEndMs(request), getStepMs(history)]
       if (endMs - request.calledAtMs < limitMs) continue
       const faults = getFaultPeriods(history, request)
+      const pauses = getGracePeriods(history)
       const isChecked = tally.checks({
         'slow network or overload': !isWellSized(history),
         'several names': request.names.length > 1,
@@ -52,7 +54,8 @@ export const ORDER: Record<string, Invariant> = {
       })
       if (!isChecked) continue
       tally.allow({ 'fault during the wait': getOverlapMs(faults, request.calledAtMs, endMs) })
-      for (const { fromMs, untilMs } of getGaps([...getBusyPeriods(history, request), ...faults], request.calledAtMs, endMs)) {
+      tally.allow({ 'grace period': getOverlapMs(pauses, request.calledAtMs, endMs) })
+      for (const { fromMs, untilMs } of getGaps([...getBusyPeriods(history, request), ...faults, ...pauses], request.calledAtMs, endMs)) {
         if (untilMs - fromMs <= limitMs) continue
         const allowedMs = tally.allow({
           'vote lost at the handoff': getLostVoteDelayMs(history, request, fromMs),
@@ -152,17 +155,6 @@ export const ORDER: Record<string, Invariant> = {
       }
     }
   },
-}
-
-/** Returns the parts of the time from `fromMs` to `untilMs` that none of the periods covers. */
-function getGaps(periods: readonly Period[], fromMs: number, untilMs: number): Period[] {
-  const gaps: Period[] = []
-  let sinceMs = fromMs
-  for (const period of [...periods, { fromMs: untilMs, untilMs: NEVER }].sort((a, b) => a.fromMs - b.fromMs)) {
-    if (period.fromMs > sinceMs) gaps.push({ fromMs: sinceMs, untilMs: period.fromMs })
-    sinceMs = Math.max(sinceMs, period.untilMs)
-  }
-  return gaps
 }
 
 /** Until when a hold can keep its lock, if its process does not crash. */

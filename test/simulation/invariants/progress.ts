@@ -13,6 +13,7 @@ import {
   type Invariant,
   isUndisturbed,
   MIN_RATE,
+  mayBeInGracePeriod,
   sharesName,
   suitsNetwork,
   TOLERANCE_MS,
@@ -221,6 +222,7 @@ function getErrorExceptions(history: History, call: Call & Partial<LockRequest &
     'slow network': ROUND_TRIPS_PER_REQUEST * getRoundTripMs(history.participants) > Math.min(1_000, options?.ttlMs ?? NEVER),
     'recent fault': !isUndisturbed(history, history.participants, calledAtMs, settledAtMs),
     'lost data': hasLostData(history, calledAtMs, settledAtMs),
+    'grace period': mayBeInGracePeriod(history, calledAtMs, settledAtMs),
     // A new instance briefly waits for every server of a quorum.
     'new instance': hasMinorityFailed(history, settledAtMs) && settledAtMs < (caller.link.repliesMs[0] ?? NEVER) + TOLERANCE_MS,
     'bare majority': lacksVotes,

@@ -23,6 +23,7 @@ import {
   sharesName,
   TOLERANCE_MS,
 } from './conditions.js'
+import { getOverlapExceptions } from './loss-limits.js'
 import { applies, type Exceptions } from './tally.js'
 
 /** A release that gets no reply for this long reports the lock as lost. */
@@ -36,12 +37,16 @@ function exceedsLimit(holds: readonly Hold[], atMs: number): boolean {
 }
 
 /** Yields each holder that starts while too many others count as holders. */
-export function* findExcess(history: History, isCounted: (hold: Hold, atMs: number) => boolean): ReturnType<Invariant> {
+export function* findExcess(
+  history: History,
+  isCounted: (hold: Hold, atMs: number) => boolean,
+  isExcused = (hold: Hold, atMs: number) => mayBeRevoked(history, hold, atMs),
+): ReturnType<Invariant> {
   for (const hold of history.holds.filter(hasWorked)) {
     const { startMs } = hold
     const active = [...getOtherHolds(history, hold, 0, startMs).filter((other) => isCounted(other, startMs)), hold]
-    if (!exceedsLimit(active, startMs) || mayBeRevoked(history, hold, startMs)) continue
-    const entitled = active.filter((one) => !mayBeRevoked(history, one, startMs))
+    if (!exceedsLimit(active, startMs) || isExcused(hold, startMs)) continue
+    const entitled = active.filter((one) => !isExcused(one, startMs))
     if (exceedsLimit(entitled, startMs))
       yield [startMs, `${entitled.map(({ request }) => request.label).join(' and ')} hold the lock together`]
   }
@@ -70,8 +75,8 @@ export const SAFETY: Record<string, Invariant> = {
   /** A holder counts as excused even if only the end of its hold is. */
   'mutual exclusion'(history, tally) {
     for (const hold of history.holds.filter(hasWorked))
-      tally.checks(getRevocations(history, hold, Math.max(hold.startMs, getRelianceEndMs(hold))))
-    return findExcess(history, isRelying)
+      tally.checks(getOverlapExceptions(history, hold, Math.max(hold.startMs, getRelianceEndMs(hold))))
+    return findExcess(history, isRelying, (hold, atMs) => applies(getOverlapExceptions(history, hold, atMs)))
   },
 
   *'a lost lock stays lost'(history, tally) {

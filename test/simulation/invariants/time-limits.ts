@@ -14,6 +14,7 @@ import {
   isOnImpairedQuorum,
   isUndisturbed,
   MIN_RATE,
+  mayBeInGracePeriod,
   mayBeRevoked,
   POLL_MS,
   sharesName,
@@ -49,7 +50,9 @@ export const TIME_LIMITS: Record<string, Invariant> = {
       const isSlowQuorum = history.scenario.store === 'quorum' && getRoundTripMs([caller]) > MAX_QUORUM_ROUND_TRIP_MS
       const isUnanswered =
         error?.code === 'LOCK_UNAVAILABLE' && caller.closedAtMs > endMs && !isSlowQuorum && isUndisturbed(history, [caller], 0, endMs)
-      const minMs = error?.code === 'LOCK_TIMEOUT' ? options.waitMs : isUnanswered && !Object(error.cause).code ? FIRST_RESPONSE_MS : 0
+      const isPaused = isUnanswered && mayBeInGracePeriod(history, calledAtMs, endMs)
+      const responseMs = isPaused ? Math.min(options.waitMs, FIRST_RESPONSE_MS) : FIRST_RESPONSE_MS
+      const minMs = error?.code === 'LOCK_TIMEOUT' ? options.waitMs : isUnanswered && !Object(error.cause).code ? responseMs : 0
       const isEarly = endMs - calledAtMs < MIN_RATE * minMs - TOLERANCE_MS * caller.process.stalls.length
       tally.checks()
       tally.allow({
@@ -128,7 +131,8 @@ export const TIME_LIMITS: Record<string, Invariant> = {
     }
   },
 
-  *'warning of an outage'({ outages, serverFaults, requests, scenario }, tally) {
+  *'warning of an outage'(history, tally) {
+    const { outages, serverFaults, requests, scenario } = history
     // On Redis, a request fails with the next attempt to connect.
     const limitMs = UNREACHABLE_WARNING_MS + (scenario.store === 'redis' || scenario.store === 'quorum' ? MAX_RECONNECT_DELAY_MS : 0)
     for (const request of requests) {
@@ -143,8 +147,14 @@ export const TIME_LIMITS: Record<string, Invariant> = {
           calledAtMs,
           dueMs,
         ) > 0
-      if (!tally.checks({ 'fault of the process': getOverlapMs(caller.process.disturbances, 0, dueMs) > 0, 'fault of a server': isSlow }))
-        continue
+      // In a grace period, a request is refused without asking the store.
+      const hasWarnedOfPause = caller.warnings.some(({ code, atMs }) => code === 'GRACE_PERIOD' && atMs <= dueMs)
+      const isChecked = tally.checks({
+        'fault of the process': getOverlapMs(caller.process.disturbances, 0, dueMs) > 0,
+        'fault of a server': isSlow,
+        'warned of a grace period': hasWarnedOfPause && mayBeInGracePeriod(history, calledAtMs, dueMs),
+      })
+      if (!isChecked) continue
       if (!caller.warnings.some(({ code, atMs }) => code === 'UNREACHABLE' && atMs <= dueMs))
         yield [dueMs, `${label} waits without a warning`]
     }

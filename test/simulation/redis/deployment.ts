@@ -9,6 +9,7 @@ import { Link } from '../world/network.js'
 import type { Package } from '../world/package.js'
 import { Throughput } from '../world/throughput.js'
 import type { Period, World } from '../world/world.js'
+import { RedisLosses } from './losses.js'
 import type { LuaHost } from './lua-host.js'
 import { RedisServer } from './server.js'
 import { SimulatedSocket } from './socket.js'
@@ -20,6 +21,8 @@ export class RedisDeployment implements SimulatedStore {
   private readonly servers: readonly RedisServer[]
   /** The servers that faults affect. */
   private readonly faulty: readonly RedisServer[]
+  /** Undefined for a quorum. */
+  private readonly losses: RedisLosses | undefined
   private readonly paths = new Map<Link, Link[]>()
   /** For each server that has lost data, when its shortest quarantine ends. */
   private readonly quarantineEndsMs = new Map<RedisServer, number>()
@@ -30,12 +33,14 @@ export class RedisDeployment implements SimulatedStore {
     private readonly history: History,
   ) {
     const { dice } = world
-    const { redis, faultsEndMs, eventFaults, messageFaults, overload } = history.scenario
+    const { redis, faultsEndMs, eventFaults, messageFaults, overload, setup } = history.scenario
     const { serverCount, isNewQuorum, impairsMinority } = redis
+    const settings = serverCount > 1 ? redis : { ...redis, ...setup, hasReplica: eventFaults.includes('failover') }
     this.servers = Array.from({ length: serverCount }, (_, index) => {
       const throughput = overload && new Throughput(world, overload.operationMs)
-      return new RedisServer(world, host, index + 1, redis, throughput)
+      return new RedisServer(world, host, index + 1, settings, throughput)
     })
+    this.losses = serverCount > 1 ? undefined : new RedisLosses(world, history, this.servers[0] as RedisServer)
     this.faulty = impairsMinority ? dice.shuffle(this.servers).slice(majoritySize(serverCount)) : this.servers
     for (const server of serverCount > 1 ? this.servers : []) {
       server.clockOffsetMs += dice.between(-100_000, 100_000)
@@ -71,6 +76,8 @@ export class RedisDeployment implements SimulatedStore {
   }
 
   inject(fault: StoreFault, durationMs: number, link: Link): void {
+    if (this.losses?.inject(fault, durationMs)) return
+
     const { world, history, faulty } = this
     const { dice, nowMs } = world
     const server = dice.pick(faulty)
@@ -102,7 +109,7 @@ export class RedisDeployment implements SimulatedStore {
       case 'deleteData':
         for (const one of this.servers) one.flush()
         history.deletionsMs.push(nowMs)
-        if (this.servers.length > 1) history.serverFaults.push({ fromMs: nowMs, untilMs: NEVER })
+        history.serverFaults.push({ fromMs: nowMs, untilMs: NEVER })
         return world.log?.('', 'FAULT all keys are deleted')
     }
   }
@@ -134,7 +141,7 @@ export class RedisDeployment implements SimulatedStore {
     const isOutage = servers.length > this.servers.length - majoritySize(this.servers.length)
     if (isOutage) history.outages.push(period)
     const fault = { ...period, isDown: true }
-    this.faults.push(isDurable || this.servers.length === 1 ? fault : { ...fault, untilMs: NEVER })
+    this.faults.push(isDurable ? fault : { ...fault, untilMs: NEVER })
     if (isDurable) return
     history.partialLossesMs.push(world.nowMs)
     // Servers count as having lost their data at the same time if none of their quarantines has ended.

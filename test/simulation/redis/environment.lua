@@ -1,7 +1,7 @@
 -- Runs a script of the package, which replaces the marker below, as if on a simulated server. The commands that depend on the time, on the
 -- server's run or on its subscribers are replaced. All others reach the real server.
 --
--- ARGV[1]   database seconds microseconds run-id last-save uptime
+-- ARGV[1]   database seconds microseconds last-save, and the text of INFO with all sections
 -- ARGV[2]   the channel of each subscription, with a space before and after it
 -- Returns   the script's reply, followed by the channel and the message of each PUBLISH
 
@@ -9,7 +9,7 @@
 local EXPIRY_OFFSET_MS = 1e13
 
 local real = redis
-local database, seconds, microseconds, run_id, last_save, uptime = string.match(ARGV[1], '^(%d+) (%d+) (%d+) (%x+) (%d+) (%d+)$')
+local database, seconds, microseconds, last_save, info = string.match(ARGV[1], '^(%d+) (%d+) (%d+) (%d+) (.*)$')
 local subscriptions = ARGV[2]
 local now = seconds * 1000 + math.floor(microseconds / 1000) + EXPIRY_OFFSET_MS
 local results, checked_keys = { false }, {}
@@ -33,7 +33,7 @@ end
 local function execute(call, command, key, ...)
   if command == 'TIME' then return { seconds, microseconds } end
   if command == 'LASTSAVE' then return tonumber(last_save) end
-  if command == 'INFO' then return 'run_id:' .. run_id .. '\r\nuptime_in_seconds:' .. uptime end
+  if command == 'INFO' then return info end
   if command == 'PUBSUB' then return { ..., count_subscribers(...) } end
   if command == 'PTTL' then return get_ttl(key) end
   if command == 'PUBLISH' then

@@ -1,6 +1,7 @@
 /** A simulated Redis server: its connections, Pub/Sub, script cache and restarts. Its data is in a database of the real server. */
 
 import { createHash } from 'node:crypto'
+import type { History } from '../history.js'
 import type { Throughput } from '../world/throughput.js'
 import { EPOCH_MS, type World } from '../world/world.js'
 import type { LuaHost } from './lua-host.js'
@@ -8,6 +9,11 @@ import type { SimulatedSocket } from './socket.js'
 
 /** The real server has 16 databases. The upper half holds the snapshots. */
 const SNAPSHOT_OFFSET = 8
+/** Has the data of a single server's replica, or of its AOF. */
+const LAGGING_DATABASE = 0
+const NO_REPLICATION_ID = '0'.repeat(40)
+/** For how long a server has been running before its first use. */
+const INITIAL_UPTIME_MS = 60_000
 const VOTER_KEY = '__halocksmith:voter'
 const digests = new Map<string, string>()
 
@@ -15,6 +21,10 @@ export interface ServerSettings {
   /** `appendfsync always`. */
   readonly isDurable: boolean
   readonly hasResp3: boolean
+  /** It has an AOF even if it is not durable. */
+  readonly hasAof?: boolean
+  readonly hasReplica?: boolean
+  readonly evicts?: boolean
 }
 
 export class RedisServer {
@@ -26,8 +36,14 @@ export class RedisServer {
   clockOffsetMs = EPOCH_MS
   hungUntilMs = 0
   slowdown = { untilMs: 0, latencyMs: 0 }
+  /** Learns what the processes do with the grace record. */
+  observer: Pick<History, 'onGraceRecordWritten' | 'verificationCalls'> | undefined
   private runCount = 0
-  private startedAtMs = -60_000
+  /** Each run has a replication ID of its own. A promoted replica and a server that has loaded a snapshot also show the previous one. */
+  private formerReplicationId = NO_REPLICATION_ID
+  private snapshotReplicationId = NO_REPLICATION_ID
+  private startedAtMs = -INITIAL_UPTIME_MS
+  private reachableAtMs = 0
   private loadedAtMs = 0
 
   constructor(
@@ -44,7 +60,15 @@ export class RedisServer {
   }
 
   get isDown(): boolean {
-    return this.world.nowMs < this.startedAtMs
+    return this.world.nowMs < this.reachableAtMs
+  }
+
+  get hasLoadingPhase(): boolean {
+    return this.reachableAtMs < this.loadedAtMs
+  }
+
+  private get replicationId(): string {
+    return `${this.runId}f`
   }
 
   getExtraLatencyMs(atMs: number): number {
@@ -63,20 +87,52 @@ export class RedisServer {
 
   save(): void {
     this.host.copy(this.database, this.database + SNAPSHOT_OFFSET)
+    this.snapshotReplicationId = this.replicationId
+  }
+
+  saveLaggingCopy(): void {
+    this.host.copy(this.database, LAGGING_DATABASE)
+  }
+
+  /** Returns false if there is no key. */
+  evictKey(): boolean {
+    const key = this.world.dice.pick(this.host.listKeys(this.database))
+    if (key === undefined) return false
+    this.world.log?.('', `FAULT ${this.name} evicts ${key}`)
+    this.host.command('DEL', key)
+    return true
+  }
+
+  /** Returns the true time of the last use that the grace record shows, if there is one. */
+  readLastUseMs(): number | undefined {
+    const [key] = this.host.listKeys(this.database, '*}:grace')
+    const used = key === undefined ? null : this.host.command('HGET', key, 'used')
+    return used === null ? undefined : Number(used) - this.clockOffsetMs
   }
 
   /** The server refuses connections, and then replies `LOADING` for the rest of the time. */
-  restart(durationMs: number, data: 'all data' | 'a snapshot' | 'no data'): void {
+  restart(durationMs: number, data: 'all data' | 'a snapshot' | 'an incomplete AOF' | 'no data'): void {
     const { world } = this
     world.log?.('', `FAULT ${this.name} is down for ${durationMs.toFixed(0)} ms, and restarts with ${data}`)
-    for (const socket of this.sockets) socket.reset()
-    this.newRun()
-    this.scripts.clear()
-    this.hungUntilMs = 0
-    this.loadedAtMs = Math.max(this.loadedAtMs, world.nowMs + durationMs)
-    this.startedAtMs = this.loadedAtMs - durationMs * world.dice.pick([0, 0, 0.5])
+    this.goDown(durationMs)
+    this.reachableAtMs = this.loadedAtMs - durationMs * world.dice.pick([0, 0, 0.5])
+    this.startedAtMs = this.reachableAtMs
+    this.formerReplicationId = data === 'a snapshot' ? this.snapshotReplicationId : NO_REPLICATION_ID
     if (data === 'a snapshot') this.host.copy(this.database + SNAPSHOT_OFFSET, this.database)
+    else if (data === 'an incomplete AOF') this.host.copy(LAGGING_DATABASE, this.database)
     else if (data === 'no data') this.flush()
+  }
+
+  /** The address refuses connections, and then leads to a server that has been running for some time. */
+  replace(durationMs: number, successor: 'a lagging replica' | 'an empty server'): void {
+    this.world.log?.('', `FAULT ${this.name} is down for ${durationMs.toFixed(0)} ms, and is replaced by ${successor}`)
+    const isReplica = successor === 'a lagging replica'
+    this.formerReplicationId = isReplica ? this.replicationId : NO_REPLICATION_ID
+    this.goDown(durationMs)
+    this.reachableAtMs = this.loadedAtMs
+    this.startedAtMs = -INITIAL_UPTIME_MS
+    if (isReplica) this.host.copy(LAGGING_DATABASE, this.database)
+    else this.flush()
   }
 
   /** The server refuses connections for the rest of the run. */
@@ -84,7 +140,7 @@ export class RedisServer {
     this.world.log?.('', `FAULT ${this.name} stops`)
     for (const socket of this.sockets) socket.reset()
     this.newRun()
-    this.startedAtMs = Number.POSITIVE_INFINITY
+    this.reachableAtMs = Number.POSITIVE_INFINITY
   }
 
   /** With a limited throughput, a command waits for all earlier ones. A script takes time for each of its keys. */
@@ -93,6 +149,14 @@ export class RedisServer {
     const [name = '', , keyCount] = command
     const operationCount = name.toUpperCase().startsWith('EVAL') ? Number(keyCount) : 0
     this.world.at(this.throughput.enqueue(operationCount), () => this.execute(socket, command))
+  }
+
+  private goDown(durationMs: number): void {
+    for (const socket of this.sockets) socket.reset()
+    this.newRun()
+    this.scripts.clear()
+    this.hungUntilMs = 0
+    this.loadedAtMs = Math.max(this.loadedAtMs, this.world.nowMs + durationMs)
   }
 
   private execute(socket: SimulatedSocket, [name = '', ...args]: string[]): void {
@@ -112,7 +176,7 @@ export class RedisServer {
   private getReply(socket: SimulatedSocket, command: string, args: string[]): unknown {
     if (command === 'CLIENT') return 'OK'
     if (command === 'INFO') return this.getInfo()
-    if (command === 'CONFIG') return ['appendfsync', this.settings.isDurable ? 'always' : 'everysec']
+    if (command === 'CONFIG') return ['appendfsync', this.settings.isDurable ? 'always' : 'everysec', 'no-appendfsync-on-rewrite', 'no']
     if (command === 'HELLO') {
       if (!this.settings.hasResp3) return new Error("ERR unknown command 'HELLO'")
       socket.protocol = 3
@@ -132,14 +196,19 @@ export class RedisServer {
   private runScript({ link }: SimulatedSocket, source: string, keys: string[], args: string[]): unknown {
     const { world, sockets } = this
     const nowUs = Math.floor((world.nowMs + this.clockOffsetMs) * 1_000)
-    const lastSave = Math.floor((this.startedAtMs + this.clockOffsetMs) / 1_000)
-    const uptime = Math.floor((world.nowMs - this.startedAtMs) / 1_000)
-    const state = [this.database, Math.floor(nowUs / 1e6), nowUs % 1e6, this.runId, lastSave, uptime].join(' ')
+    const state = [this.database, Math.floor(nowUs / 1e6), nowUs % 1e6, this.toSeconds(this.startedAtMs), this.getInfo()].join(' ')
     const subscriptions = [...sockets].flatMap(({ channels }) => [...channels])
     const [reply, ...published] = this.host.run(source, keys, [state, ` ${subscriptions.join('  ')} `, ...args])
     world.log?.(this.name, `  ${link.process.name} ${describe(keys, args, reply)}`)
+    const revision = args.map(parseRevision).find((one) => one !== undefined)
+    if (revision !== undefined) this.observer?.onGraceRecordWritten(link.process)
     for (const [channel, message] of published) {
-      for (const socket of [...sockets].filter(({ channels }) => channels.has(channel))) {
+      const receivers = [...sockets].filter(({ channels }) => channels.has(channel))
+      if (/grace:\d+$/.test(channel)) {
+        const subscribers = receivers.map((socket) => socket.link.process)
+        this.observer?.verificationCalls.push({ atMs: world.nowMs, isFirst: revision?.lacksStamp === true, subscribers })
+      }
+      for (const socket of receivers) {
         world.log?.(this.name, `    notifies ${socket.link.process.name}: ${message.replace(/ \w{40}$/, '')}`)
         if (!socket.link.losesNotification()) push(socket, ['message', channel, message])
       }
@@ -148,15 +217,38 @@ export class RedisServer {
   }
 
   private getInfo(): string {
-    const fields = { redis_mode: 'standalone', role: 'master', master_replid: this.runId, aof_enabled: Number(this.settings.isDurable) }
+    const { isDurable, hasAof = false, hasReplica = false, evicts = false } = this.settings
+    const fields = {
+      redis_mode: 'standalone',
+      run_id: this.runId,
+      uptime_in_seconds: this.toSeconds(this.world.nowMs) - this.toSeconds(this.startedAtMs),
+      role: 'master',
+      connected_slaves: Number(hasReplica),
+      master_replid: this.replicationId,
+      master_replid2: this.formerReplicationId,
+      aof_enabled: Number(isDurable || hasAof),
+      maxmemory: evicts ? 2 ** 30 : 0,
+      maxmemory_policy: evicts ? 'volatile-lru' : 'noeviction',
+    }
     return Object.entries(fields)
       .map(([name, value]) => `${name}:${value}\r\n`)
       .join('')
   }
 
+  /** Converts a true time to whole seconds on the server's clock. */
+  private toSeconds(atMs: number): number {
+    return Math.floor((atMs + this.clockOffsetMs) / 1_000)
+  }
+
   private newRun(): void {
     this.runId = `${this.database}a${++this.runCount}`
   }
+}
+
+/** Returns undefined unless the operation asks `lua/ops/check-grace.lua` to replace the record. */
+function parseRevision(operation: string): { lacksStamp: boolean } | undefined {
+  const stamp = /^(?:\S+ )?K(?: \S+){4} (\S+) /.exec(operation)?.[1]
+  return stamp === undefined ? undefined : { lacksStamp: stamp === '-' }
 }
 
 function getDigest(source: string): string {

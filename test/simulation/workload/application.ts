@@ -61,6 +61,7 @@ export class Application implements Participant {
       name: this.process.name,
       ttlMs: this.scenario.leasesMs[0],
       handOverLimit: this.scenario.handOverLimit,
+      graceMs: this.scenario.graceMs,
       onWarning: ({ code, message }) => {
         link.world.log?.(this.process, `warns: ${message}`)
         this.warnings.push({ code, atMs: this.process.nowMs })

@@ -62,6 +62,17 @@ export const PROGRAMS: Record<Workload, Program> = {
   longExtension: (application) => [() => extendOnBareMajority(application)],
   year: (application) => [() => runForYears(application)],
 
+  /** Holders keep their locks for seconds while others wait. In some seeds, new processes arrive that have never seen the server. */
+  losses(application) {
+    const { dice, process, scenario, deployment } = application
+    const startWorker = async () => {
+      await process.sleep(dice.between(500, 4_000))
+      if (process.nowMs < scenario.faultsEndMs) deployment.startWorker((worker) => OPERATIONS[dice.pick(scenario.operations)](worker))
+    }
+    const startsWorkers = isFirst(application) && scenario.features.includes('newcomers')
+    return [...runRandomOperations(application), ...repeat(application, MAX_MIXED_CALLS, startWorker, startsWorkers ? 1 : 0)]
+  },
+
   transactions(application) {
     const { dice, process } = application
     return repeat(application, MAX_TRANSACTION_CALLS, () => useGuard(application).then(() => process.sleep(dice.logUniform(1, 500))))

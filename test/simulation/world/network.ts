@@ -123,6 +123,8 @@ export class Connection {
   isTransaction = false
   /** The server does not notice that a silent connection was closed. */
   isOpenOnServer = true
+  /** The server has accepted the connection. */
+  private isAccepted = false
   private silence: Period | undefined
   private readonly requests: Request[] = []
 
@@ -151,22 +153,22 @@ export class Connection {
       link.process.at(link.getArrivalMs(link.world.nowMs, 'a notification'), () => this.isClosed || deliver())
   }
 
-  close(): void {
+  close(code?: string): void {
     if (this.isClosed) return
     this.isClosed = true
     this.link.connections.delete(this)
     if (this.silence === undefined) this.isOpenOnServer = false
     else this.silence.untilMs = this.link.process.nowMs
-    for (const { reject } of this.requests.splice(0)) reject(createNetworkError())
+    for (const { reject } of this.requests.splice(0)) reject(createNetworkError(code))
   }
 
-  reset(): void {
+  reset(code?: string): void {
     const { process, world, latencyMs } = this.link
     this.isOpenOnServer = false
     process.at(world.nowMs + latencyMs, () => {
       if (this.isClosed) return
-      this.close()
-      this.onReset?.(createNetworkError())
+      this.close(code)
+      this.onReset?.(createNetworkError(code))
     })
   }
 
@@ -179,13 +181,14 @@ export class Connection {
 
   private execute(request: Request): void {
     const { link } = this
-    if (link.isServerDown) return this.reset()
+    if (link.isServerDown) return this.reset(this.isAccepted ? 'ECONNRESET' : 'ECONNREFUSED')
+    this.isAccepted = true
     const step = request.steps.next()
     if (!step.done) {
       const wait = step.value ?? 0.05
       const dueMs = typeof wait === 'number' ? link.getArrivalMs(link.world.nowMs, 'a step of a request', wait) : wait.untilMs
       link.world.at(dueMs, () => this.execute(request))
-    } else if (!this.isClosed && this.transmits('a reply')) {
+    } else if (!this.isClosed && this.isOpenOnServer && this.transmits('a reply')) {
       link.process.at(link.getArrivalMs(link.world.nowMs, 'a reply'), () => {
         if (this.isClosed) return
         link.world.log?.(link.process, `  receives the reply to ${request.label}`)

@@ -10,7 +10,7 @@ import { World } from './world.js'
 
 export type Package = Pick<typeof import('../../../src/index.js'), 'createLocksmith'> &
   Pick<typeof import('../../../src/fence/index.js'), 'guard'> &
-  Pick<typeof import('../../../src/store/index.js'), 'createRecordStore'> &
+  Pick<typeof import('../../../src/store/index.js'), 'createRecordStore' | 'StoreFailure'> &
   typeof import('../../../src/store/postgres/open.js') &
   typeof import('../../../src/rate-limit/index.js')
 
