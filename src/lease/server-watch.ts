@@ -12,6 +12,8 @@ import type { Clock, Timer } from '../util/time/clock.js'
 const FIRST_POLL_MS = 1
 const FIRST_RETRY_MS = 250
 const MAX_DELAY_MS = 500
+/** On a distant server, each of the first repetitions of a call after a flush can cause a round. */
+const MAX_ROUNDS = 20
 /** If refusals are further apart, the server may have been up in between. Clients retry at least once a second. */
 const MAX_REFUSAL_GAP_MS = 1_500
 
@@ -117,8 +119,7 @@ export class ServerWatch {
   /** Each round follows a new doubt or a new stamp. Other processes await the round after a verification, which tells them of it. */
   private async checkUntilStable(): Promise<void> {
     const { graceMs } = this
-    let mustRepeat: boolean
-    do {
+    for (let round = 0; round < MAX_ROUNDS; round += 1) {
       this.hasNewDoubt = false
       const { fromMs = 0, untilMs = 0 } = this.refused ?? {}
       const { report: previous, verifiedStamp, isCurrent: isRoutine } = this
@@ -131,8 +132,10 @@ export class ServerWatch {
       const needsVerification = report?.stamp !== verifiedStamp && (previous !== undefined || isAwaited)
       const isVerified = !needsVerification || (await this.host.verifyLocks())
       if (isVerified) this.verifiedStamp = report?.stamp
-      mustRepeat = this.hasNewDoubt || (isAwaited && needsVerification && isVerified)
-    } while (mustRepeat && !this.isClosed)
+      const mustRepeat = this.hasNewDoubt || (isAwaited && needsVerification && isVerified)
+      if (!mustRepeat || this.isClosed) return
+    }
+    throw new StoreFailure('unreachable', 'the server changed during each check. Retry later')
   }
 
   private accept(report: LossReport | undefined): void {

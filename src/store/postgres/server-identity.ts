@@ -4,8 +4,10 @@ import type { ServerIdentity, ServerObserver, StampedServer } from '../engine/do
 import type { GraceRecord, Loss } from '../grace-record.js'
 import { StoreFailure } from '../store.js'
 import type { PostgresSettings, StoreConnections } from './connection/store-connections.js'
-import { isUnavailableFeature } from './failures.js'
 import { getColumn, READ_TIMELINE_SQL } from './table/lock-table.js'
+
+/** The SQLSTATE classes of errors that concern any statement: connection, transaction state, rollback, resources and operator intervention. */
+const OUTAGE_CLASSES = /^(08|25|40|53|57)/
 
 /** The members are stored in the grace record. */
 interface PostgresServer extends StampedServer {
@@ -64,14 +66,14 @@ export class PostgresIdentity implements ServerIdentity<PostgresServer> {
     return former.hasSynchronousStandbys && !former.isUnlogged ? undefined : { cause: 'failover' }
   }
 
-  /** Some hosts deny these functions. Locking goes on, but a restart then counts as a failover. */
+  /** Some hosts deny these functions, each with another error. Locking goes on, but a restart then counts as a failover. */
   private async readTimeline(): Promise<string> {
     if (!this.canReadTimeline) return ''
     try {
       const [row] = await this.connections.connection.query(READ_TIMELINE_SQL)
       return getColumn(row, 'timeline')
     } catch (error) {
-      const isRefused = error instanceof StoreFailure && (error.kind === 'refused' || isUnavailableFeature({ code: error.replyCode }))
+      const isRefused = error instanceof StoreFailure && error.replyCode !== '' && !OUTAGE_CLASSES.test(error.replyCode)
       if (!isRefused) throw error
       this.canReadTimeline = false
       return ''

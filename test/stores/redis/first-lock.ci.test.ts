@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest'
 import { isInDefaultSuite, LIBRARIES } from '../../support/clients/libraries.js'
 import { useLocksmiths, waitForWaiters } from '../../support/locksmiths.js'
-import { startProxy } from '../../support/servers/proxy.js'
+import { type ProxiedCommand, startProxy } from '../../support/servers/proxy.js'
 import { useRedis } from '../../support/servers/redis.js'
 import { until } from '../../support/util/until.js'
 
@@ -12,6 +12,7 @@ import { until } from '../../support/util/until.js'
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
+const subscribesToInbox = ({ name, args }: ProxiedCommand) => name === 'SUBSCRIBE' && args.some((arg) => arg.includes('inbox:'))
 
 test("promptly detects a force release that precedes the holder's subscription", async () => {
   const [holder, operator] = [makeLocksmith(), makeLocksmith()]
@@ -24,7 +25,7 @@ test("promptly detects a force release that precedes the holder's subscription",
 test('detects a force release while the server is slow to confirm the subscription', async () => {
   const proxy = await startProxy(redis)
   let confirm = () => {}
-  const subscribing = proxy.onCommand('SUBSCRIBE', () => new Promise((resolve) => (confirm = () => resolve('pass'))))
+  const subscribing = proxy.onCommand(subscribesToInbox, () => new Promise((resolve) => (confirm = () => resolve('pass'))))
   const [holder, operator] = [makeLocksmith({ nodes: [proxy.port] }), makeLocksmith()]
   const lock = await holder.acquire('k', { ttlMs: 600_000 })
   await subscribing.hit()
@@ -51,7 +52,7 @@ test('wakes a first claim that has to wait with a notification', async () => {
 test('joins the queue only after subscribing, because the server uses the subscription to check liveness', async () => {
   const proxy = await startProxy(redis)
   let confirm = () => {}
-  const subscribing = proxy.onCommand('SUBSCRIBE', () => new Promise((resolve) => (confirm = () => resolve('pass'))))
+  const subscribing = proxy.onCommand(subscribesToInbox, () => new Promise((resolve) => (confirm = () => resolve('pass'))))
   const [holder, waiter] = [makeLocksmith(), makeLocksmith({ nodes: [proxy.port] })]
   const lock = await holder.acquire('k')
   const waiting = waiter.acquire('k')

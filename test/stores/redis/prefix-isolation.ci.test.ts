@@ -63,7 +63,7 @@ test.each([
   await next
   expect(await secondApp[0].forceRelease('n')).toBe(1)
   await subscriber.command('PING')
-  expect(publishedChannels).toHaveLength(2)
+  expect(publishedChannels.filter((channel) => !channel.endsWith('grace:0'))).toHaveLength(2)
   for (const channel of publishedChannels) {
     expect(inboxes).not.toContain(channel)
     expect(channel.startsWith(`${second}inbox:`)).toBe(true)

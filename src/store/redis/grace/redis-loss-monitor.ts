@@ -22,7 +22,7 @@ import type { RoutingClient } from '../clients/builtin/cluster.js'
 import type { ScriptPipeline } from '../pipeline/script-pipeline.js'
 import type { Keyspace } from '../protocol/keys.js'
 import { sha1 } from '../protocol/messages.js'
-import { replyToString } from '../protocol/replies.js'
+import { ProxyOutageFailure, replyToString } from '../protocol/replies.js'
 import { CallSubscription } from './call-subscription.js'
 import { encodeGrace, type GraceReply, type GraceRequest, NONE } from './grace-operation.js'
 import { mayHaveLoadedAof, REDIS_RULES, type RedisServer, syncsEveryWrite } from './server-rules.js'
@@ -32,6 +32,9 @@ import type { ShardRecords } from './shard-records.js'
 const RECONNECT_MS = 1_100
 /** A revision fails only if another process has made one, and all of them soon agree. */
 const MAX_REVISIONS = 10
+const SCRIPT_MISS_INTERVAL_MS = 2_000
+/** One miss may be a reply that was delivered out of order. */
+const MIN_RECORD_MISSES = 2
 
 const shardRecords = lazy((): typeof import('./shard-records.js') => require('./shard-records.js'))
 
@@ -44,8 +47,9 @@ export class RedisLossMonitor implements LossMonitor {
   /** The stamp of the last reply, and that of the last check. */
   private seenStamp: string | undefined
   private checkedStamp: string | undefined
-  /** A claim has found no record, although it exists: a proxy has sent the claim to another server. */
-  private isRecordElsewhere = false
+  /** How often a claim has found no record although it exists, because a proxy has sent the claim to another server. */
+  private recordMissCount = 0
+  private scriptMissedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(
     private readonly client: RoutingClient,
@@ -58,12 +62,11 @@ export class RedisLossMonitor implements LossMonitor {
 
   /** Whether a flush or an eviction is noticed before the next grant, as far as is known. */
   get detectsFlush(): boolean {
-    const { oneNamePerCall, declareAllKeys } = this.pipeline.quirks
-    return !oneNamePerCall && !declareAllKeys && !this.isRecordElsewhere && this.channel !== undefined
+    return !this.isSharded && !this.pipeline.quirks.declareAllKeys && this.channel !== undefined
   }
 
   getServer(name: string): string | undefined {
-    if (this.shards === undefined) return this.pipeline.quirks.oneNamePerCall ? undefined : ONLY_SERVER
+    if (this.shards === undefined) return this.isSharded ? undefined : ONLY_SERVER
     // The check of this placeholder finds the shards.
     return this.shards.getKey(name) ?? ONLY_SERVER
   }
@@ -78,9 +81,16 @@ export class RedisLossMonitor implements LossMonitor {
     }
   }
 
-  /** Also called if the server lacks the script, which shows a new server where a library or a proxy hides the reconnect. */
   onConnected(): void {
     if (this.pipeline.hasAnswered) this.doubt()
+  }
+
+  /** Shows a new server where a library or a proxy hides the reconnect. A server that never caches the script tells nothing. */
+  onScriptMissing(): void {
+    const nowMs = this.clock.now()
+    const isRepeated = nowMs - this.scriptMissedAtMs < SCRIPT_MISS_INTERVAL_MS
+    this.scriptMissedAtMs = nowMs
+    if (!isRepeated) this.onConnected()
   }
 
   onDisconnected(error: Error): void {
@@ -91,7 +101,7 @@ export class RedisLossMonitor implements LossMonitor {
 
   /** Called with the stamp of a reply, before that is delivered. */
   onStamp(stamp: string): void {
-    if (stamp === NONE && this.isRecordElsewhere) return
+    if (this.isSharded) return
     const hasChanged = this.seenStamp !== undefined && stamp !== this.seenStamp
     this.seenStamp = stamp
     if (hasChanged) this.doubt()
@@ -101,13 +111,14 @@ export class RedisLossMonitor implements LossMonitor {
     if (!this.client.isUp) await this.whenConnected()
     if (this.shards !== undefined) await this.shards.refresh()
     const isOnlyServer = server === ONLY_SERVER
-    if (isOnlyServer && this.pipeline.quirks.oneNamePerCall) return undefined
+    if (isOnlyServer && this.isSharded) return undefined
 
     const key = isOnlyServer ? this.keys.graceKey(0) : server
     const subscribed = this.subscribe()
     let reply = await this.read(key, check)
+    if (reply === undefined) return undefined
     // On a connection of its own, the subscription takes longer, and a flush in the meantime has not counted this process.
-    if (this.subscription?.isPending) reply = await Promise.resolve(subscribed).then(() => this.read(key, check))
+    if (this.subscription?.isPending) reply = await Promise.resolve(subscribed).then(() => this.send(key, check))
 
     for (let count = 0; count < MAX_REVISIONS; count += 1) {
       const record = reviseRecord(reply.record, await this.addDurability(key, reply), reply.nowMs, check, REDIS_RULES)
@@ -132,6 +143,11 @@ export class RedisLossMonitor implements LossMonitor {
     for (const listener of this.listeners) listener.onDoubt()
   }
 
+  /** Whether one record cannot stand for all locks. */
+  private get isSharded(): boolean {
+    return this.pipeline.quirks.oneNamePerCall || this.recordMissCount >= MIN_RECORD_MISSES
+  }
+
   private whenConnected(): Promise<void> {
     return this.pipeline.commands.run(async () => {}, 'connecting')
   }
@@ -150,12 +166,21 @@ export class RedisLossMonitor implements LossMonitor {
     return this.subscription.start()
   }
 
-  private async read(key: string, check: LossCheck): Promise<GraceReply> {
-    const missedStamp = this.seenStamp === NONE ? this.checkedStamp : undefined
-    const reply = await this.send(key, check)
-    // After a flush, the record would have another stamp.
-    this.isRecordElsewhere ||= reply.stamp === missedStamp
-    return reply
+  /** Resolves to undefined if the claims turn out to reach other servers than the check. */
+  private async read(key: string, check: LossCheck): Promise<GraceReply | undefined> {
+    const hasMissed = this.seenStamp === NONE
+    const { checkedStamp } = this
+    try {
+      const reply = await this.send(key, check)
+      // After a flush, the record would have another stamp.
+      if (hasMissed && reply.stamp === checkedStamp) this.recordMissCount += 1
+      return reply
+    } catch (error) {
+      // The server of a claim has just replied. The outage of another one must not stop its locks.
+      if (this.seenStamp !== NONE || !(error instanceof ProxyOutageFailure)) throw error
+      this.recordMissCount = MIN_RECORD_MISSES
+      return undefined
+    }
   }
 
   private async send(key: string, { verifiedStamp }: LossCheck, revision?: GraceRequest['revision']): Promise<GraceReply> {

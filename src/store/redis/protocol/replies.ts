@@ -57,6 +57,9 @@ const WAIT_ON_REPLICA = /^ERR (?=WAIT cannot be used with replica)/
 /** The script's error for a key that has the right type but holds another application's data. */
 const FOREIGN_DATA = /^FOREIGN (\w+) (.*)$/s
 
+/** A sharding proxy cannot reach the server of this request. Its other servers may be up. */
+export class ProxyOutageFailure extends StoreFailure {}
+
 /** Converts an error reply to a StoreFailure. `code` is the first word of the reply `text`, and `key` is the key of the request. */
 export function classifyServerError(code: string, text: string, key?: string): StoreFailure {
   if (SCRIPT_LOCATION.test(text)) {
@@ -70,7 +73,7 @@ export function classifyServerError(code: string, text: string, key?: string): S
     return new StoreFailure('conflict', `${foreignKey} holds a ${type} not written by halocksmith. Use another prefix or lock name`)
   if (code === 'WRONGTYPE') return new StoreFailure('conflict', `${key ?? 'a key'} or a related key holds the wrong type: ${text}`)
   if (TRANSIENT_CODE.test(code) || TRANSIENT_MESSAGE.test(text)) return new StoreFailure('unreachable', text, undefined, code)
-  if (isProxyOutage(text)) return new StoreFailure('unreachable', `the proxy cannot reach the server: ${text}`, undefined, code)
+  if (isProxyOutage(text)) return new ProxyOutageFailure('unreachable', `the proxy cannot reach the server: ${text}`, undefined, code)
   return new StoreFailure('refused', text + getMissingCommandHint(text, key), undefined, code)
 }
 

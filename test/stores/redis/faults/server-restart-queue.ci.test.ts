@@ -25,8 +25,9 @@ interface Queue {
 
 /** Acquires a lock, and queues claims for it through every kind of client. */
 async function createQueue(fixture: FaultFixture): Promise<Queue> {
-  const holder = await fixture.createLocksmith()
-  const locksmiths = await Promise.all(CLIENT_KINDS.map((via) => fixture.createLocksmith({ via, ...NO_HANDOFF })))
+  const graceMs = 3_000
+  const holder = await fixture.createLocksmith({ graceMs })
+  const locksmiths = await Promise.all(CLIENT_KINDS.map((via) => fixture.createLocksmith({ via, graceMs, ...NO_HANDOFF })))
   await fixture.warmUp(...locksmiths)
   const lock = await holder.acquire(fixture.name)
   const tokens: number[] = [lock.fencingToken]

@@ -8,10 +8,11 @@ const openFixture = useFaultFixtures()
 
 for (const { label, inject } of [...LOSSLESS_DISRUPTIONS, RESTART_WITH_DATA_LOSS]) {
   test.concurrent.for(CLIENT_KINDS)(
-    `${label}, %s, while the lock is free: has no visible effect, and tokens keep increasing`,
+    `${label}, %s, while the lock is free: it is granted again, and tokens keep increasing`,
     async (via, context) => {
       const fixture = await openFixture(context, { args: PERSISTENCE_ARGS })
-      const locksmith = await fixture.createLocksmith({ via })
+      // After the others, the default grace period would outlast `waitMs`.
+      const locksmith = await fixture.createLocksmith({ via, graceMs: inject === RESTART_WITH_DATA_LOSS.inject ? 1_000 : undefined })
       const tokens: number[] = []
       for (const before of [async () => {}, inject]) {
         await before(fixture)

@@ -17,7 +17,8 @@ const expectResultsFrom = (worker: SectionWorker, ...results: readonly CallResul
   expect(results.map(({ value, error }) => value?.by ?? error)).toEqual(results.map(() => worker.process.pid))
 
 test('10,000 callers in 8 processes: the callback runs once, and each process sends three requests', async () => {
-  const workers = await spawnSectionWorkers(redis, 8)
+  // The checks of the grace record would count too. Their number does not depend on the callers.
+  const workers = await spawnSectionWorkers(redis, 8, { graceMs: 0 })
   const { result: results, calls } = await redis.countCommands(async () => {
     const requests = workers.map((worker) => worker.call({ method: 'once', name: 'cold', callers: 1_250 }))
     const runner = await Promise.any(requests.map((pending, i) => pending.waitForStart().then(() => workers[i]!)))

@@ -37,7 +37,9 @@ test('notifies a holder immediately when its lock is stolen, and grants a killed
   const [first, second, third] = [spawnPage(), spawnPage(), spawnPage(3_000)]
   request(first, 'victim')
   await first.next('granted')
-  await until(async () => (await redis.command('PUBSUB', 'CHANNELS')).length === 1, { description: 'the holder has subscribed' })
+  await until(async () => (await redis.command('PUBSUB', 'CHANNELS', '*inbox:*')).length === 1, {
+    description: 'the holder has subscribed',
+  })
   request(second, 'waits')
   await waitForWaiters(createTestLocksmith(), 'a')
   request(third, 'thief', { steal: true })

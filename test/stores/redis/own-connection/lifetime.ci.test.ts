@@ -52,7 +52,7 @@ describe.each(TOPOLOGIES)('%s', (topology) => {
 
   test.for(kinds)('$name: locksmiths that are never closed keep only a few connections, and still work', async (kind) => {
     const { client } = await connectEverywhere(kind)
-    const countChannels = async () => (await deployment.command('PUBSUB', 'CHANNELS', '__halocksmith*')).flat().length
+    const countChannels = async () => (await deployment.command('PUBSUB', 'CHANNELS', '__halocksmith*inbox:*')).flat().length
     const countBefore = (await listConnections()).length
     const holder = openLocksmith({ client })
     await useAllConnections(holder)

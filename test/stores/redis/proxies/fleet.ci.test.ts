@@ -16,24 +16,29 @@ import { acquireAtOnce, CI_CLIENTS, createNames, findFreeNames, getWorkerArgs, r
 
 /** A server writes its log before it replies, so a killed one loses nothing even without fsync. */
 const shards = useShards({ args: ['--appendonly', 'yes', '--appendfsync', 'no'] })
+/** Nothing proves that to the processes, so those behind Envoy pause if the server of the grace record restarts. */
+const graceMs = 1_000
 useWorkers()
 
 describe.each([TWEMPROXY, IMITATION])('behind $name', (kind) => {
   const proxy = useShardingProxy(kind, shards)
   const makeLocksmith = useLocksmiths(proxy)
   const connectApplication = useApplications()
-  const spawnFleet = (port: number) => Promise.all(CI_CLIENTS.map((id) => spawnLockWorker(getWorkerArgs(id, 'minimal', port))))
+  const spawnFleet = (port: number) => {
+    const fleet = CI_CLIENTS.map((id) => getWorkerArgs(id, 'minimal', port))
+    return Promise.all(fleet.map((args) => spawnLockWorker({ ...args, locksmith: { ...args.locksmith, graceMs } })))
+  }
 
   test('waiters, standbys and releases of each client outlast the restart', async () => {
     const shard = shards[0] as TestRedis
-    const observer = makeLocksmith()
+    const observer = makeLocksmith({ graceMs })
     const names = await findNamesOn(shard, observer, 3 * CI_CLIENTS.length)
     const relay = await startProxy(proxy)
     const members = (await spawnFleet(relay.port)).map((worker) => {
       const [awaited, election, released] = names.splice(0, 3) as [string, string, string]
       return { worker, awaited, election, released }
     })
-    const application = await connectApplication('ioredis 6', 'minimal', proxy.port)
+    const application = await connectApplication('ioredis 6', 'minimal', proxy.port, { locksmith: { graceMs } })
 
     const blockedNames = members.flatMap(({ awaited, election }) => [awaited, election])
     const blockers = await acquireAtOnce(application.locksmith, blockedNames)
