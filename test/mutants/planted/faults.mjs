@@ -885,8 +885,8 @@ export const FAULTS = {
     {
       name: 'PostgreSQL commits a single grant without waiting for the disk',
       file: 'src/store/postgres/table/row-writes.ts',
-      code: '${NOW}, ${COMMIT_DURABLY}) AS result',
-      replacement: '${NOW}) AS result',
+      code: '${stamp}, ${COMMIT_DURABLY}) AS result',
+      replacement: '${stamp}) AS result',
       foundBy: { file: 'test/stores/postgres/synchronous-commit.ci.test.ts', title: 'synchronous_commit = off' },
     },
     {
