@@ -109,11 +109,13 @@ class Dashboard {
     // An empty list would wrongly suggest that no locks are held.
     if (summaries === undefined) return json(503, { error: lastError, store })
     const listed = summaries.rows
-    const common = { allowRelease: this.settings.allowRelease, store, names: listed.length, problem: lastError, nextInMs }
+    const gracePeriod = this.cache.getGracePeriod()
+    const isPaused = gracePeriod !== undefined
+    const common = { allowRelease: this.settings.allowRelease, store, names: listed.length, problem: lastError, nextInMs, gracePeriod }
     const canGuard = supportsGuard(this.locksmith)
     const name = query.get('name')
-    if (name !== null) return json(200, { ...common, ...getLockDetails(summaries, name, canGuard) } satisfies NameReply)
-    const list = await searchLocks(listed, query.get('search') ?? '', query.get('sort') ?? '', canGuard)
+    if (name !== null) return json(200, { ...common, ...getLockDetails(summaries, name, canGuard, isPaused) } satisfies NameReply)
+    const list = await searchLocks(listed, query.get('search') ?? '', query.get('sort') ?? '', canGuard, isPaused)
     return json(200, { ...common, ...list, history: this.cache.getHistory() } satisfies ListReply)
   }
 

@@ -1,8 +1,9 @@
 /** Caches the result of `query()` for the dashboard: the store is queried on demand, and at most once per second for all open pages. */
 
-import type { Locksmith } from '../api.js'
+import type { GracePeriod, Locksmith } from '../api.js'
+import { explainGracePeriod } from '../locks/wait-reason.js'
 import { monotonicMs } from '../util/time/native-timers.js'
-import type { HistoryPoint } from './reply.js'
+import type { BaseReply, HistoryPoint } from './reply.js'
 import { type LockSummary, type Summaries, summarizeLocks } from './summaries.js'
 
 const MIN_INTERVAL_MS = 1_000
@@ -26,6 +27,7 @@ export class QueryCache {
   /** The error message of the last query, if it failed. */
   lastError: string | undefined
   private readonly samples: { atMs: number; totals: Totals }[] = []
+  private grace: { cause: GracePeriod['cause']; untilMs: number } | undefined
   private inFlight: Promise<void> | undefined
   private nextAtMs = Number.NEGATIVE_INFINITY
   private previousTookMs = 0
@@ -51,6 +53,13 @@ export class QueryCache {
     return Math.max(0, Math.ceil(this.nextAtMs - monotonicMs()))
   }
 
+  /** The grace period of the last successful query, if it is still running. */
+  getGracePeriod(): BaseReply['gracePeriod'] {
+    if (this.grace === undefined) return undefined
+    const period = { cause: this.grace.cause, remainingMs: Math.ceil(this.grace.untilMs - monotonicMs()) }
+    return period.remainingMs > 0 ? { ...period, message: explainGracePeriod(period) } : undefined
+  }
+
   getHistory(): HistoryPoint[] {
     const nowMs = monotonicMs()
     return this.samples.map(({ atMs, totals }) => [Math.round(nowMs - atMs), ...totals])
@@ -60,6 +69,8 @@ export class QueryCache {
     const startedMs = monotonicMs()
     try {
       const snapshot = await this.locksmith.query()
+      const { gracePeriod } = snapshot
+      this.grace = gracePeriod && { cause: gracePeriod.cause, untilMs: monotonicMs() + gracePeriod.remainingMs }
       const summaries = await summarizeLocks(snapshot)
       this.summaries = summaries
       this.lastError = undefined

@@ -1,6 +1,6 @@
 /** The response bodies of `locks.json`. Field names must not change: during a deploy, a page of 3.5.3 may still be polling. */
 
-import type { LockInfo } from '../api.js'
+import type { GracePeriod, LockInfo } from '../api.js'
 import type { Turn } from '../labels.js'
 import type { LimiterSummary, ProcessUsage } from '../locks/limiter-summary.js'
 
@@ -14,6 +14,8 @@ export interface BaseReply {
   readonly problem: string | undefined
   /** The time until the cached data expires and the page should poll again. */
   readonly nextInMs: number
+  /** Set while new locks wait. The text can change between versions. */
+  readonly gracePeriod?: (GracePeriod & { readonly message: string }) | undefined
 }
 
 /**

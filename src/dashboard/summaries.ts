@@ -70,12 +70,17 @@ const COMPARATORS: ReadonlyMap<string, Comparator> = new Map<string, Comparator>
   ['waited', (a, b) => b.waitedMs - a.waitedMs || byName(a, b)],
 ])
 
-/** Returns the first rows of the locks that match `search` by name, or by the label, host, PID, owner or metadata of a holder or waiter. */
+/**
+ * Returns the first rows of the locks that match `search` by name, or by the label, host, PID, owner or metadata of a holder or waiter.
+ *
+ * @param isPaused a grace period is running, which is then the reason for every wait
+ */
 export async function searchLocks(
   locks: readonly LockSummary[],
   search: string,
   sort: string,
   canGuard = false,
+  isPaused = false,
 ): Promise<Pick<ListReply, 'found' | 'rows'>> {
   const term = search.trim().toLowerCase()
   const compare = COMPARATORS.get(sort) ?? COMPARATORS.get('waiting')
@@ -89,12 +94,12 @@ export async function searchLocks(
     if (top.length === SORT_BATCH_SIZE) top = top.sort(compare).slice(0, MAX_ROWS)
   })
   const shown = top.sort(compare).slice(0, MAX_ROWS)
-  return { found: matchCount, rows: shown.map((lock) => toRow(lock, canGuard)) }
+  return { found: matchCount, rows: shown.map((lock) => toRow(lock, canGuard, isPaused)) }
 }
 
-const toRow = (lock: LockSummary, canGuard: boolean): LockListRow => {
+const toRow = (lock: LockSummary, canGuard: boolean, isPaused: boolean): LockListRow => {
   const { name, held, waiting, waitedMs, limiter } = lock
-  const reason = getWaitReason(lock, canGuard)
+  const reason = isPaused ? undefined : getWaitReason(lock, canGuard)
   const stall = waiting > 0 && reason !== undefined && { isStalled: true }
   if (limiter !== undefined)
     return {
@@ -129,12 +134,18 @@ function matches({ name, held, pending }: LockSummary, term: string): boolean {
   return contains(name) || held.some(claimMatches) || pending.some(claimMatches)
 }
 
-/** Returns the first holders and waiters of a lock, and the rate limiter of the same name. */
-export function getLockDetails({ locks, rows }: Summaries, name: string, canGuard = false): Omit<NameReply, keyof BaseReply> {
+/** Returns the first holders and waiters of a lock, and the rate limiter of the same name. @param isPaused see {@link searchLocks} */
+export function getLockDetails(
+  { locks, rows }: Summaries,
+  name: string,
+  canGuard = false,
+  isPaused = false,
+): Omit<NameReply, keyof BaseReply> {
   const limiter = rows.find((group): group is LockSummary & LimiterGroup => isLimiter(group) && group.name === name)
   const isMatch = (lock: LockSummary) => lock.name === name && !isLimiter(lock)
   const { held, pending, waiting } = rows.find(isMatch) ?? locks.find(isMatch) ?? { held: [], pending: [], waiting: 0 }
-  const hasStalledSlots = limiter !== undefined && getWaitReason(limiter, canGuard) === 'slots'
+  const hasStalledSlots = !isPaused && limiter !== undefined && getWaitReason(limiter, canGuard) === 'slots'
+  const hint = isPaused ? [] : getHint({ name, held, pending }, limiter, canGuard)
   return {
     name,
     holders: held.length,
@@ -148,7 +159,7 @@ export function getLockDetails({ locks, rows }: Summaries, name: string, canGuar
     turn: getTurn(held[0] ?? pending[0]),
     ...(held.length > 0 && held.every(isQuota) && { isQuota: true }),
     ...(canGuard && { canGuard }),
-    hint: getHint({ name, held, pending }, limiter, canGuard).join(' ') || undefined,
+    hint: hint.join(' ') || undefined,
     ...(hasStalledSlots && { stalledSlots: toSlotsName(name) }),
   }
 }

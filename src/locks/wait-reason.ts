@@ -1,5 +1,6 @@
 /** Infers why requests wait from the result of a query, for the command line and the dashboard. The store records no reason. */
 
+import { describeGracePeriod, type GracePeriod } from '../store/loss-monitor.js'
 import { MIN_STALLED_MS } from '../util/time/lease-timing.js'
 import { countRequests, getLimiterName, getSinceLastStartMs, hasFreeQuota, isLimiter, type LockGroup } from './limiter-summary.js'
 import type { LockInfo } from './lock-info.js'
@@ -30,6 +31,14 @@ export const UNUSED_LOCK_HINT: readonly string[] = [
   'If requests for it still time out, check the name and the prefix. Then look for',
   'an open transaction that called guard(): see docs/errors.md#an-open-transaction.',
 ]
+
+/**
+ * Replaces the hints above during a grace period, in which no queue moves. The store keeps a grant that its process does not use yet, so
+ * that process seems to hold the lock.
+ */
+export function explainGracePeriod(period: GracePeriod): string {
+  return `New locks wait, because ${describeGracePeriod(period)}. Until then, a waiting request may be listed as a holder.`
+}
 
 /**
  * Returns undefined if the queue is moving, or if the entries already show the reason: an owner, used quota or a pause.

@@ -4,8 +4,13 @@ import type { AcquireCoordinator } from '../acquire/acquire-coordinator.js'
 import type { PendingClaim } from '../acquire/wait-queue.js'
 import type { LeaseManager } from '../lease/lease-manager.js'
 import type { SessionContext } from '../lease/session-context.js'
+import type { GracePeriod } from '../store/loss-monitor.js'
 import type { StoreFilter, StoreSnapshot, WaiterRecord } from '../store/store.js'
+import { withTimeout } from '../util/async/timeout.js'
 import { forEachYielding, mapYielding } from '../util/async/yielding.js'
+
+/** How much longer than its listing a query may take to read the grace period. */
+const MAX_GRACE_READ_MS = 1_000
 
 export async function queryLocks(
   filter: StoreFilter,
@@ -37,6 +42,15 @@ export async function queryLocks(
     }),
     pending: filter.holdersOnly === true ? [] : await mergeLocalClaims(waiters, localOnly, filter, nowMs),
   }
+}
+
+/** Reads the running grace period while `listing` is under way. That only explains the listing, so a failed or late read counts as none. */
+export async function readGracePeriod({ store, clock }: SessionContext, listing?: Promise<unknown>): Promise<GracePeriod | undefined> {
+  const read = store.lossMonitor?.findGracePeriod().catch(() => undefined)
+  if (read === undefined) return undefined
+
+  await listing
+  return withTimeout(MAX_GRACE_READ_MS, clock, read, () => new Error('no answer')).catch(() => undefined)
 }
 
 /** Inserts the claims that the store does not know about at the positions they would have in its queue. */

@@ -10,6 +10,7 @@ import { createRateLimiter } from '../../src/rate-limit/index.js'
 import { findLowContrastText, useBrowser } from '../support/dashboard/browser.js'
 import { exampleReply } from '../support/dashboard/example.js'
 import { proxyTo, useHttpServer } from '../support/dashboard/http.js'
+import { beginGracePeriod } from '../support/faults/grace-period.js'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { useLocksmiths, waitForWaiters, waitUntilFree } from '../support/locksmiths.js'
 import { usePostgres } from '../support/servers/postgres.js'
@@ -56,6 +57,25 @@ test('updates as a lock is acquired, a waiter joins and the holder releases', as
   await waitForText(page, 'No holders')
   await page.getByRole('link', { name: 'All locks' }).click()
   await waitForText(page, 'No locks are held')
+})
+
+test('explains a grace period on both pages, until it ends', async () => {
+  await beginGracePeriod({ url: redis.url }, () => redis.server.restart({ keepData: true }))
+  const { url } = await serveLocks()
+  makeLocksmith({ name: 'billing', onWarning() {} })
+    .acquire('invoice:42')
+    .catch(() => {})
+  const page = await open(url)
+  const reason = /New locks wait, because the server was restarted .* ends in \d+ s/
+  await waitForText(page, reason)
+  await row(page, 'invoice:42').waitFor()
+  expect(await findLowContrastText(page)).toEqual([])
+  await page.getByRole('link', { name: 'invoice:42' }).click()
+  await waitForText(page, 'No waiters')
+  await waitForText(page, reason)
+
+  await redis.flush()
+  await page.getByText(reason).waitFor({ state: 'hidden' })
 })
 
 test('shows the store, and how much of a semaphore is in use', async () => {

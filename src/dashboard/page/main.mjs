@@ -59,6 +59,8 @@ function render(status, reply) {
   }
   byId('content').hidden = false
   showError(reply.problem === undefined ? '' : `The data may be out of date. ${sanitize(reply.problem)}`)
+  byId('grace-period').hidden = reply.gracePeriod === undefined
+  setText(byId('grace-period'), reply.gracePeriod?.message ?? '')
   byId('list').hidden = name !== null
   byId('details').hidden = name === null
   details = name === null ? undefined : reply
