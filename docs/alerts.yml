@@ -51,8 +51,9 @@ groups:
         annotations:
           summary: Lock {{ $labels.halocksmith_lock_name }} was lost while held
           description: >-
-            Two processes may have been in the critical section concurrently, so check the data that they wrote. Look for a restart or failover of
-            the store, and for a blocked event loop.
+            Two processes may have been in the critical section concurrently, so check the data that they wrote. Look for a blocked event loop,
+            and for a restart or failover of the store. After a restart or failover, the grace period has delayed the next holder,
+            by 30 s unless `graceMs` is set.
 
       - alert: LockUnavailable
         expr: |
@@ -62,10 +63,10 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: Lock requests are failing because the store is unreachable or rejects them
+          summary: Lock requests are failing because the store is unreachable, rejects them, or is in a grace period
           description: >-
             Run `npx halocksmith doctor --url URL` to check connectivity and configuration. The LOCK_UNAVAILABLE errors in the application logs include the
-            cause.
+            cause. A grace period follows a restart or failover of the store, and ends by itself.
 
       - alert: LockServerSlow
         expr: histogram_quantile(0.99, sum by (le) (rate(halocksmith_renewal_duration_bucket[5m]))) > 0.5
