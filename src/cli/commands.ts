@@ -33,9 +33,11 @@ const ACQUIRE_OPTIONS: OptionSpecs = {
   slots: { type: 'string', valueName: 'N', help: 'allow up to N concurrent holders (semaphore)' },
   verbose: { type: 'boolean', help: 'print the wait time, or why the job is skipped' },
 }
+const GRACE_PERIOD: OptionSpec = { type: 'string', valueName: 'TIME', help: 'pause after the store loses locks (default: 30s)' }
 const LEASE_OPTIONS: OptionSpecs = {
   ttl: { type: 'string', valueName: 'TIME', help: 'time to keep running without renewal (default: 30s)' },
   grace: { type: 'string', valueName: 'TIME', help: 'time between SIGTERM and SIGKILL (default: 10s)' },
+  'grace-period': GRACE_PERIOD,
 }
 
 export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
@@ -143,7 +145,7 @@ export const COMMANDS: Readonly<Record<string, CommandSpec>> = {
   doctor: {
     usage: 'doctor',
     help: 'check store connectivity and configuration',
-    options: { json: JSON_OUTPUT },
+    options: { json: JSON_OUTPUT, 'grace-period': GRACE_PERIOD },
     load: async () => {
       const { validateDoctorArgs, doctorCommand } = await import('./commands/doctor/doctor.js')
       return { validate: validateDoctorArgs, execute: doctorCommand }

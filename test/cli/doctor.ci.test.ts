@@ -20,8 +20,8 @@ interface Finding {
 }
 
 /** Runs `doctor` and returns its exit code and all findings above the level "note". */
-async function doctor(url = redis.url): Promise<{ code: number | null; findings: Finding[] }> {
-  const { code, out, err } = await start(['doctor', '--json', '--url', url]).exited
+async function doctor(url = redis.url, ...flags: string[]): Promise<{ code: number | null; findings: Finding[] }> {
+  const { code, out, err } = await start(['doctor', '--json', '--url', url, ...flags]).exited
   expect(err).toBe('')
   const all: Finding[] = JSON.parse(out)
   const findings = all.filter(({ level }) => level !== 'note')
@@ -53,17 +53,23 @@ test('reports an unreachable server and a wrong password', async () => {
   expect(await doctor(redis.url.replace('//', '//nobody:wrong@'))).toEqual(problem(/cannot use Redis: .*(AUTH|PASS)/))
 })
 
-test('warns about eviction and persistence settings that can lose locks', async () => {
+test('notes eviction and persistence settings that can lose locks, and warns about them without a grace period', async () => {
+  const expectLoss = async (what: RegExp) => {
+    const { code, out } = await call('doctor')
+    expect({ code, notes: out.match(/^note .*/gm) }).toEqual({ code: 0, notes: [expect.stringMatching(what)] })
+    expect(await doctor(redis.url, '--grace-period', '0')).toEqual(warning(what))
+  }
   await redis.command('CONFIG', 'SET', 'maxmemory', '1gb', 'maxmemory-policy', 'allkeys-lru')
   onTestFinished(async () => void (await redis.command('CONFIG', 'SET', 'maxmemory', '0', 'maxmemory-policy', 'noeviction')))
-  expect(await doctor()).toEqual(warning(/has maxmemory-policy allkeys-lru/))
+  await expectLoss(/has maxmemory-policy allkeys-lru/)
   for (const [name, unsafe, safe] of [
     ['appendfsync', 'everysec', 'always'],
+    ['no-appendfsync-on-rewrite', 'yes', 'no'],
     ['appendonly', 'no', 'yes'],
   ] as const) {
     await redis.command('CONFIG', 'SET', 'maxmemory', '0', name, unsafe)
     onTestFinished(async () => void (await redis.command('CONFIG', 'SET', name, safe)))
-    expect(await doctor()).toEqual(warning(/does not sync every write to disk/))
+    await expectLoss(/does not sync every write to disk/)
     await redis.command('CONFIG', 'SET', name, safe)
   }
 })

@@ -34,8 +34,15 @@ describe.each(PROXY_KINDS)('behind $name', (kind) => {
 
   test('doctor notes the proxy and what does not work there, and advises no permission', async () => {
     const { code, findings, proxyNotes } = await runDoctor(cli)
-    const expectedNotes = [`^127.0.0.1:${proxy.port} is a proxy`, 'not batched', 'no notifications', 'listings fail', 'minReplicas fail']
-    expect(proxyNotes).toEqual(expectedNotes.map((text) => ({ level: 'note', what: expect.stringMatching(text) })))
+    const expectedNotes = [
+      `^127.0.0.1:${proxy.port} is a proxy`,
+      'not batched',
+      'no grace period',
+      'no notifications',
+      'listings fail',
+      'minReplicas fail',
+    ]
+    expect(proxyNotes).toMatchObject(expectedNotes.map((text) => ({ level: 'note', what: expect.stringMatching(text) })))
     expect(findings).toContainEqual({ level: 'note', what: 'acquired and released a test lock' })
     expect(JSON.stringify(findings)).not.toMatch(/single server|grant|\+\w/i)
     expect(code).toBe(0)

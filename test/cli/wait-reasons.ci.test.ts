@@ -543,7 +543,7 @@ const ROWS: readonly Row[] = [
     warning: /The store is unreachable/,
     // The timeouts of the request and of the connection are both five seconds.
     show: /no response|connection timed out/,
-    doctor: /no response/,
+    doctor: /no response|connection timed out/,
     dashboard: { error: expect.stringMatching(/no response/) },
   },
 ]

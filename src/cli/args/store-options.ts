@@ -7,6 +7,7 @@ import { parseFileUrl } from '../../store/sqlite/url.js'
 import { findUrlProvider } from '../../store/store-set.js'
 import { monotonicMs } from '../../util/time/native-timers.js'
 import { sleepSync } from '../output/terminal.js'
+import { parseDuration } from './duration.js'
 import type { ParsedArgs } from './options.js'
 import { getPrimaryUrlVariable, rejectUnreadVariable, requireUrlVariable } from './store-variables.js'
 import { UsageError } from './usage.js'
@@ -85,7 +86,9 @@ function readOptions({ values }: ParsedArgs): LocksmithOptions {
   const sentinelName = values['sentinel-name'] as string | undefined
   const selectors = Object.entries({ url, nodes, sentinels }).filter(([, value]) => value !== undefined)
   if (selectors.length > 1) throw new UsageError(`${selectors.map(([name]) => `--${name}`).join(' and ')} cannot be used together`)
+  const gracePeriod = values['grace-period'] as string | undefined
   const shared = {
+    ...(gracePeriod !== undefined && { graceMs: parseDuration('grace-period', gracePeriod) }),
     ...(prefix !== undefined && { prefix }),
     ...(sentinelName !== undefined && { sentinelName }),
     ...(values['allow-unusual-names'] === true && { allowUnusualNames: true }),

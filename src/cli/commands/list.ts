@@ -14,9 +14,10 @@ import {
   summarizeProcesses,
 } from '../../locks/limiter-summary.js'
 import type { LockInfo } from '../../locks/lock-info.js'
-import { getWaitHint, getWaitReason, toSlotsName, UNUSED_LOCK_HINT } from '../../locks/wait-reason.js'
-import { getResultTtlMs, type Locksmith } from '../../locksmith/locksmith.js'
+import { explainGracePeriod, getWaitHint, getWaitReason, toSlotsName, UNUSED_LOCK_HINT } from '../../locks/wait-reason.js'
+import { findGracePeriod, getResultTtlMs, type Locksmith } from '../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../options/locksmith.js'
+import type { GracePeriod } from '../../store/loss-monitor.js'
 import { escapeControls } from '../../util/quote.js'
 import { formatDuration, formatPastTime } from '../args/duration.js'
 import type { ParsedArgs } from '../args/options.js'
@@ -44,12 +45,30 @@ export async function listCommand(locksmith: Locksmith, parsed: ParsedArgs, opti
     const rateLimiters = (await listGroups(snapshot, filter.prefix)).filter(isLimiter).map(toLimiterJson)
     return { code: EXIT.success, isVerbatim: true, output: toSafeJson({ ...snapshot, ...(rateLimiters.length > 0 && { rateLimiters }) }) }
   }
-  return { code: EXIT.success, output: formatList(locksmith, await listWithRuns(locksmith, snapshot, filter.prefix), filter.prefix) }
+  const groups = await listWithRuns(locksmith, snapshot, filter.prefix)
+  return { code: EXIT.success, output: formatList(locksmith, { groups, gracePeriod: snapshot.gracePeriod }, filter.prefix) }
 }
 
-export function formatList(locksmith: Locksmith, groups: readonly LockGroup[], prefix: string | undefined): string {
-  if (groups.length > 0) return formatLockTable(groups, getTerminalInfo(), supportsGuard(locksmith)).flat().join('\n')
-  return `no locks ${prefix === undefined ? '' : `starting with "${escapeControls(prefix)}" `}in ${formatStore(locksmith)}`
+/** What `ls` and `top` show. */
+export interface Listing {
+  readonly groups: readonly LockGroup[]
+  readonly gracePeriod: GracePeriod | undefined
+}
+
+export function formatList(locksmith: Locksmith, { groups, gracePeriod }: Listing, prefix: string | undefined): string {
+  const terminal = getTerminalInfo()
+  const maySuspectGuard = supportsGuard(locksmith) && gracePeriod === undefined
+  const filter = prefix === undefined ? '' : `starting with "${escapeControls(prefix)}" `
+  const lines =
+    groups.length > 0 ? formatLockTable(groups, terminal, maySuspectGuard).flat() : [`no locks ${filter}in ${formatStore(locksmith)}`]
+  return [...lines, ...formatGracePeriod(gracePeriod, terminal)].join('\n')
+}
+
+/** Returns no lines unless a grace period is running. */
+export function formatGracePeriod(period: GracePeriod | undefined, terminal: TerminalInfo): string[] {
+  if (period === undefined) return []
+  const style = createStyler(terminal)
+  return wrapWords(explainGracePeriod(period), terminal.columns).map((line) => style('yellow', line))
 }
 
 /** An empty answer names the store and the prefix, because the application may use other ones. */
@@ -110,22 +129,28 @@ export async function showCommand(
   const name = positionals[0] as string
   const snapshot = await queryOrReport(locksmith, options, { name })
   const hasStore = describeMissingStore(options) === undefined
-  const [resultTtlMs, limiter] = hasStore ? await Promise.all([getResultTtlMs(locksmith, name), queryLimiter(locksmith, name)]) : [0]
+  const [resultTtlMs, limiter, gracePeriod] = hasStore
+    ? await Promise.all([getResultTtlMs(locksmith, name), queryLimiter(locksmith, name), findGracePeriod(locksmith)])
+    : [0]
   const skippedForMs = Math.ceil(resultTtlMs)
   if (values.json) {
     const additions = { ...(skippedForMs > 0 && { skippedForMs }), ...(limiter && { rateLimiter: toLimiterJson(limiter) }) }
-    return { code: EXIT.success, isVerbatim: true, output: toSafeJson({ ...snapshot, ...additions }) }
+    return { code: EXIT.success, isVerbatim: true, output: toSafeJson({ ...snapshot, ...additions, gracePeriod }) }
   }
   const groups = [...(await getLockWithRuns(locksmith, snapshot)), ...(limiter === undefined ? [] : [limiter])]
   const canGuard = supportsGuard(locksmith)
-  const sections = groups.map((group) => [...formatDetails(group, getTerminalInfo()), ...getWaitHint(group, canGuard)].join('\n'))
+  const isPaused = gracePeriod !== undefined
+  const getHint = (group: LockGroup) => (isPaused ? [] : getWaitHint(group, canGuard))
+  const sections = groups.map((group) => [...formatDetails(group, getTerminalInfo()), ...getHint(group)].join('\n'))
   // The cached result of an idempotent turn records its last attempt, and skips no job.
   const isSkipped = skippedForMs > 0 && !isTurnName(name)
   const location = isSkipped ? '' : ` in ${formatStore(locksmith)}`
   const lines = [sections.join('\n\n') || `${escapeControls(name)} has no holders or waiters${location}`]
-  const seemsUnused = groups.length === 0 && !isSkipped
+  lines.push(...formatGracePeriod(gracePeriod, getTerminalInfo()))
+  const seemsUnused = groups.length === 0 && !isSkipped && !isPaused
   if (seemsUnused && canGuard) lines.push(...UNUSED_LOCK_HINT)
-  if (limiter !== undefined && getWaitReason(limiter, canGuard) === 'slots') lines.push(adviseFreeingSlots(limiter, options))
+  const hasStalledSlots = !isPaused && limiter !== undefined && getWaitReason(limiter, canGuard) === 'slots'
+  if (hasStalledSlots) lines.push(adviseFreeingSlots(limiter, options))
   const parent = getLimiterName(snapshot)
   if (parent !== undefined)
     lines.push(`This lock is part of a rate limiter. To see its state: ${formatCommand('show', toStoreFlags(options), parent)}`)

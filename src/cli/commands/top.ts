@@ -17,7 +17,17 @@ import { type CliResult, EXIT } from '../output/cli-result.js'
 import { hidePasswords } from '../output/passwords.js'
 import { createStyler, getDisplayWidth, truncate, wrapCharacters, wrapWords } from '../output/table.js'
 import { isTerminal } from '../output/terminal.js'
-import { formatDetails, formatHolder, formatList, formatLockTable, formatRequester, formatStore, toQueryFilter } from './list.js'
+import {
+  formatDetails,
+  formatGracePeriod,
+  formatHolder,
+  formatList,
+  formatLockTable,
+  formatRequester,
+  formatStore,
+  type Listing,
+  toQueryFilter,
+} from './list.js'
 import { listWithRuns } from './lock-groups.js'
 import { describeMissingStore, queryExisting, queryOrReport } from './missing-store.js'
 
@@ -31,18 +41,20 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const
 
 export async function topCommand(locksmith: Locksmith, parsed: ParsedArgs, options: LocksmithOptions): Promise<CliResult> {
   const filter = toQueryFilter(parsed)
-  const toGroups = async (snapshot: QueryResult) =>
-    (await listWithRuns(locksmith, snapshot, filter.prefix)).sort((a, b) => countRequests(b.pending) - countRequests(a.pending))
+  const toListing = async (snapshot: QueryResult): Promise<Listing> => {
+    const groups = await listWithRuns(locksmith, snapshot, filter.prefix)
+    return { groups: groups.sort((a, b) => countRequests(b.pending) - countRequests(a.pending)), gracePeriod: snapshot.gracePeriod }
+  }
   // Query before switching screens, so that an error stays visible below the prompt.
-  const groups = await toGroups(await queryOrReport(locksmith, options, filter))
-  if (!isTerminal(0) || !isTerminal(1)) return { code: EXIT.success, output: formatList(locksmith, groups, filter.prefix) }
-  const query = async () => toGroups(await queryExisting(locksmith, options, filter))
+  const listing = await toListing(await queryOrReport(locksmith, options, filter))
+  if (!isTerminal(0) || !isTerminal(1)) return { code: EXIT.success, output: formatList(locksmith, listing, filter.prefix) }
+  const query = async () => toListing(await queryExisting(locksmith, options, filter))
   const screen = new TopScreen(
     query,
     hidePasswords(formatStore(locksmith)),
     toStoreFlags(options),
     supportsGuard(locksmith),
-    groups,
+    listing,
     describeMissingStore(options),
   )
   const signal = await screen.run()
@@ -106,11 +118,11 @@ class TopScreen {
   private quit: (signal?: NodeJS.Signals) => void = () => {}
 
   constructor(
-    private readonly query: () => Promise<LockGroup[]>,
+    private readonly query: () => Promise<Listing>,
     private readonly storeLabel: string,
     private readonly storeFlags: ParsedArgs['values'],
     private readonly canGuard: boolean,
-    private allGroups: LockGroup[],
+    private listing: Listing,
     private errorMessage = '',
   ) {}
 
@@ -153,10 +165,11 @@ class TopScreen {
 
   private async refresh(): Promise<void> {
     try {
-      this.allGroups = await this.query()
+      this.listing = await this.query()
       this.errorMessage = ''
     } catch (error) {
-      // The last successful result stays on the screen.
+      // The last locks stay on the screen. The end of a grace period would move with the clock.
+      this.listing = { ...this.listing, gracePeriod: undefined }
       this.errorMessage = `refresh failed: ${(error as Error).message}`
     }
   }
@@ -205,10 +218,10 @@ class TopScreen {
     if (offset !== 0) this.selected = this.groups[index]
   }
 
-  private get groups(): LockGroup[] {
+  private get groups(): readonly LockGroup[] {
     const needle = this.search.toLowerCase()
-    if (needle === '') return this.allGroups
-    return this.allGroups.filter(({ name, held, pending }) =>
+    if (needle === '') return this.listing.groups
+    return this.listing.groups.filter(({ name, held, pending }) =>
       [name, ...[...held, ...pending].flatMap((info) => [formatHolder(info), formatRequester(info)])].some((text) =>
         text.toLowerCase().includes(needle),
       ),
@@ -230,11 +243,21 @@ class TopScreen {
     const filterNote = this.search === '' ? '' : `, matching ${JSON.stringify(this.search)}`
     const title = formatTitle(this.storeLabel, formatTotals(this.groups) + filterNote, width)
     const footer = this.renderFooter(width, style)
-    const body = this.opened === undefined ? this.renderList(width, height - 3) : this.renderDetails(this.opened, width, height - 3)
-    const blank = Array<string>(Math.max(0, height - 3 - body.length)).fill('')
+    const notice = this.renderGracePeriod(width, height - RESERVED_ROWS - 1)
+    const bodyRows = height - 3 - notice.length
+    const body = this.opened === undefined ? this.renderList(width, bodyRows) : this.renderDetails(this.opened, width, bodyRows)
+    const blank = Array<string>(Math.max(0, bodyRows - body.length)).fill('')
     // Overwrite the previous frame. Clearing the screen first would flicker.
-    const lines = [...title.map((row) => style('bold', row)), ...body, ...blank, footer].slice(-height)
+    const lines = [...title.map((row) => style('bold', row)), ...notice, ...body, ...blank, footer].slice(-height)
     process.stdout.write(`\u001b[H${lines.map((line) => `${line}\u001b[K`).join('\r\n')}\u001b[J`)
+  }
+
+  private get isPaused(): boolean {
+    return this.listing.gracePeriod !== undefined
+  }
+
+  private renderGracePeriod(columns: number, maxRows: number): string[] {
+    return toScreenRows(formatGracePeriod(this.listing.gracePeriod, { isTTY: true, columns }), columns).slice(0, Math.max(0, maxRows))
   }
 
   private renderFooter(width: number, style: ReturnType<typeof createStyler>): string {
@@ -246,14 +269,14 @@ class TopScreen {
   }
 
   private renderDetails(opened: LockGroup, columns: number, maxRows: number): string[] {
-    const group = this.allGroups.find((candidate) => isSameGroup(candidate, opened))
+    const group = this.listing.groups.find((candidate) => isSameGroup(candidate, opened))
     if (group === undefined) {
       const state = isLimiter(opened) ? 'is idle' : 'has no holders or waiters'
       return toScreenRows([`${escapeControls(opened.name)} ${state}`], columns).slice(0, maxRows)
     }
 
     const details = toScreenRows(formatDetails(group, { isTTY: true, columns }), columns)
-    const hint = toScreenRows(wrapWords(getWaitHint(group, this.canGuard).join(' '), columns), columns)
+    const hint = this.isPaused ? [] : toScreenRows(wrapWords(getWaitHint(group, this.canGuard).join(' '), columns), columns)
     if (details.length <= maxRows) return [...details, ...hint].slice(0, maxRows)
 
     const more = `and ${details.length - maxRows + 1} more lines`
@@ -271,7 +294,7 @@ class TopScreen {
     const selectedIndex = this.getSelectedIndex()
     const firstIndex = Math.max(0, selectedIndex - maxRows + 2)
     const candidates = groups.slice(firstIndex, firstIndex + maxRows - 1)
-    const [[header = ''] = [], ...entries] = formatLockTable(candidates, { isTTY: true, columns }, this.canGuard)
+    const [[header = ''] = [], ...entries] = formatLockTable(candidates, { isTTY: true, columns }, this.canGuard && !this.isPaused)
     const rowsByEntry = entries.map((lines) => toScreenRows(lines, columns))
     const above = rowsByEntry.slice(0, selectedIndex - firstIndex)
     const [selected = [], ...below] = rowsByEntry.slice(above.length)

@@ -6,7 +6,7 @@ import { supportsGuard } from '../../labels.js'
 import type { LockInfo } from '../../locks/lock-info.js'
 import { WAIT_HINTS } from '../../locks/wait-reason.js'
 import { UNKNOWN_HOLDER_HINT } from '../../locksmith/diagnostics/holder-lookup.js'
-import type { Locksmith } from '../../locksmith/locksmith.js'
+import { findGracePeriod, type Locksmith } from '../../locksmith/locksmith.js'
 import { formatDuration, formatPastTime } from '../args/duration.js'
 import type { LockArgs } from '../args/run-args.js'
 import { formatHolder } from '../commands/list.js'
@@ -29,7 +29,13 @@ export function createBusyResult(
 
 /** Prints the lock's holder if stderr is a terminal, and always if the holder is an enclosing `halocksmith run`: a probable deadlock. */
 export async function reportWaiting(locksmith: Locksmith, name: string, isInteractive = isTerminal(2)): Promise<void> {
-  const { held, pending } = await locksmith.query({ name }).catch(() => ({ held: [], pending: [] }))
+  const [{ held, pending }, gracePeriod] = await Promise.all([
+    locksmith.query({ name }).catch(() => ({ held: [], pending: [] })),
+    isInteractive ? findGracePeriod(locksmith) : undefined,
+  ])
+  // A grace period has its own warning, and the listed holder may be a request that waits too.
+  if (gracePeriod !== undefined) return
+
   const mayBeGuarded = held.length === 0 && pending.length > 0 && supportsGuard(locksmith)
   if (mayBeGuarded && isInteractive)
     printMessage(`waiting for ${JSON.stringify(name)}, which has no holder. ${WAIT_HINTS.transaction.join(' ')}`)

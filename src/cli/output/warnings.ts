@@ -4,7 +4,7 @@ import { onLockEvent } from '../../events.js'
 import { printMessage } from './terminal.js'
 
 /** Codes of warnings that are not printed. These two are left to `doctor`: users would learn to ignore a warning on every invocation. */
-const muted = new Set(['EVICTION', 'UNLOGGED'])
+const muted = new Set(['EVICTION', 'NO_GRACE_PERIOD'])
 
 /** Returns a function that unsubscribes. */
 export function printWarnings(): () => void {

@@ -89,7 +89,7 @@ test.each([
   await expectExclusion(create({ url, onWarning }), create({ url, onWarning() {} }))
   expect(onWarning).not.toHaveBeenCalled()
   const { code, out } = await call('doctor', '--url', url)
-  expect([code, out.match(/is\s+unlogged/g)?.length]).toEqual([1, 1])
+  expect([code, out.match(/is\s+unlogged/g)?.length]).toEqual([0, 1])
   expect(await call('run', '--url', url, 'job', '--', 'true')).toMatchObject({ code: 0, err: '' })
 })
 

@@ -114,10 +114,11 @@ describe('doctor', () => {
     expect(await doctor()).toEqual({ code: 0, findings: [SERVER_NOTE, ...SUCCESS_NOTES] })
   })
 
-  test('warns about asynchronous replicas', async () => {
+  test('notes asynchronous replicas, and warns about them without a grace period', async () => {
     await createFake("VIEW fake.pg_stat_replication AS SELECT 1 AS pid, 'streaming' AS state, 'second' AS application_name")
     await postgres.run('GRANT SELECT ON fake.pg_stat_replication TO app')
-    expect(await doctor()).toEqual({
+    expect(await doctor()).toEqual({ code: 0, findings: [SERVER_NOTE, 'note: replication is asynchronous', ...SUCCESS_NOTES] })
+    expect(await doctor('--grace-period', '0')).toEqual({
       code: 1,
       findings: [SERVER_NOTE, 'warning: replication is asynchronous', ...SUCCESS_NOTES],
     })

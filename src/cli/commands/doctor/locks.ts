@@ -7,15 +7,17 @@ import { getTurn, supportsGuard } from '../../../labels.js'
 import { groupByLimiter, groupByName } from '../../../locks/limiter-summary.js'
 import type { LockInfo, QueryResult } from '../../../locks/lock-info.js'
 import { getWaitReason, WAIT_HINTS } from '../../../locks/wait-reason.js'
-import type { Locksmith } from '../../../locksmith/locksmith.js'
+import { findGracePeriod, type Locksmith } from '../../../locksmith/locksmith.js'
 import type { LocksmithOptions } from '../../../options/locksmith.js'
-import { uptimeMs } from '../../../util/time/native-timers.js'
+import { describeGracePeriod } from '../../../store/loss-monitor.js'
+import { AbortController, uptimeMs } from '../../../util/time/native-timers.js'
 import { formatDuration } from '../../args/duration.js'
 import { toStoreFlags } from '../../args/store-options.js'
 import { formatCommand } from '../../output/advice.js'
 import { getStartTime, isAlive } from '../../process/proc.js'
 import { adviseFreeingSlots } from '../list.js'
 import { type Finding, note, observation, problem, unchecked, warning } from './finding.js'
+import { TWO_HOLDERS } from './losses.js'
 
 const WAIT_MS = 5_000
 const TTL_MS = 10_000
@@ -23,32 +25,59 @@ const TTL_MS = 10_000
 const TICK_MS = 10
 /** Both times are imprecise, so a process that started up to this long after the acquisition may still be the holder. */
 const START_TOLERANCE_MS = 2_000
+/** The codes of the warnings that have a check of their own, or that make the test acquire fail. */
+const REPORTED_ELSEWHERE = ['EVICTION', 'BACKUP', 'UNREACHABLE', 'GRACE_PERIOD']
 
 /** Returns a random lock name that no other process uses. */
 export const createTestLockName = (): string => `doctor:${randomBytes(8).toString('hex')}`
 
 /** Adds library warnings to `findings`, with a reference to the documentation `page`, until the returned function is called. */
-export function collectWarnings(findings: Finding[], page: string): () => void {
+export function collectWarnings(findings: Finding[], page: string, ignoredCodes: readonly string[] = []): () => void {
   return onLockEvent('halocksmith:warning', ({ code, message }) => {
-    // Other checks report the eviction policy, backups and an unlogged table, and an unreachable store makes the acquire fail.
-    if (!['EVICTION', 'BACKUP', 'UNLOGGED', 'UNREACHABLE'].includes(code))
+    if (code === 'NO_GRACE_PERIOD') {
+      findings.push(warning(message, `After a loss of locks, ${TWO_HOLDERS}.`, 'See docs/errors.md#no_grace_period.'))
+    } else if (!REPORTED_ELSEWHERE.includes(code) && !ignoredCodes.includes(code)) {
       findings.push(warning(message, 'Locking works, but is degraded.', `See ${page}.`))
+    }
   })
 }
 
 /** Acquires and releases a lock. A failure suggests `remedy`. Library warnings become findings that refer to the documentation `page`. */
-export async function checkAcquire(locksmith: Locksmith, remedy: string, page: string): Promise<Finding[]> {
+export async function checkAcquire(
+  locksmith: Locksmith,
+  remedy: string,
+  page: string,
+  ignoredCodes?: readonly string[],
+): Promise<Finding[]> {
   const findings: Finding[] = []
-  const unsubscribe = collectWarnings(findings, page)
+  const unsubscribe = collectWarnings(findings, page, ignoredCodes)
+  const paused = new AbortController()
+  const stopWatching = onLockEvent(
+    'halocksmith:warning',
+    ({ code, message }) => code === 'GRACE_PERIOD' && paused.abort(new Error(message)),
+  )
   try {
-    await locksmith.using(createTestLockName(), { waitMs: WAIT_MS, ttlMs: TTL_MS }, () => undefined)
-    findings.push(note('acquired and released a test lock'))
+    await locksmith.using(createTestLockName(), { waitMs: WAIT_MS, ttlMs: TTL_MS, signal: paused.signal }, () => undefined)
+    // On a Cluster, the grace period may be that of another shard.
+    findings.push(note('acquired and released a test lock'), ...(await checkGracePeriod(locksmith)))
   } catch (error) {
-    findings.push(problem(`failed to acquire a test lock: ${(error as Error).message}`, 'Lock requests will block or fail.', remedy))
+    const [pause] = paused.signal.aborted ? await checkGracePeriod(locksmith) : []
+    findings.push(
+      pause ?? problem(`failed to acquire a test lock: ${(error as Error).message}`, 'Lock requests will block or fail.', remedy),
+    )
   } finally {
     unsubscribe()
+    stopWatching()
   }
   return findings
+}
+
+async function checkGracePeriod(locksmith: Locksmith): Promise<Finding[]> {
+  const period = await findGracePeriod(locksmith)
+  if (period === undefined) return []
+  const risk = 'Until then, lock requests wait or fail. Held locks are still renewed.'
+  const remedy = 'Wait for its end. To avoid the next one, make restarts and failovers lossless: see docs/guarantees.md#grace-period.'
+  return [problem(`new locks wait, because ${describeGracePeriod(period)}`, risk, remedy)]
 }
 
 /** Finds locks and rate limiters that their waiters cannot expect to be released. A failed listing suggests `listingRemedy`. */
@@ -60,7 +89,11 @@ export async function checkStuckLocks(
   const snapshot = await locksmith.query().catch(({ message }: Error) => message)
   if (typeof snapshot === 'string')
     return [unchecked(`which locks are held: ${snapshot}`, 'A lock held by a process that has exited would block waiters.', listingRemedy)]
-  return [...findExitedHolders(snapshot, options), ...(await findBlockedWaiters(snapshot, supportsGuard(locksmith), options))]
+  const isPaused = snapshot.gracePeriod !== undefined
+  return [
+    ...findExitedHolders(snapshot, options),
+    ...(isPaused ? [] : await findBlockedWaiters(snapshot, supportsGuard(locksmith), options)),
+  ]
 }
 
 /** A slow transaction or call looks the same as one that hangs, so these findings do not affect the exit code. */

@@ -2,10 +2,7 @@
 
 import type { DriverConnection } from '../drivers/driver-connection.js'
 
-export const UNLOGGED = {
-  risk: 'A crash or a failover loses its locks and results, and no lock is then granted until the grace period has ended.',
-  remedy: 'Unless you accept that, run ALTER TABLE … SET LOGGED on the table or its partitions.',
-}
+export const UNLOGGED_REMEDY = 'Unless you accept that, run ALTER TABLE … SET LOGGED on the table or its partitions.'
 
 /** A partitioned table has no storage, so only its partitions count. @param table an expression for its quoted name */
 export function buildIsUnloggedSql(table: string): string {

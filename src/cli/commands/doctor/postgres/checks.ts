@@ -6,11 +6,12 @@ import type { PostgresSettings } from '../../../../store/postgres/connection/sto
 import type { DriverConnection, PostgresRow } from '../../../../store/postgres/drivers/driver-connection.js'
 import { getColumn } from '../../../../store/postgres/table/lock-table.js'
 import { TWO_TABLES } from '../../../../store/postgres/table/table-setup.js'
-import { isUnlogged, UNLOGGED } from '../../../../store/postgres/table/unlogged-table.js'
+import { isUnlogged, UNLOGGED_REMEDY } from '../../../../store/postgres/table/unlogged-table.js'
 import { wallMs } from '../../../../util/time/native-timers.js'
 import { type Finding, note, problem, unchecked, warning } from '../finding.js'
 import { checkClockSkew, measureLatency } from '../latency.js'
 import { checkAcquire, checkStuckLocks, collectWarnings } from '../locks.js'
+import { createLossFinding, describeLoss, getGraceMs } from '../losses.js'
 import { checkOldTransaction, OLD_TRANSACTION_RISK } from './old-transaction.js'
 import { checkPooler } from './pooler.js'
 import { checkOtherRoles, checkPrivileges } from './table.js'
@@ -37,7 +38,7 @@ export async function checkPostgres(locksmith: Locksmith, config: PostgresSettin
     // Without a connection the acquire fails too, and its finding has the reason.
     if (first === undefined) return await checkAcquire(locksmith, REMEDY, PAGE)
     const [settings] = await first.query(SETTINGS_SQL, '')
-    const findings = await checkServer(first, settings, config, connections)
+    const findings = await checkServer(first, settings, config, connections, getGraceMs(options))
     if (!hasProblem(findings)) findings.push(...(await checkLocking(locksmith, options)))
     // The test acquire may have created the table. If the catalog cannot be read, it has reported that.
     await config.table.locate(first).catch(() => undefined)
@@ -59,26 +60,28 @@ async function checkServer(
   settings: PostgresRow | undefined,
   config: PostgresSettings,
   connections: DriverConnection[],
+  graceMs: number,
 ): Promise<Finding[]> {
   if (getColumn(settings, 'replica') === 'true') {
     return [problem('the server is a read-only replica', 'No lock can be acquired.', 'Connect to the primary instead.')]
   }
   return [
-    ...checkReplication(settings, await first.query(REPLICAS_SQL, '').catch(() => [])),
+    ...checkReplication(settings, await first.query(REPLICAS_SQL, '').catch(() => []), graceMs),
     ...(await checkClock(first).catch(reportSkipped("the server's clock", 'Leases expire according to that clock.'))),
     ...(await checkPooler(first, await tryConnect(config, connections)).catch(
       reportSkipped('for a connection pooler', 'A pooler may drop notifications.'),
     )),
     ...(await checkOldTransaction(first).catch(reportSkipped('for old transactions', OLD_TRANSACTION_RISK))),
-    ...(await checkTable(first, config).catch(reportSkipped('privileges on the lock table', 'Lock requests may fail.'))),
+    ...(await checkTable(first, config, graceMs).catch(reportSkipped('privileges on the lock table', 'Lock requests may fail.'))),
   ]
 }
 
-async function checkTable(connection: DriverConnection, { table }: PostgresSettings): Promise<Finding[]> {
+async function checkTable(connection: DriverConnection, { table }: PostgresSettings, graceMs: number): Promise<Finding[]> {
   const tables = await table.locate(connection)
   const findings = await checkPrivileges(connection, table.current.qualifiedName)
-  if (await isUnlogged(connection, table.current.qualifiedName))
-    findings.push(warning('the lock table is unlogged', UNLOGGED.risk, UNLOGGED.remedy))
+  if (await isUnlogged(connection, table.current.qualifiedName)) {
+    findings.push(createLossFinding('the lock table is unlogged', 'A crash or a failover', graceMs, UNLOGGED_REMEDY))
+  }
   return tables.length > 1 ? [problem(TWO_TABLES.what, TWO_TABLES.risk, TWO_TABLES.remedy), ...findings] : findings
 }
 
@@ -111,16 +114,17 @@ async function tryConnect({ driver }: PostgresSettings, connections: DriverConne
 }
 
 /** @param countRow the row with the number of replicas. It is missing if the role may not read the statistics. */
-function checkReplication(settings: PostgresRow | undefined, [countRow]: readonly PostgresRow[]): Finding[] {
+function checkReplication(settings: PostgresRow | undefined, [countRow]: readonly PostgresRow[], graceMs: number): Finding[] {
   const standbys = getColumn(settings, 'standbys')
   const replicas = getColumn(countRow, 'replicas')
   // `synchronous_commit` does not matter: lock statements override its weaker values.
   const isSynchronous = standbys !== ''
-  const risk = 'A failover can lose recent locks, and other processes can then acquire them while their holders are still running.'
   if (countRow === undefined) {
     const remedy = `Have an administrator run: GRANT SELECT ON pg_stat_replication, pg_replication_slots TO ${getColumn(settings, 'role')}`
     const synchronous = isSynchronous ? `, or whether its synchronous replicas are connected: ${standbys}` : ''
-    return [unchecked(`whether the server has replicas${synchronous}`, risk, remedy)]
+    return [
+      unchecked(`whether the server has replicas${synchronous}`, describeLoss('A failover to an asynchronous replica', graceMs), remedy),
+    ]
   }
   if (replicas === '0' && !isSynchronous) return []
   if (replicas === '0') {
@@ -128,8 +132,8 @@ function checkReplication(settings: PostgresRow | undefined, [countRow]: readonl
     return [problem(`no synchronous replica is connected: ${standbys}`, 'Every lock request will block and then fail.', remedy)]
   }
   if (isSynchronous) return [note(`replication is synchronous, with synchronous_standby_names: ${standbys}`)]
-  const remedy = 'Set synchronous_standby_names, or protect your data with fencing tokens.'
-  return [warning('replication is asynchronous', risk, remedy)]
+  const remedy = 'To make a failover lossless, set synchronous_standby_names, and promote only a synchronous replica.'
+  return [createLossFinding('replication is asynchronous', 'A failover', graceMs, remedy)]
 }
 
 async function checkClock(connection: DriverConnection): Promise<Finding[]> {

@@ -8,7 +8,9 @@ import { wallMs } from '../../../../util/time/native-timers.js'
 import { type Finding, note, problem, unchecked, warning } from '../finding.js'
 import { CLOCK_SKEW_RISK, checkClockSkew, measureLatency } from '../latency.js'
 import { checkAcquire, checkStuckLocks } from '../locks.js'
+import { getGraceMs } from '../losses.js'
 import { createInfoDeniedFinding, createUnavailableFinding, type DiscoveredServer, discoverServers } from './discovery.js'
+import { checkLosses, type InfoReader, type Protection } from './losses.js'
 import { BEHIND_PROXY_REMEDY } from './proxy.js'
 
 const MAX_REPLICA_LAG_BYTES = 1_000_000
@@ -23,17 +25,20 @@ const V2_RISK = "Only the v2 API and protocol: 'setnx' share locks with halocksm
 const V2_COPY = /^\d+\.\d{16}$/
 
 export async function checkRedis(locksmith: Locksmith, settings: RedisSettings, options: LocksmithOptions): Promise<Finding[]> {
-  const { servers, findings, canLock, isProxy = false } = await discoverServers(settings)
+  const { servers, findings, canLock, isProxy = false, isQuorum = false } = await discoverServers(settings)
+  const protection = { graceMs: isProxy ? 0 : getGraceMs(options), isQuorum }
   try {
     const checks = servers.map(async (server) => [
-      ...(await checkRedisSettings(server)),
+      ...(await checkRedisSettings(server, protection)),
       ...(await checkRedisClock(server)),
       ...(await checkV2Keys(server, settings.prefix)),
     ])
     const serverFindings = (await Promise.all(checks)).flat()
     findings.push(...(isProxy ? serverFindings.map(withProxyRemedy) : serverFindings))
     if (!canLock) return findings
-    const acquired = await checkAcquire(locksmith, isProxy ? PROXY_OUTAGE_REMEDY : ACL_REMEDY, 'docs/redis.md')
+    // The notes about a proxy say whether it forwards notifications.
+    const ignoredCodes = isProxy ? ['NO_CHANNEL_RIGHT', 'NO_WAKE_UP'] : []
+    const acquired = await checkAcquire(locksmith, isProxy ? PROXY_OUTAGE_REMEDY : ACL_REMEDY, 'docs/redis.md', ignoredCodes)
     const latency = acquired.some(({ level }) => level === 'problem') ? [] : await measureLatency(locksmith, options)
     findings.push(...acquired, ...latency, ...(await checkStuckLocks(locksmith, options, isProxy ? BEHIND_PROXY_REMEDY : undefined)))
     return findings
@@ -47,22 +52,19 @@ function withProxyRemedy(finding: Finding): Finding {
   return finding.unchecked ? { ...finding, remedy: BEHIND_PROXY_REMEDY } : finding
 }
 
-async function checkRedisSettings({ client, label, info }: DiscoveredServer): Promise<Finding[]> {
+async function checkRedisSettings({ client, label, info }: DiscoveredServer, protection: Protection): Promise<Finding[]> {
   if (typeof info !== 'string') {
     if (isCommandDenied(info)) return [createInfoDeniedFinding(`${label}: ${info.message}`)]
     return [createUnavailableFinding({ label, reply: info }, 'Lock requests fail if they need this server.')]
   }
   const field = (name: string): string => new RegExp(`^${name}:(.*?)\\r?$`, 'm').exec(info)?.[1] ?? ''
-  const fsyncReply = await client.command(['CONFIG', 'GET', 'appendfsync']).catch(() => undefined)
+  const config = await client.command(['CONFIG', 'GET', '*append*']).catch(() => undefined)
   return [
     ...checkVersion(label, field),
-    ...checkEviction(label, field),
-    ...checkPersistence(label, field, fsyncReply),
+    ...checkLosses(label, field, Array.isArray(config) ? config.map(String) : [], protection),
     ...checkReplication(label, field, info),
   ]
 }
-
-type InfoReader = (name: string) => string
 
 function checkVersion(label: string, field: InfoReader): Finding[] {
   const valkey = field('valkey_version')
@@ -73,26 +75,6 @@ function checkVersion(label: string, field: InfoReader): Finding[] {
   if (valkey !== '' || Number.parseInt(redis, 10) >= MIN_REDIS_VERSION) return [version]
   const remedy = 'Upgrade to Redis 6 or later, or Valkey.'
   return [version, problem(`${label} is older than Redis ${MIN_REDIS_VERSION}`, 'The server lacks required commands.', remedy)]
-}
-
-function checkEviction(label: string, field: InfoReader): Finding[] {
-  const policy = field('maxmemory_policy')
-  if (policy === 'noeviction' || field('maxmemory') === '0') return []
-  const risk = 'When memory is low, the server may evict held locks, and other processes can then acquire them.'
-  if (policy === '') return [unchecked(`maxmemory-policy of ${label}`, risk, 'Check that it is set to noeviction.')]
-  return [warning(`${label} has maxmemory-policy ${policy}`, risk, 'Set maxmemory-policy noeviction.')]
-}
-
-/** @param fsyncReply the reply to `CONFIG GET appendfsync`: an array (RESP2) or a map (RESP3). Undefined or empty if unavailable. */
-function checkPersistence(label: string, field: InfoReader, fsyncReply: unknown): Finding[] {
-  const [fsyncPolicy] = /\b(?:always|everysec|no)\b/.exec(JSON.stringify(fsyncReply) ?? '') ?? []
-  const isAofEnabled = field('aof_enabled') !== '0'
-  if (field('role') === 'slave' || (isAofEnabled && fsyncPolicy === 'always')) return []
-  const risk = 'A restart can lose recent locks, and other processes can then acquire them while their holders are still running.'
-  const remedy = 'Set appendonly yes and appendfsync always, or protect your data with fencing tokens.'
-  if (isAofEnabled && fsyncPolicy === undefined)
-    return [unchecked(`whether ${label} syncs every write to disk`, risk, `${remedy} To enable this check, grant the user +config|get.`)]
-  return [warning(`${label} does not sync every write to disk`, risk, remedy)]
 }
 
 function checkReplication(label: string, field: InfoReader, info: string): Finding[] {

@@ -12,6 +12,7 @@ import { SentinelResolver } from '../../../../store/redis/topology/sentinel-reso
 import { majoritySize } from '../../../../util/majority.js'
 import { systemClock } from '../../../../util/time/clock.js'
 import { type Finding, note, problem, unchecked, warning } from '../finding.js'
+import { TWO_HOLDERS } from '../losses.js'
 import { BEHIND_PROXY_REMEDY, describeProxy } from './proxy.js'
 
 export interface DiscoveredServer extends SeedNode {
@@ -26,10 +27,13 @@ export interface ServerDiscovery {
   readonly canLock: boolean
   /** Whether the only address leads to a proxy. `servers` then has the proxy itself, if it answers `INFO`. Default: false. */
   readonly isProxy?: boolean
+  /** Whether the servers are independent, and a majority grants each lock. Default: false. */
+  readonly isQuorum?: boolean
 }
 
 const PROBE_TIMEOUT_MS = 5_000
 const SETTINGS_RISK = 'The server may evict locks, or lose them on restart.'
+const INFO_DENIED_RISK = `Without INFO, no grace period follows a restart or a failover. If that loses locks, ${TWO_HOLDERS}.`
 const TOPOLOGY_NAMES: Record<Topology['kind'], string> = {
   single: 'single server',
   quorum: 'quorum of independent servers',
@@ -93,7 +97,7 @@ export async function discoverServers({ servers, sentinelName, prefix }: RedisSe
     const finding = problem((error as Error).message, 'No lock can be acquired.', 'Check the Redis servers.')
     return { servers: [], findings: [...findings, finding], canLock: false }
   }
-  return { servers: await Promise.all(responding.map(withInfo)), findings, canLock: true }
+  return { servers: await Promise.all(responding.map(withInfo)), findings, canLock: true, isQuorum: topology.kind === 'quorum' }
 }
 
 async function discoverProxy(proxy: SeedNode, notes: Finding[], isInfoDenied: boolean): Promise<ServerDiscovery> {
@@ -111,7 +115,7 @@ export function createUnavailableFinding(result: ProbeResult, risk: string): Fin
 }
 
 export function createInfoDeniedFinding(reason: string): Finding {
-  return unchecked(`the server's settings: ${reason}`, SETTINGS_RISK, 'Grant the user +info.')
+  return unchecked(`the server's settings: ${reason}`, INFO_DENIED_RISK, 'Grant the user +info.')
 }
 
 function connect({ options, label }: RedisTarget): SeedNode {

@@ -7,8 +7,9 @@ import { Keyspace } from '../../../../store/redis/protocol/keys.js'
 import { checkSingleServer } from '../../../../store/redis/protocol/single-server-query.js'
 import type { SeedNode } from '../../../../store/redis/topology/probe.js'
 import { systemClock } from '../../../../util/time/clock.js'
-import { type Finding, note } from '../finding.js'
+import { type Finding, note, tradeOff } from '../finding.js'
 import { createTestLockName } from '../locks.js'
+import { describeLoss } from '../losses.js'
 
 /** The remedy for a check whose command the proxy does not forward. No permission would change that. */
 export const BEHIND_PROXY_REMEDY = 'Run doctor with the URL of each server behind the proxy.'
@@ -31,6 +32,11 @@ export async function describeProxy({ client, label }: SeedNode, prefix: string)
   const findings = [
     note(`${label} is a proxy, which may spread the locks over several servers`),
     note('requests for different locks are not batched behind the proxy'),
+    tradeOff(
+      'there is no grace period behind the proxy',
+      describeLoss('A restart, an eviction or a failover', 0),
+      'Set appendfsync always and maxmemory-policy noeviction on each server, and protect your data with fencing tokens.',
+    ),
   ]
   const subscribing = client.subscribe(keys.inboxChannel(name), { message: () => {}, restored: () => {} })
   if (await isUnsupported(withTimeout(subscribing.then((unsubscribe) => unsubscribe())))) {
