@@ -233,7 +233,7 @@ describe('PostgreSQL', () => {
 
 describe('MySQL', () => {
   const mysql = useRecordServer<MysqlServer>('mysql-mariadb', ['--log-bin'])
-  const restart = () => mysql.server.stop('SIGTERM').then(() => mysql.server.start())
+  const restart = () => mysql.server.stop().then(() => mysql.server.start())
 
   test("the commands explain a grace period, and following doctor's advice avoids the next", async () => {
     const { url, server } = mysql

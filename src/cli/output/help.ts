@@ -38,7 +38,7 @@ const COMPLETION_SETUP = `  eval "$(halocksmith completion bash)"               
 
 function formatCommandHelp(command: string): string {
   const { usage, help, options } = getCommand(command)
-  return `Usage: halocksmith ${usage}\n${toSentence(help)}\n${formatOptions(options)}Store options:\n${formatOptions(STORE_OPTIONS)}`
+  return `Usage: halocksmith ${usage}\n${toSentence(help)}\n${formatOptions(options)}${formatOptions(STORE_OPTIONS)}`
 }
 
 const toSentence = (text: string): string => `${text[0]?.toUpperCase()}${text.slice(1)}.`
