@@ -1,8 +1,8 @@
-import { CLUSTER_BUILTIN, CLUSTER_IOREDIS, CLUSTER_NODE_REDIS } from './cluster.js'
-import { POSTGRES } from './postgres.js'
+import { CLUSTER_BUILTIN, CLUSTER_IOREDIS, CLUSTER_LAGGING, CLUSTER_NODE_REDIS } from './cluster.js'
+import { POSTGRES, POSTGRES_LAGGING } from './postgres.js'
 import { QUORUM } from './quorum.js'
 import { RECORD_TOPOLOGIES } from './records.js'
-import { PROMOTED_BY_CLIENTS, WITH_MIN_REPLICAS, WITH_SENTINELS, WITHOUT_SENTINELS } from './replicas.js'
+import { PROMOTED_BY_CLIENTS, SENTINELS_LAGGING, WITH_MIN_REPLICAS, WITH_SENTINELS, WITHOUT_SENTINELS } from './replicas.js'
 import { SINGLE_IN_ORDER, SINGLE_PERSISTENT, SINGLE_VOLATILE } from './single.js'
 import {
   CLUSTER_SLOW,
@@ -26,13 +26,16 @@ export const TOPOLOGIES: Readonly<Record<string, Topology<any>>> = {
   'single-forgetful': SINGLE_VOLATILE,
   sentinels: WITH_SENTINELS,
   'sentinels-confirmed': WITH_MIN_REPLICAS,
+  'sentinels-lagging': SENTINELS_LAGGING,
   replicas: WITHOUT_SENTINELS,
   'replicas-promoted': PROMOTED_BY_CLIENTS,
   cluster: CLUSTER_BUILTIN,
+  'cluster-lagging': CLUSTER_LAGGING,
   'cluster-node-redis': CLUSTER_NODE_REDIS,
   'cluster-ioredis': CLUSTER_IOREDIS,
   quorum: QUORUM,
   postgres: POSTGRES,
+  'postgres-lagging': POSTGRES_LAGGING,
   sqlite: SQLITE,
   'sqlite-slow': SQLITE_SLOW,
   'postgres-slow': POSTGRES_SLOW,

@@ -9,10 +9,10 @@ import { useWorkers } from '../support/processes/processes.js'
 import { until } from '../support/util/until.js'
 import { HISTORY_TEST_TIMEOUT_MS } from './history-test.js'
 import { type RunReport, runHistory } from './run.js'
-import { SINGLE_PERSISTENT, type SingleDeployment } from './single.js'
+import { FLUSHED, SINGLE_PERSISTENT, type SingleDeployment } from './single.js'
 import type { Fault } from './topology.js'
 
-/** Checks that a run detects a faulty lock, by running the same processes against two deliberately broken setups. */
+/** Checks that a run detects a faulty lock, by running the same processes against deliberately broken setups. */
 
 useWorkers('file')
 
@@ -38,11 +38,12 @@ async function run(
   { skip, onTestFinished }: TestContext,
   faults: readonly Fault<SingleDeployment>[],
   holdMs: ContendedLock['holdMs'],
+  graceMs?: number,
 ): Promise<RunReport & { events: HistoryEvent[] }> {
   const program = inject('redisProgram')
   if (program.path === null) return skip(program.reason)
   const contended = [{ names: ['n'], holdMs, weight: 1 }]
-  const options = { contended, seed: 1, durationMs: 3_000, processesFail: false, timeoutFactor: 3, keep: true }
+  const options = { contended, seed: 1, durationMs: 3_000, processesFail: false, timeoutFactor: 3, keep: true, graceMs }
   const start = async () => {
     const deployment = await SINGLE_PERSISTENT.start()
     return { ...deployment, source: { options: { ...deployment.source.options, ...DEFAULT_HANDOFF } } }
@@ -56,6 +57,11 @@ async function run(
 describe.concurrent('the verdict rejects', () => {
   test('a lock that any client can release', { timeout: HISTORY_TEST_TIMEOUT_MS }, async (context) => {
     const { violations } = await run(context, [RELEASED_BY_OTHERS], [50, 100])
+    expect(violations).toContainEqual(expect.stringMatching(/^acquired while held by/))
+  })
+
+  test.sequential('a flush without a grace period', { timeout: HISTORY_TEST_TIMEOUT_MS }, async (context) => {
+    const { violations } = await run(context, [FLUSHED], [300, 600], 0)
     expect(violations).toContainEqual(expect.stringMatching(/^acquired while held by/))
   })
 

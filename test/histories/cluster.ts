@@ -4,7 +4,8 @@ import type { RedisServer } from '../../scripts/servers/redis-server.mjs'
 import type { ConnectionSpec } from '../support/processes/contender.js'
 import { type RedisCluster, startCluster } from '../support/servers/redis-cluster.mjs'
 import type { Random } from '../support/util/random.mjs'
-import { eventually } from '../support/util/until.js'
+import { eventually, until } from '../support/util/until.js'
+import { ASYNCHRONOUS, interruptReplication, LAG_MS, LAGGING } from './failover.js'
 import type { Deployment, Fault, Topology } from './topology.js'
 
 interface ClusterDeployment extends Deployment {
@@ -48,6 +49,28 @@ const KILLED: Fault<ClusterDeployment> = {
     const primary = await pickPrimary(deployment, random)
     await primary.kill()
     return () => primary.start()
+  },
+}
+
+const WRITES_LOST: Fault<ClusterDeployment> = {
+  description: 'a primary is killed while its replica lags and two processes are stopped',
+  async inject({ cluster }, random, processes) {
+    const key = `{${random.pick(LAGGING.extraContended).names[0]}}`
+    await cluster.waitUntilHealthy()
+    const primary = await cluster.getOwner(key)
+    const continueReplication = await interruptReplication(cluster.nodes.filter((node) => node !== primary))
+    await processes.runFor(LAG_MS)
+
+    const resume = await processes.stopHalf()
+    await primary.kill()
+    await continueReplication()
+    return async () => {
+      await until(() => cluster.getOwner(key).catch(() => undefined), { description: 'a promotion', timeoutMs: 30_000 })
+      await resume()
+      await primary.start()
+      // The next failover finds locks only after this one's grace period.
+      await processes.runFor(LAGGING.ttlMs / 2)
+    }
   },
 }
 
@@ -99,11 +122,7 @@ const RESHARDED: Fault<ClusterDeployment> = {
 
 const BASE = {
   faults: [KILLED, STOPPED, REPLICA_KILLED, FAILED_OVER, RESHARDED],
-  guarantees: {
-    exclusive: false,
-    reason:
-      'replication is asynchronous: a promoted replica may lack the newest grants, and a former primary keeps granting until it is demoted',
-  },
+  guarantees: ASYNCHRONOUS,
   ttlMs: 2_000,
   recoverMs: 5_000,
 } as const
@@ -112,6 +131,13 @@ export const CLUSTER_BUILTIN: Topology<ClusterDeployment> = {
   name: 'a Cluster of three primaries and three replicas',
   start: () => deploy(({ seeds }) => ({ options: { nodes: seeds.map(({ port }) => port) } })),
   ...BASE,
+}
+
+export const CLUSTER_LAGGING: Topology<ClusterDeployment> = {
+  ...CLUSTER_BUILTIN,
+  name: 'a Cluster with lagging replicas',
+  faults: [WRITES_LOST],
+  ...LAGGING,
 }
 
 export const CLUSTER_NODE_REDIS: Topology<ClusterDeployment> = {

@@ -22,6 +22,7 @@ export interface ContenderPoolOptions {
   readonly thinkMs: readonly [min: number, max: number]
   readonly sampled: boolean
   readonly module: string | undefined
+  readonly graceMs: number | undefined
 }
 
 export class ContenderPool {
@@ -47,13 +48,14 @@ export class ContenderPool {
   /** Starts a process without adding it to `contenders`. */
   startContender(claims: number): Promise<Contender> {
     const label = `p${++this.#started}`
-    const { seed, contended, thinkMs, sampled, module } = this.options
+    const { seed, contended, thinkMs, sampled, module, graceMs } = this.options
     const { source, slowSource = source } = this.deployment
+    // Of four processes, one is fast, one blocks, one has a delayed connection, and one is slow in both ways.
+    const connection = this.#started % 4 >= 2 ? slowSource : source
     const args = {
       module,
       servedWithinMs: this.topology.guarantees.servedWithinMs,
-      // Of four processes, one is fast, one blocks, one has a delayed connection, and one is slow in both ways.
-      source: this.#started % 4 >= 2 ? slowSource : source,
+      source: graceMs === undefined ? connection : { ...connection, options: { ...connection.options, graceMs } },
       blocks: this.topology.blocks === true && this.#started % 2 === 0,
       label,
       seed: seed + this.#started * SEED_STRIDE,

@@ -4,6 +4,7 @@
  *
  *   npm run test:histories -- [topology …] [--seconds 30] [--seed N] [--keep]    default: five topologies; `all`: every topology
  *   npm run test:histories -- --module DIR/dist/index.mjs                        tests another build
+ *   npm run test:histories -- sentinels-lagging --grace-ms 0                     must find two holders
  *   npm run test:histories -- --check FILE                                       checks an existing history
  */
 
@@ -29,6 +30,7 @@ const { values, positionals } = parseArgs({
     keep: { type: 'boolean' },
     check: { type: 'string' },
     module: { type: 'string' },
+    'grace-ms': { type: 'string' },
   },
 })
 
@@ -47,9 +49,10 @@ async function runAll(): Promise<void> {
   const module = values.module && pathToFileURL(values.module).href
   const durationMs = Number(values.seconds) * 1_000
   if (!(durationMs > 0)) throw new Error(`--seconds must be a number greater than 0, received ${values.seconds}`)
+  const graceMs = values['grace-ms'] === undefined ? undefined : Number(values['grace-ms'])
   console.log(`seed ${seed}: pass --seed ${seed} to repeat the same faults and operations\n`)
   for (const topology of topologies) {
-    const { summary, violations, historyFile } = await runHistory(topology, { seed, durationMs, keep: values.keep, module })
+    const { summary, violations, historyFile } = await runHistory(topology, { seed, durationMs, keep: values.keep, module, graceMs })
     // A worker left over from a failed run would keep this process alive.
     await killWorkers()
     printReport(summary, violations, historyFile)

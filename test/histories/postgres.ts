@@ -1,7 +1,8 @@
-/** A single PostgreSQL server, which keeps its data across a crash. */
+/** A single PostgreSQL server, which keeps its data across a crash, and one that fails over to an asynchronous standby. */
 
-import { PostgresServer } from '../support/servers/postgres-server.js'
+import { PostgresServer, type Settings } from '../support/servers/postgres-server.js'
 import { TcpProxy } from '../support/servers/tcp-proxy.js'
+import { LAG_MS, LAGGING } from './failover.js'
 import type { Deployment, Fault, Topology } from './topology.js'
 
 export interface ProxiedDeployment extends Deployment {
@@ -12,8 +13,13 @@ export interface PostgresDeployment extends ProxiedDeployment {
   readonly server: PostgresServer
 }
 
-async function deploy(): Promise<PostgresDeployment> {
-  const server = await PostgresServer.startNew()
+interface FailoverDeployment extends ProxiedDeployment {
+  /** The last one is the primary. */
+  readonly servers: PostgresServer[]
+}
+
+export async function deployPostgres(settings: Settings = {}): Promise<PostgresDeployment> {
+  const server = await PostgresServer.startNew({ settings })
   const proxy = await TcpProxy.start(server.port)
   return {
     server,
@@ -27,6 +33,40 @@ async function deploy(): Promise<PostgresDeployment> {
       await server.dispose()
     },
   }
+}
+
+async function deployFailover(): Promise<FailoverDeployment> {
+  const { server, ...deployment } = await deployPostgres()
+  const servers = [server]
+  return {
+    ...deployment,
+    servers,
+    async close() {
+      deployment.proxy.close()
+      await Promise.all(servers.map((each) => each.dispose()))
+    },
+  }
+}
+
+const WRITES_LOST: Fault<FailoverDeployment> = {
+  description: 'the primary crashes while its standby lags and two processes are stopped',
+  async inject({ servers, proxy }, _random, processes) {
+    const primary = servers.at(-1) as PostgresServer
+    const standby = await primary.startReplica()
+    servers.push(standby)
+    await standby.query("ALTER SYSTEM SET primary_conninfo = ''")
+    await standby.query('SELECT pg_reload_conf()')
+    await processes.runFor(LAG_MS)
+
+    const resume = await processes.stopHalf()
+    await primary.stop()
+    await standby.promote()
+    proxy.routeTo(standby.port)
+    return async () => {
+      await resume()
+      await servers.shift()?.dispose()
+    }
+  },
 }
 
 const KILLED: Fault<PostgresDeployment> = {
@@ -78,9 +118,18 @@ export const NETWORK_FAULTS = [CUT, BLACK_HOLE, REPLIES_LOST]
 export const POSTGRES: Topology<PostgresDeployment> = {
   name: 'one PostgreSQL server',
   store: 'postgres',
-  start: deploy,
+  // Without fsync, a restart would begin a grace period.
+  start: () => deployPostgres({ fsync: 'on' }),
   faults: [KILLED, SESSIONS_TERMINATED, ...NETWORK_FAULTS],
   guarantees: { exclusive: true, reason: 'committed data survives a crash', strictOrder: true },
   ttlMs: 2_000,
   recoverMs: 5_000,
+}
+
+export const POSTGRES_LAGGING: Topology<FailoverDeployment> = {
+  name: 'a PostgreSQL server with a lagging standby',
+  store: 'postgres',
+  start: deployFailover,
+  faults: [WRITES_LOST],
+  ...LAGGING,
 }

@@ -5,6 +5,7 @@ import type { ConnectionSpec } from '../support/processes/contender.js'
 import { type ReplicaSet, speedUpSentinel, startReplicaSet } from '../support/servers/redis-replicas.mjs'
 import type { Random } from '../support/util/random.mjs'
 import { until } from '../support/util/until.js'
+import { ASYNCHRONOUS, interruptReplication, LAG_MS, LAGGING } from './failover.js'
 import type { Deployment, Fault, Topology } from './topology.js'
 
 interface ReplicaDeployment extends Deployment {
@@ -67,6 +68,28 @@ const PRIMARY_KILLED: Fault<ReplicaDeployment> = {
   },
 }
 
+const WRITES_LOST: Fault<ReplicaDeployment> = {
+  description: 'the primary is killed while its replicas lag and two processes are stopped',
+  async inject(deployment, _random, processes) {
+    const { set } = deployment
+    await deployment.waitUntilStable()
+    const primary = await set.whenPrimary()
+    const continueReplication = await interruptReplication(set.nodes.filter((node) => node !== primary))
+    await processes.runFor(LAG_MS)
+
+    const resume = await processes.stopHalf()
+    await primary.kill()
+    await continueReplication()
+    return async () => {
+      await set.whenPromoted(primary)
+      await resume()
+      await startAsReplica(primary, set)
+      // The next failover finds locks only after this one's grace period.
+      await processes.runFor(LAGGING.ttlMs / 2)
+    }
+  },
+}
+
 const PRIMARY_STOPPED: Fault<ReplicaDeployment> = {
   description: 'the primary is stopped, and resumes after a replica has been promoted',
   async inject(deployment) {
@@ -124,12 +147,6 @@ const PROMOTED_MANUALLY: Fault<ReplicaDeployment> = {
   },
 }
 
-const ASYNCHRONOUS = {
-  exclusive: false,
-  reason:
-    'replication is asynchronous: a promoted replica may lack the newest grants, and a former primary keeps granting until it is demoted',
-} as const
-
 const TIMES = { ttlMs: 2_000, recoverMs: 5_000 } as const
 
 export const WITH_SENTINELS: Topology<ReplicaDeployment> = {
@@ -140,14 +157,18 @@ export const WITH_SENTINELS: Topology<ReplicaDeployment> = {
   ...TIMES,
 }
 
+export const SENTINELS_LAGGING: Topology<ReplicaDeployment> = {
+  ...WITH_SENTINELS,
+  name: 'a primary with two lagging replicas and three sentinels',
+  faults: [WRITES_LOST],
+  ...LAGGING,
+}
+
+/** The replica that acknowledged a grant may not be the one that is promoted, so this needs the grace period too. */
 export const WITH_MIN_REPLICAS: Topology<ReplicaDeployment> = {
   ...WITH_SENTINELS,
   name: 'a primary with two replicas and three sentinels, with minReplicas: 1',
   start: () => deploy(3, ({ sentinelAddresses }) => ({ options: { sentinels: sentinelAddresses, minReplicas: 1 } })),
-  guarantees: {
-    exclusive: false,
-    reason: 'the replica that acknowledged a grant may not be the one that is promoted',
-  },
 }
 
 export const WITHOUT_SENTINELS: Topology<ReplicaDeployment> = {

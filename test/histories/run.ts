@@ -14,7 +14,7 @@ import { isExpectedResidue, TestRedis } from '../support/servers/redis.js'
 import { Random } from '../support/util/random.mjs'
 import { eventually } from '../support/util/until.js'
 import { ContenderPool, PROCESSES } from './contender-pool.js'
-import type { Deployment, Fault, Topology } from './topology.js'
+import type { Deployment, Fault, Processes, Topology } from './topology.js'
 
 const MUTEX_METHODS = ['acquire', 'using', 'acquire', 'using', 'lead', 'request'] as const
 const READ_WRITE_METHODS = ['acquire', 'using', 'request'] as const
@@ -54,9 +54,11 @@ export interface RunOptions {
   readonly everyFault?: boolean
   /** The entry point of the halocksmith build that the processes use. Default: the current build. */
   readonly module?: string | undefined
+  /** Replaces the topology's `graceMs`. With 0, a topology that loses writes must have violations. */
+  readonly graceMs?: number | undefined
   /** Default: mutexes and a read-write lock, and a semaphore and `once()` if the topology supports them. */
   readonly contended?: readonly ContendedLock[]
-  /** Whether processes are stopped and killed in addition to the server faults. Default: true, unless the topology's processes block. */
+  /** Whether processes are stopped and killed in addition to the server faults. Default: that of the topology. */
   readonly processesFail?: boolean
   /** Multiplies the topology's `recoverMs` and the time limits of calls and exits, for runs on a busy machine. Default: 1. */
   readonly timeoutFactor?: number
@@ -98,6 +100,8 @@ class Run<S extends Deployment> {
   readonly #pool: ContenderPool
   readonly #verdict: HistoryChecker
   readonly #signal: AbortSignal
+  /** Undefined: the locksmith's default. */
+  readonly #graceMs: number | undefined
   /** How often each fault was injected. */
   readonly #faultCounts = new Map<string, number>()
 
@@ -109,6 +113,7 @@ class Run<S extends Deployment> {
     const { seed, thinkMs = [0, 10], checkpoint, signal = new AbortController().signal, contended } = options
     this.#random = new Random(seed)
     this.#signal = signal
+    this.#graceMs = options.graceMs ?? (topology.guarantees.needsGracePeriod ? topology.ttlMs : undefined)
     this.#contended = contended ?? [
       ...CONTENDED,
       ...(topology.semaphores === false ? [] : SEMAPHORE_CONTENDED),
@@ -116,7 +121,8 @@ class Run<S extends Deployment> {
       ...(topology.extraContended ?? []),
     ]
     const resource = new FencedResource(this.#history)
-    const poolOptions = { seed, contended: this.#contended, thinkMs, sampled: checkpoint !== undefined, module: options.module }
+    const sampled = checkpoint !== undefined
+    const poolOptions = { seed, contended: this.#contended, thinkMs, sampled, module: options.module, graceMs: this.#graceMs }
     this.#pool = new ContenderPool(topology, deployment, poolOptions, this.#history, resource)
     const record = this.#createRunRecord()
     this.#verdict = new HistoryChecker({ ...record, kind: 'run', atNs: process.hrtime.bigint() })
@@ -147,17 +153,19 @@ class Run<S extends Deployment> {
   }
 
   #createRunRecord(): Omit<RunRecord, 'kind' | 'atNs'> {
-    const { name, guarantees, warnings = [] } = this.topology
+    const { name, guarantees } = this.topology
     const { handOverLimit = HAND_OVER_LIMIT } = withModeOptions(this.deployment.source.options) as { handOverLimit?: number }
     const overtaken = guarantees.strictOrder ? { overtaken: getOvertakeLimit(PROCESSES, handOverLimit) } : {}
-    const { exclusive, revokedNames, servedWithinMs, tokenGapMs = exclusive ? 0 : undefined } = guarantees
+    const { exclusive, needsGracePeriod, revokedNames, servedWithinMs, tokenGapMs = needsGracePeriod ? undefined : 0 } = guarantees
+    const warnings = [...(this.topology.warnings ?? []), ...(needsGracePeriod ? ['HALOCKSMITH_GRACE_PERIOD'] : [])]
     const { seed, timeoutFactor } = this.options
     return { topology: name, seed, exclusive, revokedNames, tokenGapMs, servedWithinMs, timeoutFactor, warnings, ...overtaken }
   }
 
   /** Injects faults one at a time. Every kind occurs once before any kind repeats. */
   async #injectFaults(): Promise<void> {
-    const { durationMs, checkpoint, processesFail = !this.topology.blocks, everyFault = false } = this.options
+    const { durationMs, checkpoint, everyFault = false } = this.options
+    const processesFail = this.options.processesFail ?? this.topology.processesFail ?? !this.topology.blocks
     const faults = [...this.topology.faults, ...(processesFail ? [this.#createStopFault(), this.#createKillFault()] : [])]
     if (processesFail || this.topology.blocks) faults.push(this.#createBlockFault())
     const endMs = performance.now() + durationMs
@@ -182,10 +190,24 @@ class Run<S extends Deployment> {
     const hitsServers = this.topology.faults.includes(fault)
     this.#faultCounts.set(description, (this.#faultCounts.get(description) ?? 0) + 1)
     if (hitsServers) this.#history.record('fault', { what: description })
-    const recover = await fault.inject(this.deployment, this.#random)
+    const recover = await fault.inject(this.deployment, this.#random, this.#getProcesses())
     await this.#pool.runFor(this.#random.intInRange(FAULT_MS), this.#signal)
     await recover()
     if (hitsServers) this.#history.record('calm', {})
+  }
+
+  #getProcesses(): Processes {
+    const runFor = (durationMs: number) => this.#pool.runFor(durationMs, this.#signal)
+    const stopHalf = async () => {
+      const stopped = this.#random.shuffle(this.#pool.contenders).slice(0, PROCESSES / 2)
+      await Promise.all(stopped.map((contender) => contender.pause()))
+      const leasesEndMs = performance.now() + this.topology.ttlMs
+      return async () => {
+        await runFor(leasesEndMs - performance.now())
+        for (const contender of stopped) contender.resume()
+      }
+    }
+    return { count: PROCESSES, runFor, stopHalf }
   }
 
   /** Stops a process for longer than its leases, so that anything it writes after it resumes is stale. */
@@ -236,7 +258,7 @@ class Run<S extends Deployment> {
 
   async #settle(): Promise<void> {
     const { timeoutFactor = 1 } = this.options
-    const recoverMs = this.topology.recoverMs * timeoutFactor
+    const recoverMs = this.topology.recoverMs * timeoutFactor + (this.#graceMs ?? 0)
     await this.deployment.waitUntilStable()
     const names = [...new Set(this.#contended.flatMap((contended) => contended.names))]
     this.#history.record('healed', { processes: this.#pool.contenders.map(({ label }) => label), names, recoverMs })

@@ -5,7 +5,7 @@ import { CI_OPTIONS, HISTORY_TEST_TIMEOUT_MS, runHistoryTest } from './history-t
 
 useWorkers('file')
 
-test.concurrent.for(['sqlite-slow', 'single-data-loss'])(
+test.concurrent.for(['sqlite-slow', 'single-data-loss', 'single-forgetful'])(
   'a random history with slow processes and lost locks has no violation on %s',
   { timeout: HISTORY_TEST_TIMEOUT_MS },
   (name, context) => runHistoryTest(getTopology(name), context, CI_OPTIONS),

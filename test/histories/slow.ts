@@ -3,7 +3,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import { createLocksmith, isLockError } from 'halocksmith'
 import { CLUSTER_BUILTIN } from './cluster.js'
-import { POSTGRES, type PostgresDeployment } from './postgres.js'
+import { deployPostgres, POSTGRES, type PostgresDeployment } from './postgres.js'
 import { QUORUM } from './quorum.js'
 import { SINGLE_VOLATILE, type SingleDeployment } from './single.js'
 import { SQLITE } from './sqlite.js'
@@ -115,19 +115,19 @@ async function deployRedis(): Promise<SingleDeployment> {
   return { ...deployment, source: { options: { nodes: [server.port] } }, slowSource: deployment.source }
 }
 
-async function deployPostgres(): Promise<PostgresDeployment> {
-  const deployment = await POSTGRES.start()
+async function deployDelayedPostgres(): Promise<PostgresDeployment> {
+  const deployment = await deployPostgres()
   deployment.proxy.delay(DELAY_MS)
   return { ...deployment, source: { options: { url: deployment.server.url() } }, slowSource: deployment.source }
 }
 
 export const SQLITE_SLOW = withSlowProcesses(SQLITE)
-export const POSTGRES_SLOW = withSlowProcesses({ ...POSTGRES, start: deployPostgres })
+export const POSTGRES_SLOW = withSlowProcesses({ ...POSTGRES, start: deployDelayedPostgres })
 export const SINGLE_SLOW = withSlowProcesses({ ...SINGLE_VOLATILE, name: 'one Redis server', start: deployRedis })
 export const CLUSTER_SLOW = withSlowProcesses(CLUSTER_BUILTIN)
 export const QUORUM_SLOW = withSlowProcesses(QUORUM)
 export const POSTGRES_DATA_LOSS = withDataLoss(POSTGRES_SLOW, ROWS_DELETED, 100)
 export const SINGLE_DATA_LOSS = withDataLoss(SINGLE_SLOW, KEYS_DELETED, 1)
 export const SQLITE_PROGRESS = withProgress(SQLITE)
-export const POSTGRES_PROGRESS = withProgress({ ...POSTGRES, start: deployPostgres })
+export const POSTGRES_PROGRESS = withProgress({ ...POSTGRES, start: deployDelayedPostgres })
 export const SINGLE_PROGRESS = withProgress({ ...SINGLE_VOLATILE, name: 'one Redis server', start: deployRedis })

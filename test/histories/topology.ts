@@ -22,9 +22,11 @@ export interface Topology<S extends Deployment = Deployment> {
   readonly extraContended?: readonly ContendedLock[]
   /** Whether every second process blocks its event loop briefly at random. Default: false. */
   readonly blocks?: boolean
+  /** Whether processes are stopped and killed between the faults. Default: true, unless they block. */
+  readonly processesFail?: boolean
   /** The lease of every claim. */
   readonly ttlMs: number
-  /** After the last fault, once the servers are stable, every process must acquire every name within this time. */
+  /** After the last fault and its grace period, once the servers are stable, every process must acquire every name within this time. */
   readonly recoverMs: number
 }
 
@@ -32,9 +34,14 @@ export interface Guarantees {
   /** Mutual exclusion holds. If false, only fencing protects the data. */
   readonly exclusive: boolean
   readonly reason: string
+  /**
+   * The faults lose writes, so mutual exclusion depends on the grace period. `graceMs` is then the lease, which is the least that the
+   * guarantee allows. Default: false, and a grace period is a violation.
+   */
+  readonly needsGracePeriod?: boolean
   /** The names that faults force-release or delete, which are exempt from mutual exclusion. */
   readonly revokedNames?: readonly string[]
-  /** The time between two grants that token order needs after data loss. Default: 0 if `exclusive`, and otherwise no token order. */
+  /** The time between two grants that token order needs after data loss. Default: 0, or no token order if `needsGracePeriod`. */
   readonly tokenGapMs?: number
   /** Every waiter is served within this time, and no lock is lost. Default: no such guarantee, and claims wait only briefly. */
   readonly servedWithinMs?: number
@@ -63,5 +70,13 @@ export interface Deployment {
 export interface Fault<S extends Deployment = Deployment> {
   readonly description: string
   /** Injects the fault, and resolves to a function that ends it. All random choices must use `random`. */
-  inject(deployment: S, random: Random): Promise<() => Promise<void> | void>
+  inject(deployment: S, random: Random, processes: Processes): Promise<() => Promise<void> | void>
+}
+
+/** What a fault of the servers can do to the processes at the same time. */
+export interface Processes {
+  readonly count: number
+  runFor(durationMs: number): Promise<void>
+  /** Stops half of them, so that their holders cannot notice a loss. Resolves to a function that resumes them once their leases have ended. */
+  stopHalf(): Promise<() => Promise<void>>
 }
