@@ -44,9 +44,9 @@ export class Checks {
     this.violations.push(`${promise}: ${entries.map(describe).join(', and ')}`)
   }
 
-  /** Whether the store was unavailable at the time of the entry or just before, or its process was paused or had its lock removed. */
+  /** Whether the store granted no locks at the time of the entry or just before, or its process was paused or had its lock removed. */
   isDisturbed(entry: Entry): boolean {
-    return this.findDisturbances(entry, 'outage', 'pause', 'release').length > 0
+    return this.findDisturbances(entry, 'outage', 'grace', 'pause', 'release').length > 0
   }
 
   /** Every job finishes, unless its process is killed or its lock is lost. */
@@ -89,10 +89,10 @@ export class Checks {
       const hasWaited = this.select('warning').some(
         ({ id, code, atMs }) => id === start.id && code === 'WAITING' && atMs < start.atMs && atMs > start.atMs - everyMs,
       )
-      const isDelayed = hasWaited || this.findDisturbances(start, 'outage', 'pause', 'kill').length > 0
+      const isDelayed = hasWaited || this.findDisturbances(start, 'outage', 'grace', 'pause', 'kill').length > 0
       return (Math.floor((start.atMs - (isDelayed ? LATENCY_MS : 0)) / everyMs) + 0.9) * everyMs
     })
-    const disturbances = this.select('outage', 'pause', 'kill', 'stop')
+    const disturbances = this.select('outage', 'grace', 'pause', 'kill', 'stop')
     for (const [index, { start }] of runs.entries()) {
       const next = runs[index + 1]?.start
       if (next === undefined || next.atMs - start.atMs < 2.5 * everyMs) continue
@@ -111,7 +111,7 @@ export class Checks {
         entry.text?.includes('planned failure') ||
         // Jobs wait for each other.
         entry.code === 'WAITING' ||
-        (isLockProblem && this.isDisturbed(entry))
+        (isLockProblem && this.isDisturbed(entry) && !this.isNeedlessPause(entry))
       if (!hasReason && !isExpected(entry)) this.fail(`unexpected ${entry.type}`, entry)
     }
     for (const entry of this.select('violation')) this.fail('the test observed', entry)
@@ -127,6 +127,12 @@ export class Checks {
 
   wasKilled({ id }: Entry): boolean {
     return this.select('kill').some((kill) => kill.id === id)
+  }
+
+  /** A restart or an outage that loses nothing must cause no grace period. One that is expected can begin before its outage has ended. */
+  private isNeedlessPause({ code, atMs }: Entry): boolean {
+    const isNear = (grace: Entry) => grace.atMs - SETTLE_MS <= atMs && atMs <= getEndMs(grace) + SETTLE_MS
+    return code === 'GRACE_PERIOD' && !this.select('grace').some(isNear)
   }
 
   private findDisturbances({ id, atMs }: Entry, ...types: string[]): Entry[] {

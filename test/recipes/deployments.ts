@@ -120,8 +120,9 @@ export const DEPLOYMENTS: Readonly<Record<string, (dir: string) => Promise<Deplo
       recipes: FAILOVER_RECIPES,
       disturbances: [],
       procedures: {
-        failover: ({ outage }) =>
-          outage(async () => {
+        // The processes may not have seen yet that the standby is synchronous.
+        failover: ({ failover }) =>
+          failover(async () => {
             const standby = await getPrimary().startReplica({ synchronous: true })
             await getPrimary().stop()
             servers.push(standby)
@@ -150,10 +151,10 @@ export const DEPLOYMENTS: Readonly<Record<string, (dir: string) => Promise<Deplo
       recipes: FAILOVER_RECIPES,
       disturbances: [],
       procedures: {
-        promotion: ({ outage }) =>
-          outage(async () => {
+        promotion: ({ failover }) =>
+          failover(async () => {
             const [primary, successor] = servers as [RedisServer, RedisServer]
-            // A planned promotion loses no lock.
+            // A planned promotion loses no lock, but the processes cannot know that.
             await primary.command('CLIENT', 'PAUSE', 60_000, 'WRITE')
             await until(async () => (await getOffset(primary)) === (await getOffset(successor)))
             await primary.kill()
@@ -168,7 +169,8 @@ export const DEPLOYMENTS: Readonly<Record<string, (dir: string) => Promise<Deplo
   },
 
   async postgres(dir) {
-    const server = await PostgresServer.startNew({ settings: { max_connections: 200 } })
+    // Without fsync, a restart would begin a grace period.
+    const server = await PostgresServer.startNew({ settings: { max_connections: 200, fsync: 'on' } })
     return {
       ...blocks.toBlockablePostgres(server),
       store: { url: server.url() },

@@ -17,6 +17,8 @@ export interface Scene extends Projects {
   readonly blockMs: number
   /** Records in all journals that the store is unavailable during `work`. */
   outage(work: () => Promise<unknown>): Promise<unknown>
+  /** Like `outage`, and then records the grace period and waits for its end. */
+  failover(work: () => Promise<unknown>): Promise<unknown>
   log(message: string): void
 }
 

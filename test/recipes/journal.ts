@@ -5,7 +5,8 @@ import { appendFileSync, readFileSync } from 'node:fs'
 export interface Entry {
   /**
    * - From a process: `ready`, `start` and `end` of a job, `blocked`, `lost`, `warning`, `error`, and the recipe's own types.
-   * - From the test: the `tick` that starts a script, `stop`, `exit`, and the disturbances `kill`, `pause`, `outage` and `release`, which last for `durationMs`.
+   * - From the test: the `tick` that starts a script, `stop`, `exit`, and the disturbances `kill`, `pause`, `outage`, `grace` and `release`,
+   *   which last for `durationMs`.
    */
   readonly type: string
   readonly atMs: number

@@ -2,7 +2,9 @@
 
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as delay } from 'node:timers/promises'
 import { startRedis } from '../../scripts/servers/redis-server.mjs'
+import { DEFAULT_GRACE_MS } from '../../src/store/loss-monitor.js'
 import { Random } from '../support/util/random.mjs'
 import { until } from '../support/util/until.js'
 import { Checks } from './checks.js'
@@ -66,6 +68,10 @@ export async function runFleets(store: string, projects: Projects, options: RunO
           work,
         ),
       ),
+    async failover(work) {
+      await scene.outage(work)
+      await Promise.all(fleets.map(({ journal }) => journal.during('grace', {}, () => delay(DEFAULT_GRACE_MS))))
+    },
     log: (message) => console.log(`${store}, ${Math.round((Date.now() - startedMs) / 1_000)} s: ${message}`),
   }
   const violations: string[] = []
