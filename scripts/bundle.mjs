@@ -33,7 +33,15 @@ const STORES = ['redis', 'postgres', 'mysql', 'mongodb', 'sqlite']
 const CHUNKS = {
   base: ['api'],
   'cli-start': ['cli/compile-cache', 'cli/process/inherited-files', 'cli/process/spawn'],
-  core: ['locksmith/locksmith', 'store/store-set', 'store/network-codes', 'store/token-time', 'util/process/at-exit', 'version'],
+  core: [
+    'locksmith/locksmith',
+    'store/store-set',
+    'store/network-codes',
+    'store/token-time',
+    'store/grace-record',
+    'util/process/at-exit',
+    'version',
+  ],
   connections: ['store/database-url', 'store/url-parameters', 'store/tls-settings'],
   ...Object.fromEntries(STORES.map((store) => [`${store}-provider`, [`store/${store}/provider`]])),
   'all-stores': ['store/all-stores'],

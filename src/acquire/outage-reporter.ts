@@ -1,6 +1,6 @@
 /** Warns, once per cause and outage, when acquire calls wait for an unreachable store. The application could otherwise hang silently. */
 
-import { GraceFailure } from '../store/loss-monitor.js'
+import { GraceFailure } from '../store/grace-failure.js'
 import type { LockStore } from '../store/store.js'
 import { type Clock, STALL_THRESHOLD_MS, type Timer } from '../util/time/clock.js'
 import type { Warnings } from '../warnings.js'

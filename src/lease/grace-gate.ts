@@ -4,12 +4,14 @@
  */
 
 import type { Role } from '../options/roles.js'
-import { GraceFailure, type LossMonitor, type Pause } from '../store/loss-monitor.js'
+import { GraceFailure } from '../store/grace-failure.js'
+import type { LossMonitor, Pause } from '../store/loss-monitor.js'
 import { type ClaimReply, type ClaimRequest, closedFailure, type Grant, type LockStore, StoreFailure } from '../store/store.js'
 import { waitAtMost } from '../util/async/timeout.js'
 import { withProcessAlive } from '../util/process/keep-alive.js'
 import type { Clock } from '../util/time/clock.js'
 import type { Warnings } from '../warnings.js'
+import { renewGrant } from './renewal.js'
 import { ServerWatch } from './server-watch.js'
 
 /** A request waits here for about this long. After that it fails as in an outage, and a claim that can wait repeats it within this time. */
@@ -71,6 +73,19 @@ export class GraceGate {
     return watch
   }
 
+  /** Rejects if a holder that the store lists may be a withheld grant. One from before the loss is an ordinary holder. */
+  async assertUsable(claim: GatedClaim, ageMs: number): Promise<void> {
+    let checked: ServerWatch | undefined
+    // On a Cluster, the first check may find the lock's shard.
+    for (let watch = this.watch(claim.name); watch !== undefined && watch !== checked; watch = this.watch(claim.name)) {
+      await this.whenOpen(watch, { ...claim, queue: false }, { grace: 'none' })
+      checked = watch
+    }
+    const pause = getBlockingPause(checked, claim, undefined)
+    // A request can reach the new server shortly before the check that begins the pause.
+    if (pause !== undefined && ageMs < pause.elapsedMs + MAX_WITHHELD_MS) throw new GraceFailure(pause)
+  }
+
   allowsHandoff(name: string): boolean {
     return this.findWatch(name)?.allowsHandoff !== false
   }
@@ -124,7 +139,6 @@ export class GraceGate {
     request: ClaimRequest,
     role: Role | undefined,
   ): Promise<ClaimReply> {
-    const { name, id, ttlMs, minReplicas } = request
     let [reply, watch, knownDoubt] = [granted, firstWatch, doubtCount]
     this.withheldCount += 1
     try {
@@ -132,16 +146,15 @@ export class GraceGate {
         await this.whenOpen(watch, request, role)
         // On a Cluster, the check may have found the lock's shard, which has a check of its own.
         const checked = watch
-        watch = this.watch(name) ?? checked
-        if (watch !== checked) continue
+        watch = this.watch(request.name) ?? checked
+        if (watch !== checked || watch.retryIfRefused()) continue
 
         this.reportRefusal(watch)
         if (watch.lastDoubt <= knownDoubt) return reply
 
         knownDoubt = this.doubtCount
-        const renewed = await this.store.renew(name, id, ttlMs, undefined, minReplicas)
-        const isSameGrant = renewed.status === 'held' && (renewed.fencingToken ?? reply.fencingToken) === reply.fencingToken
-        if (!isSameGrant) return { ...(await this.acquire(request, role)), isRepeated: true }
+        const renewed = await renewGrant(this.store, request, reply.fencingToken)
+        if (renewed === undefined) return { ...(await this.acquire(request, role)), isRepeated: true }
         reply = { ...reply, validUntilMs: renewed.validUntilMs }
       }
       throw new StoreFailure('unreachable', 'the server changed each time that a grant was confirmed. Retry later')
@@ -164,7 +177,7 @@ export class GraceGate {
   }
 
   /** A check that is under way has the store's own time limits. All other waits here are limited by {@link MAX_WITHHELD_MS}. */
-  private async whenOpen(watch: ServerWatch, request: ClaimRequest, role: Role | undefined): Promise<void> {
+  private async whenOpen(watch: ServerWatch, request: GatedClaim & Pick<ClaimRequest, 'queue'>, role: Role | undefined): Promise<void> {
     const untilMs = this.clock.now() + MAX_WITHHELD_MS
     while (!isOpen(watch, request, role)) {
       if (this.isStopped) throw new StoreFailure('unreachable', closedFailure().message)
@@ -179,7 +192,7 @@ export class GraceGate {
     }
   }
 
-  private report(watch: ServerWatch, pause: Pause, { name }: ClaimRequest, role: Role | undefined): GraceFailure {
+  private report(watch: ServerWatch, pause: Pause, { name }: GatedClaim, role: Role | undefined): GraceFailure {
     const failure = new GraceFailure(pause)
     if (this.reported.has(watch)) return failure
     this.reported.add(watch)

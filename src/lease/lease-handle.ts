@@ -109,6 +109,11 @@ export class LeaseHandle implements LeaseObserver {
     return this.outcome === 'close' && this.finalState === 'released'
   }
 
+  /** Unlike the state, this also changes after a loss. */
+  get wasReleased(): boolean {
+    return this.outcome !== undefined
+  }
+
   get isReleaseUnconfirmed(): boolean {
     return this.outcome === 'unconfirmed'
   }

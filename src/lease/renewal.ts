@@ -1,6 +1,6 @@
 /** Sends a renewal to the store, and checks that the reply is about the grant that this process knows. */
 
-import type { HolderUpdate, OwnerBinding, RenewReply } from '../store/store.js'
+import type { ClaimRequest, HolderUpdate, LockStore, OwnerBinding, RenewReply } from '../store/store.js'
 import type { Custodian, LeaseTerms } from './lease.js'
 import type { SessionContext } from './session-context.js'
 import type { SharedGrant } from './shared-grant.js'
@@ -47,6 +47,12 @@ export async function sendRenewal<T>(
   const mayBeRaisedByOwner = target.belongsTo === 'owner' && hasUnknownToken(target, reply)
   if (mayBeRaisedByOwner && (await isRaisedByOwner(terms.name, id))) target.sharedGrant.raiseToken(getToken(reply))
   return apply(checkRenewal(target, reply))
+}
+
+/** Renews a grant that has no lease yet. Resolves to undefined unless the store still has it with the same token. */
+export async function renewGrant(store: LockStore, request: ClaimRequest, fencingToken: number): Promise<HeldReply | undefined> {
+  const reply = await store.renew(request.name, request.id, request.ttlMs, undefined, request.minReplicas)
+  return reply.status === 'held' && (reply.fencingToken ?? fencingToken) === fencingToken ? reply : undefined
 }
 
 /** The reports of the worker thread pass this check too. The process that restores a lock may raise its token. */

@@ -36,6 +36,10 @@ export class ServerWatch {
   /** Only a check ends the pause, because another process may have extended it. A second loss cannot remove this copy. */
   private known: { readonly pause: Pause; readonly atMs: number } | undefined
   private report: LossReport | undefined
+  /** The record of the last check that had one. A refusal does not erase it: logins often fail while a server is being restored. */
+  private remembered: unknown
+  /** Whether the check was repeated after a grant, since the refusal began. */
+  private hasRetriedRefusal = false
   private verifiedStamp: string | undefined
   private refused: { readonly fromMs: number; readonly untilMs: number } | undefined
   private isChecking = false
@@ -81,6 +85,14 @@ export class ServerWatch {
     else this.start()
   }
 
+  /** Called after a grant, which may mean that the refusal has ended. Returns whether that starts another check. */
+  retryIfRefused(): boolean {
+    if (this.refusal === undefined || this.hasRetriedRefusal) return false
+    this.hasRetriedRefusal = true
+    this.doubt()
+    return true
+  }
+
   onRefused(): void {
     const nowMs = this.clock.now()
     const { fromMs = nowMs, untilMs = nowMs } = this.refused ?? {}
@@ -122,14 +134,16 @@ export class ServerWatch {
     for (let round = 0; round < MAX_ROUNDS; round += 1) {
       this.hasNewDoubt = false
       const { fromMs = 0, untilMs = 0 } = this.refused ?? {}
-      const { report: previous, verifiedStamp, isCurrent: isRoutine } = this
-      const check = { graceMs, remembered: previous?.record, refusedMs: untilMs - fromMs, verifiedStamp, isRoutine }
+      const { remembered, verifiedStamp, isCurrent: isRoutine } = this
+      const check = { graceMs, remembered, refusedMs: untilMs - fromMs, verifiedStamp, isRoutine }
       const report = await this.monitor.check(this.server, check)
       this.accept(report)
+      this.remembered = report?.record ?? remembered
+      this.hasRetriedRefusal = false
 
       const isAwaited = report?.pause?.cause === 'flush'
       // Before the first check, the locksmith has used no grant that it could have to verify.
-      const needsVerification = report?.stamp !== verifiedStamp && (previous !== undefined || isAwaited)
+      const needsVerification = report?.stamp !== verifiedStamp && (remembered !== undefined || isAwaited)
       const isVerified = !needsVerification || (await this.host.verifyLocks())
       if (isVerified) this.verifiedStamp = report?.stamp
       const mustRepeat = this.hasNewDoubt || (isAwaited && needsVerification && isVerified)
@@ -139,7 +153,7 @@ export class ServerWatch {
   }
 
   private accept(report: LossReport | undefined): void {
-    const hasNewStamp = this.report !== undefined && this.report.stamp !== report?.stamp
+    const hasNewStamp = this.remembered !== undefined && this.report?.stamp !== report?.stamp
     if (hasNewStamp) this.delayMs = 0
     this.report = report
     this.refused = undefined
@@ -154,6 +168,11 @@ export class ServerWatch {
     // After a flush, the answers of the other processes do not make up for an earlier loss.
     const keepsOwn = ownRemainingMs > 0 && (pause === undefined || pause.cause === 'flush' || pause.remainingMs < ownRemainingMs)
     if (!keepsOwn) this.known = pause && { pause, atMs: this.clock.now() }
+    else if (pause !== undefined && pause.cause !== 'flush' && pause.minReplicas === undefined) this.cancelExemption()
+  }
+
+  private cancelExemption(): void {
+    this.known &&= { ...this.known, pause: { ...this.known.pause, minReplicas: undefined } }
   }
 
   private get isWaitingForOthers(): boolean {

@@ -50,7 +50,7 @@ export function reviseRecord<Server>(
   const known = remembered as GraceRecord<Server> | undefined
   let record = stored === undefined ? { server, sinceMs: nowMs, usedMs: nowMs } : adopt(stored, server, nowMs, graceMs, known, rules)
 
-  const loss = known && findLossSince(known, record, rules)
+  const loss = known && findLossSince(known, record, graceMs, rules)
   if (loss !== undefined) {
     const fromMs = Math.min(record.sinceMs, nowMs)
     record = extendPause(record, loss, fromMs, fromMs + graceMs - refusedMs, nowMs)
@@ -94,14 +94,22 @@ function adopt<Server>(
 
   const usedMs = Math.max(stored.usedMs, nowMs)
   const record = { server, sinceMs: nowMs, usedMs, origin: { usedMs: stored.usedMs, loss }, pause: stored.pause }
-  // A lease can begin one interval after the last check, and a database's check may have found the refresh not yet due.
-  const lagMs = (rules.isRefreshedByEachCheck === true ? 1.5 : 2.5) * getCheckIntervalMs(graceMs)
-  const mayHaveHolders = nowMs - stored.usedMs < graceMs + lagMs
-  return loss !== undefined && mayHaveHolders ? extendPause(record, loss, nowMs, nowMs + graceMs, nowMs) : record
+  const mustPause = loss !== undefined && mayHaveHolders(nowMs - stored.usedMs, graceMs, rules)
+  return mustPause ? extendPause(record, loss, nowMs, nowMs + graceMs, nowMs) : record
+}
+
+/** A lease can begin one interval after the last check, and a database's check may have found the refresh not yet due. */
+function mayHaveHolders<Server>(unusedMs: number, graceMs: number, rules: ServerRules<Server>): boolean {
+  return unusedMs < graceMs + (rules.isRefreshedByEachCheck === true ? 1.5 : 2.5) * getCheckIntervalMs(graceMs)
 }
 
 /** Returns what may have been lost since a process saw the record `known`. The stored one may be too old to tell, or be missing. */
-function findLossSince<Server>(known: GraceRecord<Server>, record: GraceRecord<Server>, rules: ServerRules<Server>): Loss | undefined {
+function findLossSince<Server>(
+  known: GraceRecord<Server>,
+  record: GraceRecord<Server>,
+  graceMs: number,
+  rules: ServerRules<Server>,
+): Loss | undefined {
   const { sinceMs, server, origin } = record
   if (sinceMs === known.sinceMs) return undefined
 
@@ -109,17 +117,26 @@ function findLossSince<Server>(known: GraceRecord<Server>, record: GraceRecord<S
     const wasDeleted = rules.isSameRun(known, server) && rules.canLoseRecord?.(known.server) !== true
     return wasDeleted ? undefined : { cause: 'restart' }
   }
+  const missingMs = known.usedMs - origin.usedMs
+  // The process knows no more than the record, so a long idle one does not begin a pause.
+  if (missingMs <= 0) return mayHaveHolders(sinceMs - origin.usedMs, graceMs, rules) ? origin.loss : undefined
+
   // A server that should have every write, such as a synchronous standby, may still be the wrong one.
-  const lacksWrites = origin.usedMs < known.usedMs
-  return origin.loss ?? (lacksWrites ? { cause: 'restore' } : undefined)
+  if (origin.loss === undefined) return { cause: 'restore' }
+  // No replica has to acknowledge the record itself, so one that has every lock may lack its last update.
+  return missingMs > 1.5 * getCheckIntervalMs(graceMs) ? { cause: origin.loss.cause } : origin.loss
 }
 
 /** A pause never gets shorter. */
 function extendPause<Server>(record: GraceRecord<Server>, loss: Loss, fromMs: number, untilMs: number, nowMs: number): GraceRecord<Server> {
   const { pause } = record
-  if (untilMs <= Math.max(nowMs, pause?.untilMs ?? 0)) return record
+  if (untilMs <= nowMs) return record
+  if (pause !== undefined && untilMs <= pause.untilMs) {
+    const cancelsExemption = pause.minReplicas !== undefined && loss.minReplicas === undefined
+    return cancelsExemption ? { ...record, pause: { ...pause, minReplicas: undefined } } : record
+  }
 
   // Replicas that cover this loss say nothing about an earlier one.
-  const continuesOtherLoss = pause !== undefined && pause.untilMs > nowMs && pause.fromMs !== fromMs
+  const continuesOtherLoss = pause !== undefined && pause.untilMs > nowMs && (pause.fromMs !== fromMs || pause.minReplicas === undefined)
   return { ...record, pause: { cause: loss.cause, minReplicas: continuesOtherLoss ? undefined : loss.minReplicas, fromMs, untilMs } }
 }

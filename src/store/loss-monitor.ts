@@ -4,7 +4,6 @@
  */
 
 import { formatIsoDate, wallMs } from '../util/time/native-timers.js'
-import { StoreFailure } from './store.js'
 
 /** Why the store may have lost locks. `flush` includes an eviction. */
 export type LossCause = 'restart' | 'failover' | 'restore' | 'flush'
@@ -93,11 +92,4 @@ export function describeGracePeriod({ cause, remainingMs }: GracePeriod): string
   const end = formatIsoDate(Math.ceil((wallMs() + remainingMs) / 1_000) * 1_000)
   const limit = cause === 'flush' ? ' at the latest' : ''
   return `${CAUSES[cause]}. The grace period ends in ${Math.ceil(remainingMs / 1_000)} s${limit}, at ${end}`
-}
-
-/** A request was not granted because of a grace period. As in an outage, a retry may succeed. */
-export class GraceFailure extends StoreFailure {
-  constructor(period: GracePeriod) {
-    super('unreachable', `${describeGracePeriod(period)}. See docs/guarantees.md#grace-period`)
-  }
 }

@@ -76,7 +76,7 @@ const clients = lazy((): typeof import('../store/redis/clients/detect.js') => re
 /** The v2 API has keys of any length, its own unit check and its own timeout error. `close()` waits for its locks as for callbacks. */
 const V2_DEFAULTS = {
   isSection: true,
-  policies: { allowLongNames: true, skipUnitWarning: true, skipHolderLookupOnTry: true },
+  policies: { allowLongNames: true, skipUnitWarning: true, skipHolderLookupOnTry: true, ignoresSignals: true },
 }
 
 const EMPTY_PREFIX_REASON =

@@ -35,6 +35,8 @@ export class PostgresIdentity implements ServerIdentity<PostgresServer> {
 
   async describe(): Promise<PostgresServer> {
     const [[row], timeline] = await Promise.all([this.connections.query(() => this.table.current.describeSql, ''), this.readTimeline()])
+    // A refusal of both statements, as by a pooler in an outage, says nothing about the functions.
+    if (timeline === '') this.canReadTimeline = false
     const stamp = getColumn(row, 'stamp')
     this.observer?.onStamp(stamp)
     const isTrue = (column: string) => getColumn(row, column) === 'true'
@@ -75,7 +77,6 @@ export class PostgresIdentity implements ServerIdentity<PostgresServer> {
     } catch (error) {
       const isRefused = error instanceof StoreFailure && error.replyCode !== '' && !OUTAGE_CLASSES.test(error.replyCode)
       if (!isRefused) throw error
-      this.canReadTimeline = false
       return ''
     }
   }

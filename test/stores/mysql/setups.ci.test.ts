@@ -153,7 +153,8 @@ describe.each(MYSQL_SERVERS)('%s', (name) => {
   test('prunes around the rows that a transaction has locked', async () => {
     const backend = new MysqlBackend(resolveMysqlOptions(target, {}, ''))
     onTestFinished(() => backend.close())
-    const lock = await create().acquire('k')
+    // The grace record would be pruned too.
+    const lock = await create({ graceMs: 0 }).acquire('k')
     await transactOnPool(openPool(target.url))(async ({ handle }) => {
       await guard(lock, handle)
       expect(await backend.prune(9e12, 10)).toBe(1)

@@ -26,7 +26,9 @@ const makeLocksmith = useLocksmiths()
 afterEach(() => void vi.unstubAllEnvs())
 
 const server = () => ({ host: HOST, port: postgres.port, user: 'postgres', database: 'postgres' })
-const lockWith = (options: { client: object } | { url: string }) => makeLocksmith(options).using('k', { waitMs: 10_000 }, () => 'ran')
+/** The server runs without fsync, so a grace period would follow the test that restarts it. */
+const lockWith = (options: { client: object } | { url: string }) =>
+  makeLocksmith({ ...options, graceMs: 0 }).using('k', { waitMs: 10_000 }, () => 'ran')
 
 describe.each<[string, (password?: any) => object]>([
   ['pg', (password) => new pg.Pool({ ...server(), password })],

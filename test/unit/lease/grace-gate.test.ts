@@ -1,7 +1,8 @@
 import { describe, expect, test, vi } from 'vitest'
 import { GraceGate, MAX_WITHHELD_MS } from '../../../src/lease/grace-gate.js'
 import type { Role } from '../../../src/options/roles.js'
-import { GraceFailure, type LossCause, type LossCheck, type LossListener, type LossMonitor } from '../../../src/store/loss-monitor.js'
+import { GraceFailure } from '../../../src/store/grace-failure.js'
+import type { LossCause, LossCheck, LossListener, LossMonitor } from '../../../src/store/loss-monitor.js'
 import { type ClaimRequest, StoreFailure } from '../../../src/store/store.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { type LockWarning, Warnings } from '../../../src/warnings.js'
@@ -378,5 +379,19 @@ describe('if the check fails', () => {
     monitor.failure = new StoreFailure('refused', 'NOPERM')
     expect([await isGranted(), await isGranted()]).toEqual([true, true])
     expect(warnings).toEqual([{ code: 'NO_GRACE_PERIOD', message: expect.stringContaining('NOPERM') }])
+  })
+
+  test('while the server is restored, the next grant has it repeated with the remembered record', async () => {
+    const { clock, monitor, warnings, acquire } = setUp()
+    await acquire()
+    monitor.failure = new StoreFailure('refused', 'the database does not exist')
+    monitor.change('restore')
+    monitor.listener?.onDoubt()
+    await clock.advance(0)
+    monitor.failure = undefined
+
+    expect((await acquire()).outcome).toBeInstanceOf(GraceFailure)
+    expect(monitor.checks.at(-1)?.remembered).toBe('record 1')
+    expect(warnings.map(({ code }) => code)).toEqual(['GRACE_PERIOD'])
   })
 })

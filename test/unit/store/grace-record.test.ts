@@ -58,6 +58,11 @@ describe('there is no pause', () => {
     expect(revise(usedAgo(34_500), RESTARTED).pause).toBeUndefined()
   })
 
+  test('if a process has been idle as long, and the record has all that it remembers', () => {
+    expect(revise(usedAgo(600_000), RESTARTED, { remembered: usedAgo(600_000) }).pause).toBeUndefined()
+    expect(revise(usedAgo(600_001), RESTARTED, { remembered: usedAgo(600_000) }).pause).toBeDefined()
+  })
+
   test('if the loss is reported graceMs after the first use of the new server', () => {
     const stored = revise(undefined, RESTARTED)
     expect(revise(stored, RESTARTED, { remembered: usedAgo(100) }, NOW_MS + GRACE_MS)).toBe(stored)
@@ -113,6 +118,15 @@ describe('a pause', () => {
     const restarted = revise(usedAgo(100), RESTARTED)
     expect(revise(restarted, PROMOTED, {}, NOW_MS + 1_000).pause).toMatchObject({ cause: 'failover', minReplicas: undefined })
     expect(revise(restarted, PROMOTED, {}, NOW_MS + GRACE_MS).pause).toMatchObject({ cause: 'failover', minReplicas: 2 })
+  })
+
+  test('exempts no writes once a process knows that the promoted replica was behind', () => {
+    const exempting = revise(usedAgo(10_000), PROMOTED, { remembered: usedAgo(5_500) })
+    expect(exempting.pause?.minReplicas).toBe(2)
+    const record = revise(exempting, PROMOTED, { remembered: usedAgo(5_499) })
+    expect(record.pause).toEqual({ ...exempting.pause, minReplicas: undefined })
+    expect(revise(record, PROMOTED, { remembered: usedAgo(5_500) })).toBe(record)
+    expect(revise(record, PROMOTED, { remembered: usedAgo(5_500), graceMs: 60_000 }).pause?.minReplicas).toBeUndefined()
   })
 
   test("does not last longer if the server's clock is set back", () => {

@@ -115,10 +115,10 @@ export class RedisLossMonitor implements LossMonitor {
 
     const key = isOnlyServer ? this.keys.graceKey(0) : server
     const subscribed = this.subscribe()
-    let reply = await this.read(key, check)
-    if (reply === undefined) return undefined
+    const firstReply = await this.read(key, check)
+    if (firstReply === undefined) return undefined
     // On a connection of its own, the subscription takes longer, and a flush in the meantime has not counted this process.
-    if (this.subscription?.isPending) reply = await Promise.resolve(subscribed).then(() => this.send(key, check))
+    let reply = this.subscription?.isPending ? await Promise.resolve(subscribed).then(() => this.send(key, check)) : firstReply
 
     for (let count = 0; count < MAX_REVISIONS; count += 1) {
       const record = reviseRecord(reply.record, await this.addDurability(key, reply), reply.nowMs, check, REDIS_RULES)

@@ -1,9 +1,10 @@
 import { describe, expect, type TestContext, test } from 'vitest'
 import { BareRedis } from '../../../../scripts/servers/bare-redis.mjs'
 import type { RedisServer } from '../../../../scripts/servers/redis-server.mjs'
-import type { Locksmith, LocksmithOptions } from '../../../../src/index.js'
+import halocksmith, { type Locksmith, type LocksmithOptions } from '../../../../src/index.js'
 import { configureLibrary, LIBRARIES, preloadLibraries } from '../../../support/clients/libraries.js'
 import { Fleet, LONG_LEASE, SHORT_GRACE_MS, startOwnRedis } from '../../../support/grace.js'
+import { getRejection } from '../../../support/locksmiths.js'
 import { until } from '../../../support/util/until.js'
 
 /** Redis is flushed, or evicts a lock. A new grant waits only until the connected processes have verified their locks. */
@@ -59,6 +60,20 @@ describe.concurrent('after a flush', () => {
 
     await expectToldFirst(fleet.create(await getOptions()), contender, flush)
     await expectToldFirst(contender, fleet.create(await getOptions()), flush)
+  })
+
+  test.for(['release', 'expiry'])('a holder of the v2 API, which reads no signal, is awaited until its %s', async (end, context) => {
+    const server = await startOwnRedis(context)
+    const contender = await new Fleet(context, { url: server.url }).connect()
+    const lock = halocksmith({ url: server.url, timeout: end === 'release' ? 600 : 8 })
+    context.onTestFinished(() => lock.close({ drainMs: 0 }))
+    const release = await lock('k')
+    await server.command('FLUSHALL')
+
+    const error = await getRejection(contender.tryAcquire('k'))
+    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('flushed') })
+    if (end === 'release') await expect(release()).rejects.toMatchObject({ code: 'LOCK_LOST' })
+    await contender.using('k', BRIEFLY, () => {})
   })
 
   test('a lock keeps one holder while that is stopped', async (context) => {

@@ -1,5 +1,6 @@
 import { describe, expect, type TestContext, test } from 'vitest'
 import halocksmith, { createLocksmith, type LocksmithOptions } from '../../../../src/index.js'
+import { MAX_WITHHELD_MS } from '../../../../src/lease/grace-gate.js'
 import { createRateLimiter } from '../../../../src/rate-limit/index.js'
 import { TestStore } from '../../../../src/testing/index.js'
 import { expectPause, Fleet, LONG_LEASE, RESTART, startOwnRedis, tryWhenConnected } from '../../../support/grace.js'
@@ -49,6 +50,26 @@ describe.concurrent('during a grace period', () => {
         expect(remainingMs).toBeLessThan(602_000)
       }
     }
+  })
+
+  test('restore() by owner finds a lock from before the loss, but not a grant that is withheld', async (context) => {
+    const { fleet, locksmith, beginPause } = await setUp(context)
+    await locksmith.acquire('old', { owner: 'flow', ...LONG_LEASE })
+    const findHolder = async (name: string) => (await locksmith.query({ name })).held[0]
+    // A younger lock could be a withheld grant.
+    await until(async () => ((await findHolder('old'))?.heldMs ?? 0) > MAX_WITHHELD_MS)
+    await beginPause()
+    // The first request of a locksmith is sent before it knows of the pause.
+    void fleet
+      .create()
+      .acquire('new', { owner: 'flow', ...LONG_LEASE })
+      .catch(() => {})
+    await until(() => findHolder('new'))
+
+    const retry = fleet.create()
+    const error = await getRejection(retry.restore({ name: 'new', owner: 'flow' }))
+    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringMatching(EXPLANATION) })
+    expect((await retry.restore({ name: 'old', owner: 'flow' })).state).toBe('held')
   })
 
   test('renewals, releases, queries and cached results continue', async (context) => {
@@ -118,7 +139,7 @@ describe.concurrent('during a grace period', () => {
     expect(await settles(aborted)).toBe(reason)
     await settles(locksmith.close())
     expect(await closed).toMatchObject({ code: 'LOCK_CLOSED' })
-    expect(await observer.query()).toEqual({ held: [], pending: [] })
+    expect(await observer.query()).toMatchObject({ held: [], pending: [] })
   })
 
   test('an idle process exits', async (context) => {

@@ -15,7 +15,7 @@ async function holdLock(kind: ApplicationKind) {
   const seeds = replicas.set.sentinels.map(({ host, port }) => ({ host, port })) as [Seed]
   const application = await kind.connect({ seeds, tlsAddresses: {} }, { database: DATABASE })
   onTestFinished(async () => void (await application.close()))
-  const locksmith = openLocksmith({ client: application.client })
+  const locksmith = openLocksmith({ client: application.client, graceMs: 0 })
   return { name: kind.name, locksmith, lock: await settles(locksmith.acquire(kind.name)) }
 }
 
@@ -28,7 +28,7 @@ test('the locks of every library move to the new primary while the former one st
   await former.command('ACL', 'SETUSER', 'default', '-slaveof', '-replicaof')
 
   const promoted = await set.failover()
-  const rival = openLocksmith({ url: `${promoted.url}/${DATABASE}` })
+  const rival = openLocksmith({ url: `${promoted.url}/${DATABASE}`, graceMs: 0 })
   const getExpiry = async (name: string) => (await rival.query({ name })).held[0]?.expiresInMs
 
   for (const { name, locksmith, lock } of holders) {

@@ -80,7 +80,8 @@ function testBursts({ id, kind, shards, plainServer, proxy, connect, connectOthe
 
   test('they are not granted again after a reconnect', async () => {
     const relay = await startProxy(proxy)
-    const holder = await connect(relay.port)
+    // The move loses all locks, so a grace period follows it.
+    const holder = await connect(relay.port, { locksmith: { graceMs: 500 } })
     await releaseAtOnce(await acquireAtOnce(holder.locksmith, createNames('before')))
 
     await reconnect(holder, relay)

@@ -57,6 +57,8 @@ function checkFailover(label: string, field: InfoReader, { graceMs, isQuorum }: 
   const count = Number(field('connected_slaves'))
   if (isQuorum || count === 0) return []
   const what = `${label} has ${count} asynchronous ${count === 1 ? 'replica' : 'replicas'}`
-  const remedy = `To make a failover lossless, set minReplicas: ${count} in every application. Its requests then fail while a replica is down.`
+  const remedy =
+    `To make a failover lossless, set minReplicas: ${count} in every application, or more if a replica is down now. ` +
+    'Its requests then fail while one is down, and so after a crash of the primary until that has been replaced.'
   return [tradeOff(what, describeLoss('A failover', graceMs), remedy)]
 }
