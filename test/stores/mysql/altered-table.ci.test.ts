@@ -92,7 +92,8 @@ describe.each(MYSQL_SERVERS)('%s', (name) => {
     ['collides in a unique column', 'ADD job INT NOT NULL UNIQUE', 'other', /does not store the lock's record/],
   ])('rejects only a name that %s', async (_, change, other, message) => {
     await createTable(alter(change))
-    const locksmith = create()
+    // A unique column leaves room for one row, which the grace record could take.
+    const locksmith = create(change.endsWith('UNIQUE') ? { graceMs: 0 } : {})
     const lock = await locksmith.acquire('k')
     await Promise.all([expectPermanentError(() => locksmith.acquire(other), message), lock.extend()])
     expect(await create().tryAcquire('k')).toBeNull()

@@ -109,7 +109,8 @@ test('prunes no held lock that has the position of an expired one in another par
   await create({ url }).acquire('k')
   await database.query(`INSERT INTO ${TABLE} SELECT i, 0, 1, '{}', NULL, 0 FROM generate_series(1, 50) AS i`)
   await database.query(new LockTable({ schema: 'halocksmith', name: 'halocksmith', createsSchema: false }).buildPruneSql(0, 200))
-  expect(await database.query(`SELECT name FROM ${TABLE} WHERE part = 0`)).toEqual([{ name: '__halocksmith:k' }])
+  const names = (await database.query(`SELECT name FROM ${TABLE} WHERE part = 0`)).map(({ name }) => name)
+  expect(names.sort()).toEqual(['__halocksmith:\\u0001grace', '__halocksmith:k'])
   expect(await create({ url }).tryAcquire('k')).toBeNull()
 })
 

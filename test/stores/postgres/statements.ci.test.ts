@@ -84,8 +84,8 @@ test('no statement scans the table after it was analyzed while it was small', as
   await locksmith.close()
   const statistics = await until(async () => {
     const [row] = await database.query('SELECT seq_scan::int, idx_tup_fetch::int, n_tup_ins::int FROM pg_stat_user_tables')
-    // A name that was granted has two rows, and one that was only released has one. The grace record has two.
-    return row.n_tup_ins === 5_000 + 2 + 2 + 8 * 9 && row
+    // A name that was granted has two rows, and one that was only released has one. The grace record has one.
+    return row.n_tup_ins === 5_000 + 2 + 1 + 8 * 9 && row
   })
   // Building the primary key counts as a scan.
   expect(statistics.seq_scan).toBeLessThanOrEqual(1)

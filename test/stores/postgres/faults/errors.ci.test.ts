@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process'
-import { promisify } from 'node:util'
+import { isDeepStrictEqual, promisify } from 'node:util'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { ReplyTimes } from '../../../../src/store/reply-times.js'
 import { systemClock } from '../../../../src/util/time/clock.js'
@@ -18,6 +18,9 @@ const createLocksmith = useLocksmiths()
 const OPTIONS = { postgres: { table: 'public.locks' }, prefix: 'app:', ttlMs: 600_000 }
 
 /** Returns a locksmith that is connected through a proxy and has used the lock `k`, which is free. */
+/** The name of the grace record, as a literal. */
+const RECORD = "'app:\\u0001grace'"
+
 async function connectThroughProxy() {
   const database = await postgres.createDatabase()
   const proxy = await TcpProxy.start(postgres.port)
@@ -122,6 +125,12 @@ describe('an idle locksmith', () => {
   test('sends nothing and does not reconnect, and is notified again once it holds a lock', async () => {
     const { database, proxy, locksmith } = await connectThroughProxy()
     const activity = "SELECT query_start FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'halocksmith'"
+    // One check of the server follows the last request, and renews the grace record.
+    const readRecord = async () => (await database.query(`SELECT * FROM locks WHERE name = ${RECORD} AND part = 0`))[0]
+    const record = await readRecord()
+    await skipAhead(60_000)
+    await until(async () => !isDeepStrictEqual(await readRecord(), record), { description: 'the last check has ended' })
+    await locksmith.query({ name: 'k' })
     const before = await database.query(activity)
     await skipAhead(60_000)
     expect(await database.query(activity)).toEqual(before)
@@ -145,7 +154,8 @@ describe('an idle locksmith', () => {
     await transaction.query("BEGIN; SELECT FROM locks WHERE name = 'app:guarded' AND part = 1 FOR SHARE")
     // A name that was never granted has no guard row.
     await database.query("INSERT INTO locks VALUES ('app:never granted', 0, 1); UPDATE locks SET ends_ms = 0 WHERE part = 0")
-    const listRows = async () => (await database.query("SELECT name FROM locks WHERE name <> 'app:other'")).map(({ name }) => name)
+    const listRows = async () =>
+      (await database.query(`SELECT name FROM locks WHERE name NOT IN ('app:other', ${RECORD})`)).map(({ name }) => name)
     expect(await listRows()).toHaveLength(5)
     await until(async () => {
       await skipAhead(60_000)
@@ -160,7 +170,7 @@ describe('an idle locksmith', () => {
     await locksmith.using('recent', () => {})
     await database.query("UPDATE locks SET ends_ms = ends_ms - CASE name WHEN 'app:recent' THEN 3000000 ELSE 4200000 END WHERE part = 0")
     const listNames = async () =>
-      (await database.query("SELECT name FROM locks WHERE part = 0 AND name <> 'app:other'")).map(({ name }) => name)
+      (await database.query(`SELECT name FROM locks WHERE part = 0 AND name NOT IN ('app:other', ${RECORD})`)).map(({ name }) => name)
     await until(async () => {
       await skipAhead(60_000)
       await locksmith.using('other', () => {})

@@ -16,7 +16,8 @@ import { eventually, until } from '../../../support/util/until.js'
 
 /** Applications that connect through Pgpool-II. */
 
-const postgres = usePostgres()
+// Without fsync, a grace period would follow each restart.
+const postgres = usePostgres({ settings: { fsync: 'on' } })
 const startPgpool = usePgpool()
 const createLocksmith = useLocksmiths()
 useWorkers()
