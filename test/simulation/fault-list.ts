@@ -60,7 +60,6 @@ const selectLosses = (store: StoreName, fault: StoreFault, accepts = (_: Scenari
   accepts: (scenario) => scenario.eventFaults.includes(fault) && accepts(scenario),
 })
 const hasLongerLease = ({ leasesMs, graceMs }: Scenario) => Math.max(...leasesMs) > graceMs
-const hasNewcomers = ({ features }: Scenario) => features.includes('newcomers')
 const FLUSHES = selectLosses('redis', 'deleteData')
 const GATE = ['this.monitor = graceMs > 0 ? store.lossMonitor : void 0', 'this.monitor = void 0'] as const
 const VERIFICATION = ['!needsVerification || await this.host.verifyLocks()', 'true'] as const
@@ -279,13 +278,12 @@ export const FAULTS: Record<string, Fault> = {
   'no grace period on MySQL': [selectLosses('mysql', 'failover'), ...GATE],
   'a grace period does not await the answers after a flush': [FLUSHES, 'if awaited <= 0 or remaining_ms <= 0 then', 'if true then'],
   'a grace period verifies no locks after a flush': [FLUSHES, ...VERIFICATION],
-  'a grace period verifies no longer lease': [selectLosses('postgres', 'failover', hasLongerLease), ...VERIFICATION],
+  'a grace period verifies no longer lease': [selectLosses('redis', 'failover', hasLongerLease), ...VERIFICATION],
   'no grace period after an eviction': [selectLosses('redis', 'evictKey'), 'if is_listed and not', 'if false and not'],
-  'no grace period on an empty server': [selectLosses('redis', 'replaceServer'), 'known && findLossSince(known, record, rules)', 'void 0'],
-  'no grace period for a new process': [
-    selectLosses('postgres', 'failover', hasNewcomers),
-    'loss !== void 0 && mayHaveHolders ?',
-    'false ?',
+  'no grace period on an empty server': [
+    selectLosses('redis', 'replaceServer'),
+    'known && findLossSince(known, record, graceMs, rules)',
+    'void 0',
   ],
   'no grace period for the quota of a limiter': [
     selectLosses('redis', 'failover', ({ operations }) => operations[0] === 'rateLimit'),

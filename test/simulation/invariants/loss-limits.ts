@@ -110,11 +110,11 @@ function isUnrecognizedDump(history: History, { kind, atMs, copiedAtMs = atMs, k
   return !candidates.some(hasSeenLaterRecord)
 }
 
-/** Whether a process that has never seen the previous server may have started before any of the witnesses could report the loss. */
+/** Whether a process that knows no more than the new server may have started before any of the witnesses could report the loss. */
 function precedesReport(history: History, loss: DataLoss, { caller, startMs }: Start, witnesses: readonly Participant[]): boolean {
   const { graceMs, store } = history.scenario
   const showsLoss = startMs - loss.recordUsedAtMs < UNUSED_FACTOR[store === 'redis' ? store : 'database'] * graceMs
-  if (startMs < loss.atMs || isOnRunningServer(loss.kind) || showsLoss || knowsServer(history, caller, loss.atMs)) return false
+  if (startMs < loss.atMs || isOnRunningServer(loss.kind) || showsLoss || knowsMore(history, caller, loss)) return false
 
   // On a database, the new process sees the report with its next check.
   const reportedByMs = startMs - (store === 'redis' ? 0 : getCheckIntervalMs(graceMs))
@@ -130,9 +130,11 @@ function precedesRead(history: History, { atMs, keepsConnections }: DataLoss, { 
   return startMs - delayedMs < atMs + MYSQL_READ_AGE_MS + 2 * getRoundTripMs([caller])
 }
 
-/** Whether the process had certainly checked the server by this time. */
-function knowsServer(history: History, participant: Participant, atMs: number): boolean {
-  const { requests, limitedCalls } = history
+/** Whether the process has certainly checked the previous server, later than any grace record that has survived. */
+function knowsMore(history: History, participant: Participant, { atMs, recordUsedAtMs }: DataLoss): boolean {
+  const fromMs = recordUsedAtMs + 2 * getCheckIntervalMs(history.scenario.graceMs) + getStepMs(history)
+  const requests = history.requests.filter(({ calledAtMs }) => calledAtMs > fromMs)
+  const limitedCalls = history.limitedCalls.filter(({ calledAtMs }) => calledAtMs > fromMs)
   const isChecked = (calledAtMs: number) =>
     calledAtMs + 2 * getStepMs(history) < atMs && isUndisturbed(history, [participant], calledAtMs, calledAtMs + 2 * getStepMs(history))
   return (
@@ -149,7 +151,7 @@ function isInUse(history: History, participant: Participant, loss: DataLoss, unt
     ({ caller, calledAtMs, startMs, settledAtMs }) =>
       caller === participant && calledAtMs < loss.atMs && Math.min(startMs, settledAtMs) >= untilMs,
   )
-  return isRunning && isWaiting && knowsServer(history, participant, loss.atMs)
+  return isRunning && isWaiting && knowsMore(history, participant, loss)
 }
 
 function reportsToYoungServer({ scenario, serverFaults }: History, witness: Participant, loss: DataLoss, untilMs: number): boolean {
