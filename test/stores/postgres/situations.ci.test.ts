@@ -4,7 +4,8 @@ import { usePostgres } from '../../support/servers/postgres.js'
 import { testSituations, UNKNOWN_CODE } from '../../support/store/situation-suite.js'
 import { until } from '../../support/util/until.js'
 
-const postgres = usePostgres()
+// Without fsync, a grace period would follow each restart.
+const postgres = usePostgres({ settings: { fsync: 'on' } })
 const query = (sql: string) => postgres.server.query(sql)
 
 async function setReadOnly(value: 'on' | 'off'): Promise<void> {

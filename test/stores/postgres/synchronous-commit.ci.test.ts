@@ -2,8 +2,8 @@ import { expect, test } from 'vitest'
 import { useLocksmiths } from '../../support/locksmiths.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 
-/** With this delay, a crash loses a write that its own commit did not flush. */
-const postgres = usePostgres({ settings: { wal_writer_delay: '10s' } })
+/** With this delay, a crash loses a write that its own commit did not flush. Without fsync, a grace period would follow it. */
+const postgres = usePostgres({ settings: { wal_writer_delay: '10s', fsync: 'on' } })
 const makeLocksmith = useLocksmiths()
 
 /** A deferred trigger runs at the commit, so it sees the setting that the commit uses. */

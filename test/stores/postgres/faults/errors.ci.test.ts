@@ -1,6 +1,7 @@
 import { execFile } from 'node:child_process'
-import { isDeepStrictEqual, promisify } from 'node:util'
+import { promisify } from 'node:util'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { DatabaseLossMonitor } from '../../../../src/store/engine/documents/database-loss-monitor.js'
 import { ReplyTimes } from '../../../../src/store/reply-times.js'
 import { systemClock } from '../../../../src/util/time/clock.js'
 import { getRejection, useLocksmiths } from '../../../support/locksmiths.js'
@@ -17,10 +18,10 @@ const createLocksmith = useLocksmiths()
 
 const OPTIONS = { postgres: { table: 'public.locks' }, prefix: 'app:', ttlMs: 600_000 }
 
-/** Returns a locksmith that is connected through a proxy and has used the lock `k`, which is free. */
 /** The name of the grace record, as a literal. */
 const RECORD = "'app:\\u0001grace'"
 
+/** Returns a locksmith that is connected through a proxy and has used the lock `k`, which is free. */
 async function connectThroughProxy() {
   const database = await postgres.createDatabase()
   const proxy = await TcpProxy.start(postgres.port)
@@ -125,12 +126,11 @@ describe('an idle locksmith', () => {
   test('sends nothing and does not reconnect, and is notified again once it holds a lock', async () => {
     const { database, proxy, locksmith } = await connectThroughProxy()
     const activity = "SELECT query_start FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'halocksmith'"
-    // One check of the server follows the last request, and renews the grace record.
-    const readRecord = async () => (await database.query(`SELECT * FROM locks WHERE name = ${RECORD} AND part = 0`))[0]
-    const record = await readRecord()
+    // One check of the server follows the last request, unless it has already run.
+    const check = vi.spyOn(DatabaseLossMonitor.prototype, 'check')
+    onTestFinished(() => check.mockRestore())
     await skipAhead(60_000)
-    await until(async () => !isDeepStrictEqual(await readRecord(), record), { description: 'the last check has ended' })
-    await locksmith.query({ name: 'k' })
+    await Promise.all(check.mock.results.map(({ value }) => value))
     const before = await database.query(activity)
     await skipAhead(60_000)
     expect(await database.query(activity)).toEqual(before)

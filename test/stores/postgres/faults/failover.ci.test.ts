@@ -27,12 +27,14 @@ describe.each([true, false])('synchronous replication: %j', (synchronous) => {
     return replica
   }
 
-  test('continues locking, and can lose only unreplicated writes', async () => {
+  test('continues locking, with one holder at a time', async () => {
     const { server } = postgres
     const database = await postgres.createDatabase()
     const replica = await startReplica()
     const proxy = await TcpProxy.start(server.port)
-    const contenders = await Contenders.start(database.url({ port: proxy.port }), { ttlMs: synchronous ? 600_000 : 10_000 })
+    // A synchronous standby has every write, so progress must depend on neither a lease nor a grace period.
+    const ttlMs = synchronous ? 600_000 : 10_000
+    const contenders = await Contenders.start(database.url({ port: proxy.port }), { ttlMs, graceMs: ttlMs })
     for (let holds = 0; holds < 50; holds++) await contenders.measureNextAcquire()
     await server.stop()
     proxy.refuse()
@@ -40,12 +42,10 @@ describe.each([true, false])('synchronous replication: %j', (synchronous) => {
     proxy.routeTo(replica.port)
     proxy.resetConnections()
     await proxy.accept()
-    // If a release was lost in the failover, its grant may have to expire first.
+    // After an asynchronous failover, the grace period has to end first.
     await contenders.measureNextAcquire()
     for (let holds = 0; holds < 50; holds++) await contenders.measureNextAcquire()
-    const { violations, failures } = await contenders.stop()
-    expect(failures).toEqual([])
-    if (synchronous) expect(violations).toEqual([])
+    expect(await contenders.stop()).toMatchObject({ violations: [], failures: [] })
   })
 
   test('rejects the address of a replica until the replica is promoted', async () => {

@@ -16,7 +16,8 @@ const KILLS = Number(process.env.HALOCKSMITH_KILLS ?? 4)
 /** The lease outlasts the test, so progress never depends on a lease expiring. */
 const LONG_LEASE = { ttlMs: 600_000 }
 
-const postgres = usePostgres()
+// Without fsync, a grace period would follow each restart.
+const postgres = usePostgres({ settings: { fsync: 'on' } })
 const createLocksmith = useLocksmiths()
 useWorkers()
 
