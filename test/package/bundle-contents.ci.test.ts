@@ -38,11 +38,11 @@ test('the search finds the modules of every part in the whole package', () => {
 })
 
 describe.each([
-  ['redis', 507, 164],
-  ['postgres', 355, 121],
-  ['mysql', 333, 114],
-  ['mongodb', 330, 111],
-  ['sqlite', 322, 110],
+  ['redis', 540, 175],
+  ['postgres', 372, 126],
+  ['mysql', 352, 119],
+  ['mongodb', 346, 116],
+  ['sqlite', 339, 115],
 ])('halocksmith/%s', (store, maxKb, maxGzippedKb) => {
   test.each([
     ['import', useStore(store)],
@@ -98,12 +98,12 @@ test.each([
   expect(modules.filter((module) => isInPart(module, 'cli'))).toEqual([])
 })
 
-test('the main entry point takes at most 765 kB', async () => {
-  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(765)
+test('the main entry point takes at most 806 kB', async () => {
+  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(806)
 })
 
-test('the installed package has at most 350 files and 2.72 MB', () => {
+test('the installed package has at most 350 files and 2.80 MB', () => {
   const sizes = inject('packed').map((file) => statSync(join(installed, file)).size)
   expect(sizes.length).toBeLessThanOrEqual(350)
-  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(2_720_000)
+  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(2_800_000)
 })

@@ -392,7 +392,7 @@ function createCountingStore(): memory.MemoryStore & { requestCount: number } {
 describe('a locksmith', () => {
   test('has no methods other than those in the table', () => {
     const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(createLocksmith({ store: new memory.MemoryStore() })))
-    const internalMethods = ['constructor', 'closeOnce', 'callStore', 'toJSON']
+    const internalMethods = ['constructor', 'closeOnce', 'callStore', 'list', 'toJSON']
     expect(methods.filter((method) => !internalMethods.includes(method)).sort()).toEqual(Object.keys(METHODS).sort())
   })
 

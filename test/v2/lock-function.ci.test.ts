@@ -154,7 +154,8 @@ describe('waiting', () => {
     const [a, b] = [createLock(), createLock({ retries: 0 })]
     // A holder subscribes in the background unless it is already subscribed, as it is after `once`.
     await a.locksmith.once('warm-up', () => {})
-    await b.locksmith.query()
+    // The first request also checks the server.
+    await b.locksmith.once('first request', () => {})
     await a('k')
     const { result, calls } = await redis.countCommands(() => call(b, 'k'))
     expect(result.args).toHaveLength(1)

@@ -212,7 +212,7 @@ describe('redisClient', () => {
       await waitForWaiters(other.locksmith, 'k')
       await release()
       await (await waiting)()
-      await lock.close()
+      await Promise.all([lock.close(), other.close()])
       expect(await ping()).toBeTruthy()
       await until(async () => (await redis.command('PUBSUB', 'CHANNELS', '*')).length === 0, {
         description: 'the locksmith has unsubscribed',

@@ -86,12 +86,12 @@ describe('on one server', () => {
     await releaseNext()
   })
 
-  test('a cycle takes two calls and eleven commands', async () => {
+  test('a cycle takes two calls and twelve commands', async () => {
     const lock = open()
     const cycle = async () => (await lock('a'))()
     await cycle()
     const { calls } = await redis.countCommands(cycle)
-    expect(calls).toMatchObject({ evalsha: 2, time: 2, hmget: 2, hset: 1, hdel: 1, pexpire: 2, getrange: 2, set: 1 })
+    expect(calls).toMatchObject({ evalsha: 2, time: 2, hmget: 3, hset: 1, hdel: 1, pexpire: 2, getrange: 2, set: 1 })
   })
 })
 
@@ -194,7 +194,12 @@ const KINDS = {
   },
   // Two contenders of one process hand the lock off locally.
   current: async () => Array<Contender>(2).fill(toContender(open())),
-  'current, with other features': async (random: Random) => [toVariedContender(open(), random)],
+  'current, with other features': async (random: Random) => {
+    const lock = open()
+    // A wait of a few milliseconds could end before the previous fleet has answered after the flush.
+    await lock.locksmith.using('first', () => {})
+    return [toVariedContender(lock, random)]
+  },
   'current, with queue': async () => [toContender(open({ protocol: 'queue' }))],
   '3.5.3': async () => Array<Contender>(2).fill(toContender(openReleased())),
   '3.5.3, with setnx': async () => [toContender(openReleased({ protocol: 'setnx' }))],

@@ -100,10 +100,9 @@ describeEachStore((store) => {
       const name = uniqueName()
       const { by, ran, runs, end } = createCallbacks()
       let release = () => {}
+      const mayRelease = new Promise<void>((resolve) => (release = resolve))
       const first = locksmith.once(name, async (lock) => {
-        await new Promise<void>((resolve) => {
-          release = resolve
-        })
+        await mayRelease
         await lock.release()
         return by('released')()
       })

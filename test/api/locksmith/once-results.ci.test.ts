@@ -121,11 +121,10 @@ describeEachStore((store) => {
       const properties = { name: 'NotFoundError', code: 'E_PAGE', status: 404 }
       const error = createError({ ...properties, config: { headers: { authorization: 'secret' } }, response: {} })
       let finish = () => {}
+      const mayFinish = new Promise<void>((resolve) => (finish = resolve))
       const first = getRejection(
         runner.once(name, async () => {
-          await new Promise<void>((resolve) => {
-            finish = resolve
-          })
+          await mayFinish
           throw error
         }),
       )
@@ -162,8 +161,9 @@ describeEachStore((store) => {
       const [runner, follower] = [create(), create()]
       const controller = new AbortController()
       const options = isOption ? { signal: controller.signal } : {}
-      const first = getRejection(runner.once(name, options, (lock) => run(controller, lock)))
-      await until(async () => (await runner.query({ name })).held.length === 1)
+      const callback = vi.fn((lock: HeldLock) => run(controller, lock))
+      const first = getRejection(runner.once(name, options, callback))
+      await until(() => callback.mock.calls.length > 0)
       const others = [follower, follower, runner].map((locksmith, i) => locksmith.once(name, () => `run ${i}`))
       await waitForWaiters(runner, name, 2)
       controller.abort(isOption ? new Error('the browser was closed') : undefined)
@@ -174,8 +174,9 @@ describeEachStore((store) => {
     test('a run that aborts when its locksmith closes is taken over by a waiter', async () => {
       const name = uniqueName()
       const [runner, follower] = [create(), create()]
-      const first = getRejection(runner.once(name, { keepMs: 60_000 }, (lock) => delay(60_000, undefined, { signal: lock.signal })))
-      await until(async () => (await follower.query({ name })).held.length === 1)
+      const run = vi.fn((lock: HeldLock) => delay(60_000, undefined, { signal: lock.signal }))
+      const first = getRejection(runner.once(name, { keepMs: 60_000 }, run))
+      await until(() => run.mock.calls.length > 0)
       const second = follower.once(name, () => 'done')
       await waitForWaiters(follower, name, 1)
       await runner.close()
