@@ -167,7 +167,8 @@ export class GraceGate {
   private reportIfPaused(request: ClaimRequest, role: Role | undefined): void {
     const watch = this.findWatch(request.name)
     const pause = getBlockingPause(watch, request, role)
-    if (watch !== undefined && pause !== undefined && pause.cause !== 'flush') this.report(watch, pause, request, role)
+    const isRunning = pause !== undefined && pause.cause !== 'flush' && pause.remainingMs > 0
+    if (watch !== undefined && isRunning) this.report(watch, pause, request, role)
   }
 
   private reportRefusal({ refusal }: ServerWatch): void {
