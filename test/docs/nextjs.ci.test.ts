@@ -9,7 +9,8 @@ import { usePostgres } from '../support/servers/postgres.js'
 import { until } from '../support/util/until.js'
 import { copyPackage, writeExampleProject } from './example-project.js'
 
-const postgres = usePostgres()
+// Without fsync, a grace period would follow a restart.
+const postgres = usePostgres({ settings: { fsync: 'on' } })
 const startProgram = usePrograms()
 
 const MAIN = `import { once } from 'node:events'

@@ -24,7 +24,8 @@ const INTERRUPT_AND_THROW = "if (await interrupt()) throw new Error('Declined')"
 
 const insertBefore = (code: string, statement: string) => ({ [code]: `${statement}\n${code}` })
 
-const redis = useRedis()
+// The servers are durable, so no grace period follows their restarts.
+const redis = useRedis({ args: ['--appendonly', 'yes', '--appendfsync', 'always'] })
 
 /** Runs the example with its `using()` call as the request, in a project that has only halocksmith and `packages`. */
 async function runExample(example: string, packages: readonly string[], target: Target): Promise<Outcomes> {
@@ -40,7 +41,7 @@ async function runExample(example: string, packages: readonly string[], target: 
 }
 
 describe('PostgreSQL', () => {
-  const postgres = usePostgres()
+  const postgres = usePostgres({ settings: { fsync: 'on' } })
   const run = (example: string, packages = ['pg']) =>
     runExample(example, packages, {
       env: { DATABASE_URL: postgres.url, REDIS_URL: redis.url },

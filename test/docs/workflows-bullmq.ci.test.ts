@@ -12,7 +12,8 @@ import { copyPackage, getEnginePackages, writeExampleProject } from './example-p
 import { createShell, expectTranscript } from './transcripts.js'
 
 const redis = useRedis()
-const postgres = usePostgres()
+// Without fsync, a grace period would follow a restart.
+const postgres = usePostgres({ settings: { fsync: 'on' } })
 const startProgram = usePrograms()
 const HEADING = 'BullMQ'
 const CHARGE = 'delay(500, undefined, { signal })'

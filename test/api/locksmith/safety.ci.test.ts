@@ -82,8 +82,8 @@ describeEachStore((store) => {
   describe('after the store has lost a lock', () => {
     /** A locksmith verifies its locks when it subscribes, which would reveal the loss. `once()` subscribes before it starts. */
     async function createSubscribed() {
-      // The new holder's write looks like contention, which would end local handoffs after 50 ms.
-      const locksmith = create({ handOverMs: 60_000 })
+      // The new holder's write looks like contention, which would end local handoffs after 50 ms. A check of the server would reveal the loss too.
+      const locksmith = create({ handOverMs: 60_000, graceMs: 0 })
       await locksmith.once('subscribe', () => {})
       return locksmith
     }

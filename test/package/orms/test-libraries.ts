@@ -77,7 +77,8 @@ const EXPECTED = {
 
 /** Declares a test for each library that belongs to the tier. */
 export function testLibraries(tier: 'ci' | 'matrix'): void {
-  const postgres = requirePostgres()
+  // Without fsync, a grace period would follow a restart.
+  const postgres = requirePostgres({ settings: { fsync: 'on' } })
   beforeAll(async () => void (await postgres.server.query('CREATE ROLE app')))
   const libraries = Object.entries(LIBRARIES)
 

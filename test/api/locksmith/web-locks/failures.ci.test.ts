@@ -25,7 +25,7 @@ describeEachStore((store) => {
 
   if (redis)
     test('requests made during an outage are granted in order', async () => {
-      const { locks } = create()
+      const { locks } = create({ graceMs: 2_000 })
       await locks.request('a', () => {})
       await redis.server.kill()
       const order: number[] = []
