@@ -60,6 +60,9 @@ const selectLosses = (store: StoreName, fault: StoreFault, accepts = (_: Scenari
   accepts: (scenario) => scenario.eventFaults.includes(fault) && accepts(scenario),
 })
 const hasLongerLease = ({ leasesMs, graceMs }: Scenario) => Math.max(...leasesMs) > graceMs
+/** The window outlasts most outages, and no concurrency slot waits for the grace period instead. */
+const usesLongQuota = ({ operations, rateLimit: { windowMs, concurrency }, graceMs }: Scenario) =>
+  operations[0] === 'rateLimit' && windowMs >= 3_000 && windowMs < graceMs && concurrency === undefined
 const FLUSHES = selectLosses('redis', 'deleteData')
 const GATE = ['this.monitor = graceMs > 0 ? store.lossMonitor : void 0', 'this.monitor = void 0'] as const
 const VERIFICATION = ['!needsVerification || await this.host.verifyLocks()', 'true'] as const
@@ -285,11 +288,7 @@ export const FAULTS: Record<string, Fault> = {
     'known && findLossSince(known, record, graceMs, rules)',
     'void 0',
   ],
-  'no grace period for the quota of a limiter': [
-    selectLosses('redis', 'failover', ({ operations }) => operations[0] === 'rateLimit'),
-    'role?.grace === "none"',
-    'role?.grace',
-  ],
+  'no grace period for the quota of a limiter': [selectLosses('redis', 'failover', usesLongQuota), 'role?.grace === "none"', 'role?.grace'],
   'a grace period after a durable restart': [
     selectLosses('redis', 'outage', ({ redis }) => redis.isDurable),
     ' || server.isDurable === true',
