@@ -11,6 +11,7 @@ import { settles } from '../../../support/util/settles.js'
 import { eventually, until } from '../../../support/util/until.js'
 import {
   type Application,
+  type ApplicationOptions,
   acquireAtOnce,
   createNames,
   findFreeNames,
@@ -32,7 +33,7 @@ interface Fixture {
   readonly plainServer: TestRedis
   readonly proxy: { readonly port: number }
   /** Connects an application with the client under test, by default to the proxy. */
-  connect(port?: number): Promise<Application>
+  connect(port?: number, options?: ApplicationOptions): Promise<Application>
   /** Connects an application to the proxy with a URL. */
   connectOther(): Promise<Application>
 }
@@ -45,7 +46,7 @@ export function testApplications(kind: ProxyKind, clientIds: readonly string[]):
     const connectApplication = useApplications()
 
     describe.each(clientIds)('%s', (id) => {
-      const connect = (port = proxy.port) => connectApplication(id, getHandshake(kind), port)
+      const connect = (port = proxy.port, options?: ApplicationOptions) => connectApplication(id, getHandshake(kind), port, options)
       const connectOther = () => connectApplication(URL_OPTION, 'default', proxy.port)
       const fixture = { id, kind, shards, plainServer, proxy, connect, connectOther }
       testBursts(fixture)

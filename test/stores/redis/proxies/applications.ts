@@ -72,7 +72,7 @@ export interface Application {
   expectOwnCommandWorks(): Promise<void>
 }
 
-interface ApplicationOptions {
+export interface ApplicationOptions {
   readonly username?: string
   readonly password?: string
   readonly locksmith?: LocksmithOptions
