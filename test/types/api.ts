@@ -54,6 +54,7 @@ export const locksmithOptions: Required<Omit<LocksmithOptions, 'store'>> = {
   name: '',
   handOverLimit: 16,
   handOverMs: 50,
+  graceMs: 30_000,
   detectDeadlocks: false,
   onWarning: ({ code, message }) => `${code}: ${message}`,
   renewInThread: true,
