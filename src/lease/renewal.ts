@@ -2,7 +2,6 @@
 
 import type { ClaimRequest, HolderUpdate, LockStore, OwnerBinding, RenewReply } from '../store/store.js'
 import type { Custodian, LeaseTerms } from './lease.js'
-import type { SessionContext } from './session-context.js'
 import type { SharedGrant } from './shared-grant.js'
 
 export type HeldReply = Extract<RenewReply, { status: 'held' }>
@@ -21,6 +20,12 @@ export interface RenewalTarget {
   readonly sharedGrant: Pick<SharedGrant, 'lastToken' | 'raiseToken'>
 }
 
+/** The part of the `SessionContext` that a renewal needs. */
+interface RenewalContext {
+  readonly store: LockStore
+  readonly isRaisedByOwner: (name: string, id: string) => Promise<boolean>
+}
+
 /** The arguments of `LockStore.renew()`. */
 export interface Renewal {
   readonly ttlMs: number
@@ -32,7 +37,7 @@ export interface Renewal {
 
 /** Every renewal of the main thread. Calls `apply` in the same tick as the check, so that the verdict cannot become outdated. */
 export async function sendRenewal<T>(
-  { store, isRaisedByOwner }: SessionContext,
+  { store, isRaisedByOwner }: RenewalContext,
   target: RenewalTarget,
   { ttlMs, holder, minReplicas = target.terms.minReplicas, binding }: Renewal,
   apply: (reply: CheckedReply) => T,
