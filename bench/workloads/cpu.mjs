@@ -56,7 +56,8 @@ async function measureLoads(bench, suffix) {
     for (const worker of groups.flat()) await worker.call('run', { inFlight, durationMs: warmUpMs })
     const [current = [], baseline = []] = await interleave(rounds, groups, async (group, round) => {
       const serverBeforeUs = readCpuUs(bench.store.pids)
-      const { cycles, clientCpuMs } = await group[round % processes]?.call('run', { inFlight, durationMs: roundMs })
+      const worker = /** @type {(typeof group)[number]} */ (group[round % processes])
+      const { cycles, clientCpuMs } = await worker.call('run', { inFlight, durationMs: roundMs })
       return { processUs: (1_000 * clientCpuMs) / cycles, serverUs: (readCpuUs(bench.store.pids) - serverBeforeUs) / cycles }
     })
     const summarize = (/** @type {keyof Round} */ key) => [
@@ -78,7 +79,9 @@ async function measureLoads(bench, suffix) {
 function readCpuUs(pids) {
   const threads = pids.flatMap((pid) => readOrEmpty(() => readdirSync(`/proc/${pid}/task`)).map((id) => `/proc/${pid}/task/${id}`))
   const readWords = (/** @type {string} */ path) => readOrEmpty(() => readFileSync(path, 'utf8').match(/\d+/g) ?? [])
-  const timesUs = threads.map((thread) => Number(readWords(`${thread}/schedstat`)[0] ?? 0) / 1_000 + readCpuUs(readWords(`${thread}/children`)))
+  const timesUs = threads.map(
+    (thread) => Number(readWords(`${thread}/schedstat`)[0] ?? 0) / 1_000 + readCpuUs(readWords(`${thread}/children`)),
+  )
   return timesUs.reduce((sum, us) => sum + us, 0)
 }
 

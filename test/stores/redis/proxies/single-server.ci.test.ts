@@ -5,7 +5,7 @@ import { useLocksmiths } from '../../../support/locksmiths.js'
 import { ACL_RULES, getDenials } from '../../../support/servers/acl-rules.js'
 import { startProxy } from '../../../support/servers/proxy.js'
 import { type TestRedis, useRedis } from '../../../support/servers/redis.js'
-import { eventually, until } from '../../../support/util/until.js'
+import { eventually } from '../../../support/util/until.js'
 import {
   acquireAtOnce,
   CI_CLIENTS,
