@@ -83,7 +83,7 @@ export class GraceGate {
     }
     const pause = getBlockingPause(checked, claim, undefined)
     // A request can reach the new server shortly before the check that begins the pause.
-    if (pause !== undefined && ageMs < pause.elapsedMs + MAX_WITHHELD_MS) throw new GraceFailure(pause)
+    if (pause !== undefined && ageMs < pause.elapsedMs + (pause.earlierMs ?? 0) + MAX_WITHHELD_MS) throw new GraceFailure(pause)
   }
 
   allowsHandoff(name: string): boolean {

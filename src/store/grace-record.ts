@@ -24,7 +24,7 @@ export interface GraceRecord<Server> {
   readonly usedMs: number
   /** How the data came to this server. Absent if the server had no record. */
   readonly origin?: { readonly usedMs: number; readonly loss?: Loss | undefined } | undefined
-  readonly pause?: (Loss & { readonly fromMs: number; readonly untilMs: number }) | undefined
+  readonly pause?: (Loss & { readonly fromMs: number; readonly untilMs: number; readonly earlierMs?: number | undefined }) | undefined
 }
 
 /** What a store knows about its kind of server. */
@@ -65,8 +65,8 @@ export function reviseRecord<Server>(
 /** Returns the running pause of a record, if there is one. */
 export function getPause({ pause }: GraceRecord<unknown>, nowMs: number): Pause | undefined {
   if (pause === undefined || pause.untilMs <= nowMs) return undefined
-  const { cause, minReplicas, fromMs, untilMs } = pause
-  return { cause, minReplicas, elapsedMs: nowMs - fromMs, remainingMs: untilMs - nowMs }
+  const { cause, minReplicas, earlierMs, fromMs, untilMs } = pause
+  return { cause, minReplicas, earlierMs, elapsedMs: nowMs - fromMs, remainingMs: untilMs - nowMs }
 }
 
 /**
@@ -136,7 +136,11 @@ function extendPause<Server>(record: GraceRecord<Server>, loss: Loss, fromMs: nu
     return cancelsExemption ? { ...record, pause: { ...pause, minReplicas: undefined } } : record
   }
 
+  const { cause, minReplicas } = loss
+  if (pause === undefined || pause.untilMs <= nowMs) return { ...record, pause: { cause, minReplicas, fromMs, untilMs } }
+
   // Replicas that cover this loss say nothing about an earlier one.
-  const continuesOtherLoss = pause !== undefined && pause.untilMs > nowMs && (pause.fromMs !== fromMs || pause.minReplicas === undefined)
-  return { ...record, pause: { cause: loss.cause, minReplicas: continuesOtherLoss ? undefined : loss.minReplicas, fromMs, untilMs } }
+  const keepsExemption = pause.fromMs === fromMs && pause.minReplicas !== undefined
+  const earlierMs = Math.max(0, fromMs - pause.fromMs) + (pause.earlierMs ?? 0)
+  return { ...record, pause: { cause, minReplicas: keepsExemption ? minReplicas : undefined, fromMs, untilMs, earlierMs } }
 }

@@ -20,6 +20,8 @@ export interface GracePeriod {
 export interface Pause extends GracePeriod {
   /** How long ago the lost writes were made, at the latest. */
   readonly elapsedMs: number
+  /** For how long grants had then already been withheld, because of an earlier loss. */
+  readonly earlierMs?: number | undefined
   /** A write has survived if this many replicas acknowledged it. Undefined if no number is enough. */
   readonly minReplicas?: number | undefined
 }

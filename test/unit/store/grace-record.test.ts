@@ -120,6 +120,11 @@ describe('a pause', () => {
     expect(revise(restarted, PROMOTED, {}, NOW_MS + GRACE_MS).pause).toMatchObject({ cause: 'failover', minReplicas: 2 })
   })
 
+  test('remembers since when grants are withheld if a second loss continues it', () => {
+    const record = revise(revise(usedAgo(100), RESTARTED), PROMOTED, {}, NOW_MS + 5_000)
+    expect(getPause(record, NOW_MS + 6_000)).toMatchObject({ elapsedMs: 1_000, earlierMs: 5_000 })
+  })
+
   test('exempts no writes once a process knows that the promoted replica was behind', () => {
     const exempting = revise(usedAgo(10_000), PROMOTED, { remembered: usedAgo(5_500) })
     expect(exempting.pause?.minReplicas).toBe(2)

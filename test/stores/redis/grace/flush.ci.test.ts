@@ -76,6 +76,20 @@ describe.concurrent('after a flush', () => {
     await contender.using('k', BRIEFLY, () => {})
   })
 
+  test('a holder of the v2 API is also awaited if its process has found the loss before', async (context) => {
+    const server = await startOwnRedis(context)
+    const contender = await new Fleet(context, { url: server.url }).connect()
+    const lock = halocksmith({ url: server.url })
+    context.onTestFinished(() => lock.close({ drainMs: 0 }))
+    const held = await lock.locksmith.acquire('k', { ...LONG_LEASE, autoExtend: false })
+    await server.command('FLUSHALL')
+    await expect(held.extend()).rejects.toMatchObject({ code: 'LOCK_LOST' })
+
+    expect(await getRejection(contender.tryAcquire('k'))).toMatchObject({ message: expect.stringContaining('flushed') })
+    await held.release()
+    await contender.using('k', BRIEFLY, () => {})
+  })
+
   test('a lock keeps one holder while that is stopped', async (context) => {
     const server = await startOwnRedis(context)
     await new Fleet(context, { url: server.url, graceMs: SHORT_GRACE_MS }).expectOneHolder({ cause: () => server.command('FLUSHALL') })
