@@ -222,7 +222,8 @@ export class FaultFixture {
    * tombstones remain.
    */
   async expectClean(withinMs = 10_000): Promise<void> {
-    const checker = createLocksmith({ url: this.server.url, prefix: this.keys.prefix })
+    // Only an orphaned grant should make it wait, and not a loss that the test has caused.
+    const checker = createLocksmith({ url: this.server.url, prefix: this.keys.prefix, graceMs: 0 })
     try {
       for (const name of (await this.redis.keys()).flatMap((key) => this.keys.parseStateKey(key) ?? [])) {
         await (await checker.acquire(name, { waitMs: withinMs })).release()

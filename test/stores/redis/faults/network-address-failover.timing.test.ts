@@ -9,6 +9,9 @@ import { settles } from '../../../support/util/settles.js'
  * of its connections.
  */
 
+/** A grace period follows each of these failovers. */
+const SHORT_GRACE = { graceMs: 1_000, onWarning() {} }
+
 const openFixture = useFaultFixtures()
 beforeAll(() => preloadLibraries(ONE_PER_ADAPTER))
 
@@ -35,9 +38,9 @@ test.concurrent.for(Object.entries(CONFIGURATIONS))(
   '%s: held locks, releases, waiters and new claims continue on the new primary',
   async ([, getOptions], context) => {
     const [fixture, next] = [await openFixture(context, {}), await openFixture(context, {})]
-    const locksmith = await fixture.createLocksmith({ ...getOptions(fixture), ttlMs: 20_000 })
+    const locksmith = await fixture.createLocksmith({ ...SHORT_GRACE, ...getOptions(fixture), ttlMs: 20_000 })
     const [kept, released] = [await locksmith.acquire(`kept ${fixture.name}`), await locksmith.acquire(`left ${fixture.name}`)]
-    const other = await fixture.createLocksmith({ ...getOptions(fixture) })
+    const other = await fixture.createLocksmith({ ...SHORT_GRACE, ...getOptions(fixture) })
     const held = await locksmith.acquire(fixture.name)
     const waiting = other.acquire(fixture.name)
     await fixture.events.waitFor('waiting')
@@ -58,7 +61,7 @@ test.concurrent.for(Object.entries(CONFIGURATIONS))(
 
 test.concurrent('reconnects at most once a second during the failover', async (context) => {
   const [fixture, next] = [await openFixture(context, {}), await openFixture(context, {})]
-  const locksmith = await fixture.createLocksmith({ url: fixture.proxy.url })
+  const locksmith = await fixture.createLocksmith({ ...SHORT_GRACE, url: fixture.proxy.url })
   await fixture.warmUp(locksmith)
   await fixture.redis.command('REPLICAOF', next.server.host, next.server.port)
   const startedMs = performance.now()
@@ -77,7 +80,7 @@ test.concurrent('follows a failover in which the addresses of the primary and th
   next.proxy.routeTo(next.server)
   await next.redis.command('REPLICAOF', fixture.server.host, fixture.server.port)
   await fixture.eventually(async () => expect(await next.redis.command('INFO', 'replication')).toContain('master_link_status:up'))
-  const locksmith = await fixture.createLocksmith({ nodes: [fixture.proxy.port, next.proxy.port] })
+  const locksmith = await fixture.createLocksmith({ ...SHORT_GRACE, nodes: [fixture.proxy.port, next.proxy.port] })
   const lock = await locksmith.acquire(fixture.name)
   await failOver(fixture, next)
   next.proxy.routeTo(fixture.server)
@@ -106,8 +109,8 @@ test.concurrent.for(ONE_PER_ADAPTER)(
     const [fixture, next] = [await openFixture(context, {}), await openFixture(context, {})]
     const { client, dispose } = await connect(fixture.proxy.port)
     const [locksmith, other] = [
-      await fixture.createLocksmith({ client, ttlMs: 20_000 }),
-      await fixture.createLocksmith({ url: fixture.proxy.url }),
+      await fixture.createLocksmith({ ...SHORT_GRACE, client, ttlMs: 20_000 }),
+      await fixture.createLocksmith({ ...SHORT_GRACE, url: fixture.proxy.url }),
     ]
     const held = await locksmith.acquire(fixture.name)
     await fixture.warmUp(other)
@@ -117,7 +120,9 @@ test.concurrent.for(ONE_PER_ADAPTER)(
     // The waiter needs a notification from the new primary, which subscribers of the former one do not receive.
     const waiting = locksmith.acquire(fixture.name)
     await fixture.events.waitFor('waiting')
-    await next.eventually(async () => expect(await next.redis.command('PUBSUB', 'CHANNELS', `${fixture.keys.prefix}*`)).toHaveLength(2))
+    await next.eventually(async () =>
+      expect(await next.redis.command('PUBSUB', 'CHANNELS', `${fixture.keys.inboxPrefix}*`)).toHaveLength(2),
+    )
     await otherLock.release()
     expect(await (await settles(waiting)).release()).toEqual({ released: true })
     await Promise.all([locksmith.close(), other.close()])
