@@ -56,10 +56,10 @@ export class WaitTimeouts {
 
   /** Returns undefined if no request has failed, and the store has reported the lock as busy or is responding to other requests. */
   private getUnavailableError({ claim, queue, startedAtMs }: PendingClaim): Error | undefined {
-    const graceFailure = this.graceGate.explain(claim, claim.role)
+    const { hasAnswered, lastError } = queue ?? {}
+    const graceFailure = this.graceGate.explain(claim, claim.role, hasAnswered)
     if (graceFailure !== undefined) return createStoreError(claim.name, this.store.lastError ?? graceFailure)
 
-    const { hasAnswered, lastError } = queue ?? {}
     const isUsable = lastError === undefined && (hasAnswered === true || isResponding(this.store, this.clock.now(), startedAtMs))
     return isUsable ? undefined : createStoreError(claim.name, this.store.lastError ?? lastError)
   }

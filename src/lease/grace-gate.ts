@@ -96,10 +96,15 @@ export class GraceGate {
     return watch === undefined || isOpen(watch, claim, role)
   }
 
-  /** Says why a claim cannot be granted now, if a grace period is the reason. */
-  explain(claim: GatedClaim, role: Role | undefined): GraceFailure | undefined {
+  /**
+   * Says why a claim cannot be granted now, if a grace period is the reason.
+   *
+   * @param isBusy the store has reported a holder. The usual short wait after a flush, or in a first run, is then not to blame
+   */
+  explain(claim: GatedClaim, role: Role | undefined, isBusy = false): GraceFailure | undefined {
     const pause = getBlockingPause(this.findWatch(claim.name), claim, role)
-    return pause && new GraceFailure(pause)
+    const isBrief = pause?.cause === 'flush' && this.graceMs - pause.remainingMs < MAX_WITHHELD_MS
+    return pause === undefined || (isBusy && isBrief) ? undefined : new GraceFailure(pause)
   }
 
   /** Fails the requests that wait here. The checks go on for the locks that are still held. */

@@ -231,6 +231,15 @@ describe('during a pause', () => {
     expect(gate.explain(REQUEST, undefined)?.message).toMatch(/failed over/)
   })
 
+  test('a busy lock is blamed on a flush only once the answers are overdue', async () => {
+    const { clock, gate, host, change } = setUp()
+    host.holdsLocks.mockReturnValue(true)
+    await change('flush')
+    expect([gate.explain(REQUEST, undefined), gate.explain(REQUEST, undefined, true)]).toEqual([expect.any(GraceFailure), undefined])
+    await clock.advance(MAX_WITHHELD_MS)
+    expect(gate.explain(REQUEST, undefined, true)).toBeInstanceOf(GraceFailure)
+  })
+
   test('no handoff or pushed grant is used, except on another server', async () => {
     const { gate, isGranted, change } = setUp()
     await change('failover')
