@@ -63,10 +63,10 @@ test.each([
   await next
   expect(await secondApp[0].forceRelease('n')).toBe(1)
   await subscriber.command('PING')
-  expect(publishedChannels.filter((channel) => !channel.endsWith('grace:0'))).toHaveLength(2)
+  expect(publishedChannels.filter((channel) => channel !== `${second}grace:0`)).toHaveLength(2)
   for (const channel of publishedChannels) {
     expect(inboxes).not.toContain(channel)
-    expect(channel.startsWith(`${second}inbox:`)).toBe(true)
+    expect(channel.startsWith(`${second}inbox:`) || channel === `${second}grace:0`).toBe(true)
   }
   await waitForWaiters(firstApp[0], 'n')
   await held.release()

@@ -63,6 +63,9 @@ test('blocked for longer than the lease: the lock is lost before the callback ca
     { grant: 'pushed', ttlMs: 700, busyMs: 700, untilFile: createTempFile('pushed') },
   ]
   const [[other], busy] = await Promise.all([spawnLockWorkers(redis, 1) as Promise<[LockWorker]>, spawnBusy(cases)])
+  // The first lock on a new server is withheld for longer than these leases. Its repeated request would leave a tombstone.
+  await other.acquire({ name: 'first', handle: 'first' })
+  await other.release('first')
   const run = async (testCase: Case, holder: Worker) => {
     const name = getLockName(testCase)
     const resource = `resource of ${name}`
