@@ -220,7 +220,8 @@ export class ServerWatch {
     if (this.isClosed) return
     this.timer = this.clock.after(delayMs, () => {
       this.timer = undefined
-      const isInUse = this.wasUsed || this.waiters.length > 0 || this.host.holdsLocks()
+      // A past request is no reason to reopen a connection that was closed as idle.
+      const isInUse = (this.wasUsed && this.monitor.isDisconnected !== true) || this.waiters.length > 0 || this.host.holdsLocks()
       this.wasUsed = false
       if (isInUse) this.start()
       else this.isCurrent = false

@@ -55,6 +55,8 @@ export interface LossListener {
 }
 
 export interface LossMonitor {
+  /** A check would have to connect first. */
+  readonly isDisconnected?: boolean
   /** Identifies the server of a lock, across failovers. The first check may change the result. Undefined if losses cannot be detected. */
   getServer(name: string): string | undefined
   /** Returns a function that removes the listener. */

@@ -81,6 +81,8 @@ export function testHandoff(getVersions: () => FleetVersions, observer: Observer
   describe.each(ORDERS)('%s first', (_first, inOrder) => {
     test.each(RECIPES)('hands off %s by notification', async (_label, recipe, other) => {
       const [{ worker: holder }, { worker: waiter }] = inOrder(getVersions())
+      // The first lock on a Redis server that has just started waits for a timer, which would be stopped too.
+      await waiter.release((await waiter.acquire({ name: 'first' })).handle)
       await stopPolling(waiter)
       const held = await holder.acquire({ name: 'n', recipe })
       const waiting = waiter.acquire({ name: 'n', recipe: other })

@@ -65,6 +65,10 @@ export class RedisLossMonitor implements LossMonitor {
     return !this.isSharded && !this.pipeline.quirks.declareAllKeys && this.channel !== undefined
   }
 
+  get isDisconnected(): boolean {
+    return !this.client.isUp
+  }
+
   getServer(name: string): string | undefined {
     if (this.shards === undefined) return this.isSharded ? undefined : ONLY_SERVER
     // The check of this placeholder finds the shards.
