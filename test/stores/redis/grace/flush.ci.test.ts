@@ -90,6 +90,16 @@ describe.concurrent('after a flush', () => {
     await contender.using('k', BRIEFLY, () => {})
   })
 
+  test('nobody waits, however many locksmiths are connected', async (context) => {
+    const server = await startOwnRedis(context)
+    const fleet = new Fleet(context, { url: server.url })
+    for (let count = 0; count < 40; count++) {
+      const locksmith = await fleet.connect()
+      await server.command('FLUSHALL')
+      await locksmith.using('k', BRIEFLY, () => {})
+    }
+  })
+
   test('a lock keeps one holder while that is stopped', async (context) => {
     const server = await startOwnRedis(context)
     await new Fleet(context, { url: server.url, graceMs: SHORT_GRACE_MS }).expectOneHolder({ cause: () => server.command('FLUSHALL') })

@@ -76,7 +76,8 @@ local function publish_call(key, channel)
   local receivers = channel ~= '-' and try_command('PUBLISH', name, server_us_text) or 0
   local counts = receivers > 0 and try_command('PUBSUB', 'NUMSUB', name)
   own_call = server_us_text
-  redis.call('HSET', key, 'call', server_us_text, 'awaited', counts and counts[2] or receivers)
+  -- For some numbers of subscribers, Valkey 9.1 replies to NUMSUB with a far larger one.
+  redis.call('HSET', key, 'call', server_us_text, 'awaited', counts and math.min(counts[2], receivers) or receivers)
 end
 
 -- Counts the caller's answer, and repeats the request if that is due. Returns for how many ms the remaining answers are awaited.
