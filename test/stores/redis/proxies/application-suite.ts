@@ -81,8 +81,7 @@ function testBursts({ id, kind, shards, plainServer, proxy, connect, connectOthe
 
   test('they are not granted again after a reconnect', async () => {
     const relay = await startProxy(proxy)
-    // The move loses all locks, so a grace period follows it.
-    const holder = await connect(relay.port, { locksmith: { graceMs: 500 } })
+    const holder = await connect(relay.port)
     await releaseAtOnce(await acquireAtOnce(holder.locksmith, createNames('before')))
 
     await reconnect(holder, relay)
@@ -92,7 +91,8 @@ function testBursts({ id, kind, shards, plainServer, proxy, connect, connectOthe
   /** Connects to a single server until bursts are batched, and then sends new connections to the proxy. */
   async function connectAndMoveAddress(): Promise<{ holder: Application; relay: RedisProxy }> {
     const relay = await startProxy(plainServer)
-    const holder = await connect(relay.port)
+    // The move loses all locks, so a grace period follows it.
+    const holder = await connect(relay.port, { locksmith: { graceMs: 500 } })
     await releaseAtOnce(await acquireAtOnce(holder.locksmith, createNames('before')))
     await waitUntilBatched(holder.locksmith, relay)
     relay.routeTo({ host: relay.host, port: proxy.port })
