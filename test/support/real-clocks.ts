@@ -7,6 +7,7 @@ import type { HeldLock } from '../../src/index.js'
 import { DocumentStore } from '../../src/store/engine/documents/document-store.js'
 import { BackendCaller } from '../../src/store/engine/records/backend-caller.js'
 import { ReconnectingConnection } from '../../src/store/postgres/connection/reconnecting-connection.js'
+import { RedisLossMonitor } from '../../src/store/redis/grace/redis-loss-monitor.js'
 import { SqliteBackend } from '../../src/store/sqlite/sqlite-backend.js'
 import { type Clock, hrtimeClock, MemoryClock, systemClock } from '../../src/util/time/clock.js'
 import { until } from './util/until.js'
@@ -31,6 +32,8 @@ function countInFlight(prototype: any, method: string): void {
 }
 countInFlight(ReconnectingConnection.prototype, 'run')
 countInFlight(BackendCaller.prototype, 'call')
+// Each skip makes a check of the server due, which no test awaits.
+countInFlight(RedisLossMonitor.prototype, 'check')
 
 /**
  * Advances the clocks of all locksmiths and memory stores in this process, for the rest of the test file. Resolves when the timers that
