@@ -35,7 +35,7 @@ export interface ServerRules<Server> {
   isSameRun(record: GraceRecord<Server>, server: Server): boolean
   /** Returns what may have been lost on the way from the record's server to this one, which has found the record. */
   findLoss(record: GraceRecord<Server>, server: Server): Loss | undefined
-  /** Whether the server can lose the record while it seems to keep running. Otherwise, somebody has deleted it on purpose. */
+  /** Whether the server can lose the record while it seems to keep running. Otherwise, it was deleted on purpose. */
   canLoseRecord?(server: Server): boolean
 }
 

@@ -936,7 +936,7 @@ export const FAULTS = {
     {
       name: 'a review of a quarantine ignores the leases of the other servers',
       file: 'src/store/redis/quorum/quarantine-reviewer.ts',
-      code: '[node, ...witnesses.map((witness) => witness.node)]',
+      code: '[node, ...peers.map((peer) => peer.node)]',
       replacement: '[node]',
       foundBy: { file: 'test/stores/redis/faults/quorum-quarantine.ci.test.ts', title: 'that only one other server has' },
     },

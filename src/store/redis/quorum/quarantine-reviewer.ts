@@ -2,12 +2,12 @@
  * Shortens the quarantine of a node to the leases that are still held. `voter-admission.ts` sets it to the longest announced lease, which
  * may have been released long ago. A review that fails, for example without permission for SCAN, leaves it at that.
  *
- * A lease that counts a lost vote is also on one of the witnesses, for at least as long as its holder relies on it. Three rules ensure that
+ * A lease that counts a lost vote is also on one of the peers, for at least as long as its holder relies on it. Three rules ensure that
  * a review finds it there:
  *
- * - The first review waits until the lost votes are too old to count. Before that, a witness could still complete a majority with one.
- * - A witness has neither lost its own data since its last quarantine ended, nor does so during the review.
- * - Any holder counts, even one that a single witness has.
+ * - The first review waits until the lost votes are too old to count. Before that, a peer could still complete a majority with one.
+ * - A peer has neither lost its own data since its last quarantine ended, nor does so during the review.
+ * - Any holder counts, even one that a single peer has.
  *
  * The node's own holders count too. They come from a snapshot, and may have been released since.
  */
@@ -24,7 +24,7 @@ import { getRecordId, isVoting, MARGIN_MS, readVoterRecord, type VoterRecord } f
 /** The delay of the first review, and the shortest interval between two. */
 const REVIEW_INTERVAL_MS = MAX_VOTE_AGE_MS + MARGIN_MS
 
-interface Witness {
+interface PeerRecord {
   readonly node: QuorumNode
   readonly record: VoterRecord
 }
@@ -92,29 +92,29 @@ export class QuarantineReviewer {
   }
 
   private async review(node: QuorumNode, record: VoterRecord): Promise<void> {
-    const witnesses = await this.findWitnesses(node)
-    const scanned = [node, ...witnesses.map((witness) => witness.node)]
+    const peers = await this.findPeerRecords(node)
+    const scanned = [node, ...peers.map((peer) => peer.node)]
     const leasesMs = await Promise.all(scanned.map(({ store }) => findLongestLeaseMs(store, this.keyspace)))
 
-    const areUnchanged = await Promise.all(witnesses.map((witness) => this.isUnchanged(witness)))
+    const areUnchanged = await Promise.all(peers.map((peer) => this.isUnchanged(peer)))
     if (areUnchanged.includes(false)) return
     await shortenQuarantine(node.store, this.key, record, Math.max(...leasesMs) + MARGIN_MS)
   }
 
   /** Resolves to so many voting nodes that each majority with `reviewed` includes one. @throws StoreFailure if there are too few */
-  private findWitnesses(reviewed: QuorumNode): Promise<Witness[]> {
+  private findPeerRecords(reviewed: QuorumNode): Promise<PeerRecord[]> {
     const count = this.nodes.length - majoritySize(this.nodes.length) + 1
-    return pollQuorum<QuorumNode, Witness, Witness[]>(
+    return pollQuorum<QuorumNode, PeerRecord, PeerRecord[]>(
       this.nodes,
       async (node) => ({ node, record: await readVoterRecord(node.store, this.key) }),
       ({ received }) => {
-        const witnesses = received.filter(({ node, record }) => node !== reviewed && isVoting(record))
-        return witnesses.length >= count ? witnesses : undefined
+        const peers = received.filter(({ node, record }) => node !== reviewed && isVoting(record))
+        return peers.length >= count ? peers : undefined
       },
     )
   }
 
-  private async isUnchanged({ node, record }: Witness): Promise<boolean> {
+  private async isUnchanged({ node, record }: PeerRecord): Promise<boolean> {
     const current = await readVoterRecord(node.store, this.key)
     return isVoting(current) && getRecordId(current) === getRecordId(record)
   }
