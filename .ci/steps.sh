@@ -30,8 +30,10 @@ step() {
   local name=$1 start=$SECONDS result=ok
   shift
   printf '\n== %s\n' "$name"
-  if ! "$@" 2>&1 | tee -a "$scratch/log"; then
+  if ! "$@" 2>&1 | tee "$scratch/step" | tee -a "$scratch/log"; then
     result=FAILED
+    # Vitest's reporter names its failures itself.
+    grep -aq '^failed: ' "$scratch/step" || tail -n 8 "$scratch/step" | cut -c 1-300 | sed 's/^/failed: /' >>"$scratch/log"
     ((++failures))
   fi
   summary+=("$(printf '%-6s %6s  %s' "$result" "$(minutes $((SECONDS - start)))" "$name")")
