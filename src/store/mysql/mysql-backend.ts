@@ -22,6 +22,8 @@ import { completeRecords, getRecordColumns, type SelectRows } from './record-rea
 import { MysqlIdentity, STAMP_SQL } from './server-identity.js'
 
 export const TIME_US_SQL = "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))"
+/** Each column costs the server and the driver CPU time. Without an alias, the reply would repeat the expression. */
+const TIME_AND_STAMP_SQL = `CONCAT_WS(' ', ${TIME_US_SQL}, ${STAMP_SQL}) AS t`
 const CHANGED_ROW = 'does not keep the rows that are written to it. Drop the trigger that changes them. See docs/mysql.md#altered-tables'
 
 export function openMysqlStore(settings: MysqlSettings, timings?: DocumentStoreTimings): LockStore {
@@ -65,10 +67,11 @@ export class MysqlBackend implements BuiltInBackend {
   /** Every grant follows a recent read of the time, so that read also checks the table. */
   async read(keys: readonly string[], _withTime?: boolean, onProgress?: OnProgress): Promise<{ records: StoredRecord[]; nowMs: number }> {
     const columns = getRecordColumns(keys.length)
-    const rows = await this.table.selectAndDescribe([...columns, TIME_US_SQL, STAMP_SQL], this.buildJoin(keys))
-    this.identity.observer?.onStamp(`${rows[0]?.[columns.length + 1]}`)
+    const rows = await this.table.selectAndDescribe([...columns, TIME_AND_STAMP_SQL], this.buildJoin(keys))
+    const timeAndStamp = `${rows[0]?.[columns.length]}`
+    this.identity.observer?.onStamp(timeAndStamp.slice(timeAndStamp.indexOf(' ') + 1))
     const select: SelectRows = (part) => this.table.selectOnPrimary(`${getRecordColumns(part.length)}`, this.buildJoin(part))
-    return { records: await completeRecords(rows, select, onProgress), nowMs: Number(rows[0]?.[columns.length]) / 1_000 }
+    return { records: await completeRecords(rows, select, onProgress), nowMs: Number.parseInt(timeAndStamp, 10) / 1_000 }
   }
 
   checkRecord(record: RecordWrite): StoreFailure | undefined {
