@@ -48,15 +48,14 @@ for i = 1, #ARGV do
   if is_claim and not grace_key and V2_PREFIX and #KEYS == #ARGV then
 --- @include "includes/grace-stamp"
   end
-  if is_claim and listed and grace_key then
---- @include "includes/grace-eviction"
-  end
 
   -- The files below may set `reply`, and never raise an error. They are inlined because creating a closure costs as much as a command.
   -- Those in fast-path/ are only an optimization: without them, the general operations give the same results.
   local ok, reply = true, nil
   -- The entry for `listed`. The fast paths know it without a read.
   local list_entry = true
+  -- The token that a claim has found before it wrote anything: false if there is none, and nil if it was not read.
+  local found_token
 
   local OWNER_LOOKUP = 'Q o'
   -- With either protocol, the removal of a holder also removes its copy at the key of halocksmith 2.
@@ -76,6 +75,7 @@ for i = 1, #ARGV do
     v2_step = nil
   elseif opcode == OP_ACQUIRE or opcode == OP_STEAL then
 --- @include "includes/claim"
+    found_token = stored_token
 --- @include "includes/v2-check"
     if last_token and not reply then
 --- @include "fast-path/acquire"
@@ -84,6 +84,10 @@ for i = 1, #ARGV do
 --- @include "fast-path/release"
   elseif opcode == OP_INSPECT then
 --- @include "fast-path/inspect"
+  end
+
+  if listed and is_claim and grace_key and not found_token then
+--- @include "includes/grace-eviction"
   end
 
   -- The general operations are defined when the first of them is needed.

@@ -38,7 +38,11 @@
         -- Write the summary (see includes/state) and the holder's record (see includes/records). `lease_ends`, `holder_record` and
         -- `state_ttl` are kept for further claims of this batch that have the same fields. `used` counts the permits in use, and `span`
         -- is the duration of the lease. Unlike a counted holder, an exclusive one has its lease and its token only in the summary.
-        lease_ends = lease_ends or string.format('%.0f', now + ttl)
+        if not lease_ends then
+          -- Two integers are formatted much faster than one float, and each fits the 32 bits of %d on some servers.
+          local end_ms = now + ttl
+          lease_ends = string.format('%d%06d', end_ms / 1e6, end_ms % 1e6)
+        end
         local is_exclusive = mode == 'x'
         local written
         if is_exclusive then
