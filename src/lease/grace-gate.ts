@@ -22,6 +22,9 @@ const MAX_CONFIRMATIONS = 5
 /** What decides whether a request is exempt from a pause. */
 type GatedClaim = Pick<ClaimRequest, 'name' | 'ttlMs' | 'minReplicas'>
 
+type OnReply = (reply: ClaimReply) => void
+type OnFailure = (error: unknown) => void
+
 export interface GateHost {
   holdsLocks(isOnServer: (name: string) => boolean): boolean
   /** See `WatchHost.verifyLocks()`. */
@@ -51,17 +54,22 @@ export class GraceGate {
     this.monitor = graceMs > 0 ? store.lossMonitor : undefined
   }
 
-  /** Like `LockStore.acquire()`. Rejects with a {@link GraceFailure} during a grace period. */
-  acquire(request: ClaimRequest, role?: Role): Promise<ClaimReply> {
-    if (this.monitor === undefined) return this.store.acquire(request)
+  /**
+   * Like `LockStore.acquire()`, but fails with a {@link GraceFailure} during a grace period. It takes callbacks, because a promise of its own
+   * would add 3% to the CPU time of a cycle.
+   */
+  acquire(request: ClaimRequest, role: Role | undefined, onReply: OnReply, onFailure: OnFailure): void {
+    if (this.monitor === undefined) return void this.store.acquire(request).then(onReply, onFailure)
 
     const watch = this.watch(request.name)
     // A cached result needs no grant, and a waiter keeps its place in the queue only by polling.
     const needsReply = request.acceptCachedResult === true || request.ticket > 0
     const pause = needsReply ? undefined : getBlockingPause(watch, request, role)
     // After a flush, the wait is usually too short to be worth another round trip.
-    if (watch === undefined || pause === undefined || pause.cause === 'flush') return this.send(request, role)
-    return this.whenOpen(watch, request, role).then(() => this.send(request, role))
+    if (watch === undefined || pause === undefined || pause.cause === 'flush') return this.send(request, role, onReply, onFailure)
+    this.whenOpen(watch, request, role)
+      .then(() => this.send(request, role, onReply, onFailure))
+      .catch(onFailure)
   }
 
   /** Keeps checking the server of a lock while it is held. A restored lock has had no request. */
@@ -118,17 +126,17 @@ export class GraceGate {
     for (const watch of this.watches.values()) watch.close()
   }
 
-  private send(request: ClaimRequest, role: Role | undefined): Promise<ClaimReply> {
+  private send(request: ClaimRequest, role: Role | undefined, onReply: OnReply, onFailure: OnFailure): void {
     const { doubtCount } = this
-    return this.store.acquire(request).then((reply) => {
+    this.store.acquire(request).then((reply) => {
       if (reply.status === 'waiting') this.reportIfPaused(request, role)
-      if (reply.status !== 'granted') return reply
+      if (reply.status !== 'granted') return onReply(reply)
       // On a Cluster, the server may be known only now.
       const watch = this.watch(request.name)
-      if (watch === undefined) return reply
+      if (watch === undefined) return onReply(reply)
       const isUsable = watch.lastDoubt <= doubtCount && watch.refusal === undefined && isOpen(watch, request, role)
-      return isUsable ? reply : this.withhold(reply, watch, doubtCount, request, role)
-    })
+      return isUsable ? onReply(reply) : this.withhold(reply, watch, doubtCount, request, role).then(onReply, onFailure)
+    }, onFailure)
   }
 
   /**
@@ -159,7 +167,10 @@ export class GraceGate {
 
         knownDoubt = this.doubtCount
         const renewed = await renewGrant(this.store, request, reply.fencingToken)
-        if (renewed === undefined) return { ...(await this.acquire(request, role)), isRepeated: true }
+        if (renewed === undefined) {
+          const repeated = await new Promise<ClaimReply>((resolve, reject) => this.acquire(request, role, resolve, reject))
+          return { ...repeated, isRepeated: true }
+        }
         reply = { ...reply, validUntilMs: renewed.validUntilMs }
       }
       throw new StoreFailure('unreachable', 'the server changed each time that a grant was confirmed. Retry later')

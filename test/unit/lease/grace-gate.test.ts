@@ -94,7 +94,7 @@ function setUp(graceMs = GRACE_MS) {
   const acquire = async (request: Partial<ClaimRequest> = {}, role?: Role) => {
     const call: { outcome?: any } = {}
     const settle = (outcome: unknown) => (call.outcome = outcome)
-    gate.acquire({ ...REQUEST, ...request }, role).then(settle, settle)
+    gate.acquire({ ...REQUEST, ...request }, role, settle, settle)
     await clock.advance(0)
     return call
   }
@@ -195,7 +195,7 @@ describe('after a doubt', () => {
     await acquire()
     const acquireAcrossDoubt = async () => {
       sent.length = 0
-      const reply = gate.acquire(REQUEST)
+      const reply = new Promise((resolve, reject) => gate.acquire(REQUEST, undefined, resolve, reject))
       monitor.listener?.onDoubt()
       await clock.advance(0)
       return reply
