@@ -105,6 +105,24 @@ describe.concurrent('a lock keeps one holder', () => {
     await server.query(`ALTER TABLE ${TABLE} SET UNLOGGED`)
     await fleet.expectOneHolder({ cause: () => crash(server), reason: RESTART })
   })
+
+  test('when a crash empties a nested partition, for a role that may not call pg_partition_tree()', async (context) => {
+    const { server, proxy, url } = await startServer(context, { fsync: 'on' })
+    await (await new Fleet(context, { url }).connect()).close()
+    const allRows = 'FOR VALUES WITH (MODULUS 1, REMAINDER 0)'
+    await server.query(`ALTER TABLE ${TABLE} RENAME TO base;
+      CREATE TABLE ${TABLE} (LIKE halocksmith.base INCLUDING INDEXES) PARTITION BY HASH (name);
+      CREATE TABLE branch PARTITION OF ${TABLE} ${allRows} PARTITION BY HASH (name);
+      CREATE UNLOGGED TABLE leaf PARTITION OF branch ${allRows};
+      CREATE ROLE app LOGIN PASSWORD 'secret';
+      GRANT USAGE ON SCHEMA halocksmith TO app;
+      GRANT SELECT, INSERT, UPDATE, DELETE ON ${TABLE} TO app;
+      REVOKE EXECUTE ON FUNCTION pg_partition_tree FROM PUBLIC`)
+
+    const fleet = new Fleet(context, { url: server.url({ user: 'app', password: 'secret', port: proxy.port }), graceMs: SHORT_GRACE_MS })
+    await fleet.expectOneHolder({ cause: () => crash(server), reason: RESTART })
+    expect(fleet.getWarnings('NO_GRACE_PERIOD')).toEqual([])
+  })
 })
 
 describe.concurrent('a new process waits', () => {
