@@ -2,21 +2,11 @@ import { join } from 'node:path'
 import { describe, expect, type TestContext, test, vi } from 'vitest'
 import { findPostgres, HOST, NO_POSTGRES, runProgram } from '../../../scripts/servers/postgres-server.mjs'
 import { DatabaseLossMonitor } from '../../../src/store/engine/documents/database-loss-monitor.js'
-import {
-  expectConstantCost,
-  expectNoPause,
-  expectPause,
-  FAILOVER,
-  Fleet,
-  LONG_LEASE,
-  RESTART,
-  RESTORE,
-  SHORT_GRACE_MS,
-} from '../../support/grace.js'
-import { requireRelease, V3_5_3 } from '../../support/released.js'
+import { expectConstantCost, expectPause, FAILOVER, Fleet, RESTART, RESTORE, SHORT_GRACE_MS } from '../../support/grace.js'
 import { findPgBouncer, NO_PGBOUNCER, startPgBouncer } from '../../support/servers/pgbouncer.js'
 import { PASSWORD, PostgresServer, type Settings } from '../../support/servers/postgres-server.js'
 import { TcpProxy } from '../../support/servers/tcp-proxy.js'
+import { expectNoPauseAfterDeletion, expectSharedWithRelease } from '../../support/store/database-grace.js'
 import { until } from '../../support/util/until.js'
 
 /** The grace period on PostgreSQL. Each test has servers of its own. */
@@ -172,15 +162,7 @@ describe.concurrent('there is no grace period', () => {
 
   test('after DROP TABLE, TRUNCATE or DELETE', async (context) => {
     const { server, proxy, url } = await startServer(context)
-    const fleet = new Fleet(context, { url })
-    const locksmith = await fleet.connect()
-    for (const statement of ['DROP TABLE', 'TRUNCATE', 'DELETE FROM']) {
-      await server.query(`${statement} ${TABLE}`)
-      await expectNoPause(locksmith)
-      // A new connection causes a check.
-      proxy.resetConnections()
-      for (const member of [locksmith, fleet.create(), locksmith]) await expectNoPause(member)
-    }
+    await expectNoPauseAfterDeletion(new Fleet(context, { url }), proxy, (statement) => server.query(`${statement} ${TABLE}`))
   })
 
   test('for a role that may not call the functions that identify the server', async (context) => {
@@ -194,14 +176,7 @@ describe.concurrent('there is no grace period', () => {
 
   test('beside 3.5.3, which does not list the record', async (context) => {
     const { url } = await startServer(context)
-    const released = requireRelease(V3_5_3, '.').createLocksmith({ url })
-    context.onTestFinished(() => released.close())
-    await released.acquire('k', LONG_LEASE)
-
-    const current = new Fleet(context, { url }).create()
-    await expectNoPause(current)
-    expect(await current.tryAcquire('k')).toBeNull()
-    for (const locksmith of [released, current]) expect(await locksmith.query()).toMatchObject({ held: [{ name: 'k' }], pending: [] })
+    await expectSharedWithRelease(context, url)
   })
 })
 
