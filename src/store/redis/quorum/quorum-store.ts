@@ -236,6 +236,8 @@ export class QuorumStore implements LockStore {
     const ttlMs = tally?.request.ttlMs ?? this.claimWindowMs
     const getOptions = startCountdown(options, this.clock)
     const isHolder = isHolderRelease(options)
+    // The nodes keep the lock for `keepMs`, so a quarantine must cover that like a lease. If no majority replies, the others still keep it.
+    const announced = this.admission.announceLease(options.keepMs ?? 0)?.catch(() => undefined)
     // Until a majority has confirmed the release, another process can restore the lock. A much later release would take it away.
     const repeat = (index: number) =>
       releasing
@@ -250,6 +252,7 @@ export class QuorumStore implements LockStore {
         if (tally !== undefined && !tally.sent[index]) return { status: 'absent' }
         // Where the claim is not granted, cancel its queue entry and any request that may still arrive.
         const withdraw = options.withdraw === true || (tally !== undefined && !tally.isGrantedBy(index))
+        if (announced !== undefined) await announced
         try {
           return await node.request(proposedUs, (store) => store.release(name, id, { ...getOptions(), withdraw }, isHolder))
         } catch (error) {

@@ -166,6 +166,21 @@ describe('a quarantine lasts for the rest of', () => {
   })
 })
 
+test.for(['this version', '3.5.3'])('a quarantine by %s covers a minHoldMs that is longer than every lease', async (version, { skip }) => {
+  const { nodes, first, createLocksmith, use, review, readMinutes } = await setUp(skip)
+  await use((locksmith) => locksmith.using('cart', { minHoldMs: 3 * HOUR_MS }, () => {}))
+  await first.restart()
+  {
+    const create = version === '3.5.3' ? requireRelease(V3_5_3, '.').createLocksmith : createLocksmith
+    await using locksmith = create({ nodes, onWarning() {} })
+    await until(() => locksmith.query({ name: 'any' }).then(() => first.command('HEXISTS', VOTER_KEY, 'until')))
+  }
+  expect(await readMinutes()).toBe(180)
+
+  await review()
+  expect(await readMinutes()).toBe(180)
+})
+
 test('a later review ends a quarantine once its lock has been released', async ({ skip }) => {
   const { first, use, restart, review, readMinutes } = await setUp(skip)
   await use((locksmith) => acquireCart(locksmith, HOUR_MS))
