@@ -9,6 +9,7 @@ import { useCli } from '../support/processes/cli.js'
 import { ACL_RULES } from '../support/servers/acl-rules.js'
 import { useCluster } from '../support/servers/cluster.js'
 import { usePostgres } from '../support/servers/postgres.js'
+import { PostgresServer } from '../support/servers/postgres-server.js'
 import { type MysqlServer, useRecordServer } from '../support/servers/record-servers.js'
 import { useRedis } from '../support/servers/redis.js'
 import { useReplicaSet } from '../support/servers/replicas.js'
@@ -205,6 +206,23 @@ describe('PostgreSQL', () => {
     // The tests run the server without fsync.
     await beginGracePeriod({ url }, () => postgres.server.stop().then(() => postgres.server.start()))
     await expectExplanations(url)
+  })
+
+  test("following doctor's advice makes a restart lossless", async () => {
+    const server = await PostgresServer.startNew({ settings: { fsync: 'off' } })
+    onTestFinished(() => server.dispose())
+    const url = server.url()
+    const { code, find } = await doctor(url)
+    const { level, risk, remedy = '' } = find('fsync is off') ?? {}
+    expect({ code, level, risk }).toEqual({ code: 0, level: 'note', risk: PAUSE })
+    expect((await doctor(url, '--grace-period', '0')).find('fsync is off')).toMatchObject({ level: 'warning', risk: TWO_HOLDERS })
+
+    const [, name = '', value = ''] = /Set (\w+) to (\w+)/.exec(remedy) ?? []
+    const restart = () => server.stop().then(() => server.start())
+    server.settings = { ...server.settings, [name]: value }
+    await restart()
+    await expectNoGracePeriod({ url, prefix: 'durable:' }, restart)
+    expect((await doctor(url, '--prefix', 'durable:')).find('fsync')).toBeUndefined()
   })
 
   test("following doctor's advice makes a failover lossless", async () => {

@@ -6,7 +6,8 @@ import { usePostgres } from '../../support/servers/postgres.js'
 
 /** The CLI on the PostgreSQL store. */
 
-const postgres = usePostgres()
+// Without fsync, doctor would have another finding.
+const postgres = usePostgres({ settings: { fsync: 'on' } })
 const PASSWORD = 'p@ss/word'
 const store = {
   get url() {

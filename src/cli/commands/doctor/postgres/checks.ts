@@ -26,7 +26,7 @@ const SLOW_WAKEUP = warning(
 )
 
 const SETTINGS_SQL = `SELECT current_setting('server_version') AS version, current_database()::text AS database, pg_is_in_recovery()::text AS replica,
-  current_setting('synchronous_standby_names') AS standbys, quote_ident(current_user) AS role`
+  current_setting('synchronous_standby_names') AS standbys, current_setting('fsync') AS fsync, quote_ident(current_user) AS role`
 const REPLICAS_SQL = `SELECT count(*)::text AS replicas FROM pg_stat_replication
   WHERE state IS DISTINCT FROM 'backup' AND application_name IS DISTINCT FROM 'pg_basebackup'
     AND pid NOT IN (SELECT active_pid FROM pg_replication_slots WHERE slot_type = 'logical' AND active_pid IS NOT NULL)`
@@ -66,6 +66,7 @@ async function checkServer(
     return [problem('the server is a read-only replica', 'No lock can be acquired.', 'Connect to the primary instead.')]
   }
   return [
+    ...checkDurability(settings, graceMs),
     ...checkReplication(settings, await first.query(REPLICAS_SQL, '').catch(() => []), graceMs),
     ...(await checkClock(first).catch(reportSkipped("the server's clock", 'Leases expire according to that clock.'))),
     ...(await checkPooler(first, await tryConnect(config, connections)).catch(
@@ -111,6 +112,11 @@ async function tryConnect({ driver }: PostgresSettings, connections: DriverConne
   } catch {
     return undefined
   }
+}
+
+function checkDurability(settings: PostgresRow | undefined, graceMs: number): Finding[] {
+  if (getColumn(settings, 'fsync') !== 'off') return []
+  return [createLossFinding('fsync is off', 'A restart', graceMs, 'Set fsync to on.')]
 }
 
 /** @param countRow the row with the number of replicas. It is missing if the role may not read the statistics. */
