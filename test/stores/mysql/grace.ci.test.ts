@@ -4,7 +4,7 @@ import { DatabaseLossMonitor } from '../../../src/store/engine/documents/databas
 import { expectConstantCost, expectPause, FAILOVER, Fleet, RESTART, RESTORE, SHORT_GRACE_MS } from '../../support/grace.js'
 import { MYSQL_SERVERS, MysqlServer, SETUP_TIMEOUT_MS } from '../../support/servers/record-servers.js'
 import { TcpProxy } from '../../support/servers/tcp-proxy.js'
-import { expectNoPauseAfterDeletion, expectSharedWithRelease } from '../../support/store/database-grace.js'
+import { expectNoPauseAfterDeletion, expectReservedName, expectSharedWithRelease } from '../../support/store/database-grace.js'
 import { until } from '../../support/util/until.js'
 
 /** The grace period on MySQL and MariaDB. Each test has servers of its own. */
@@ -123,6 +123,12 @@ describe.each(MYSQL_SERVERS)('%s', (name) => {
       const { url } = await startServer(context)
       await expectSharedWithRelease(context, url)
     })
+  })
+
+  test.concurrent('no call can change the grace record through its name', async (context) => {
+    const { server, url } = await startServer(context, ['--innodb-flush-log-at-trx-commit=2'])
+    // With that setting, the record survives the crash. The start time is in whole seconds, and must change.
+    await expectReservedName(context, url, () => delay(1_000).then(() => crash(server)))
   })
 
   test('a lock and a check take as many requests among 30 locksmiths as among 3', async (context) => {

@@ -6,7 +6,7 @@ import { expectConstantCost, expectPause, FAILOVER, Fleet, RESTART, RESTORE, SHO
 import { findPgBouncer, NO_PGBOUNCER, startPgBouncer } from '../../support/servers/pgbouncer.js'
 import { PASSWORD, PostgresServer, type Settings } from '../../support/servers/postgres-server.js'
 import { TcpProxy } from '../../support/servers/tcp-proxy.js'
-import { expectNoPauseAfterDeletion, expectSharedWithRelease } from '../../support/store/database-grace.js'
+import { expectNoPauseAfterDeletion, expectReservedName, expectSharedWithRelease } from '../../support/store/database-grace.js'
 import { until } from '../../support/util/until.js'
 
 /** The grace period on PostgreSQL. Each test has servers of its own. */
@@ -178,6 +178,11 @@ describe.concurrent('there is no grace period', () => {
     const { url } = await startServer(context)
     await expectSharedWithRelease(context, url)
   })
+})
+
+test.concurrent('no call can change the grace record through its name', async (context) => {
+  const { server, url } = await startServer(context, { fsync: 'off' })
+  await expectReservedName(context, url, () => crash(server))
 })
 
 test('a lock and a check take as many requests among 30 locksmiths as among 3', async (context) => {
