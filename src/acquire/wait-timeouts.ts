@@ -1,6 +1,6 @@
 /** Times out pending acquire calls (claims) when their `waitMs` has elapsed. */
 
-import { type GraceGate, MAX_WITHHELD_MS } from '../lease/grace-gate.js'
+import type { GraceGate } from '../lease/grace-gate.js'
 import type { LockStore } from '../store/store.js'
 import type { Clock } from '../util/time/clock.js'
 import { setReplyTimer } from '../util/time/reply-timer.js'
@@ -13,6 +13,8 @@ const FIRST_REPLY_GRACE_MS = 250
 const RECHECK_MS = 25
 /** The time beyond `waitMs` for a first reply that the store has had to fetch in parts. Those round trips are not a wait for the lock. */
 const PARTIAL_REPLY_GRACE_MS = 2_000
+/** The time for the round trips that check the server before a grant is used. Each of them gets as long as a first reply. */
+const SERVER_CHECK_MS = 1_000
 /** A store counts as responding for this long after a reply. */
 const RESPONDING_MS = 1_000
 
@@ -48,10 +50,19 @@ export class WaitTimeouts {
   }
 
   /** Returns how long a claim may wait for the first reply about its lock, even if `waitMs` is shorter. */
-  private getFirstReplyLimitMs({ startedAtMs, waitOptions }: PendingClaim): number {
-    if (this.graceGate.withheldCount > 0) return waitOptions.waitMs + MAX_WITHHELD_MS
+  private getFirstReplyLimitMs({ claim, startedAtMs, waitOptions }: PendingClaim): number {
     const { lastPartialReplyAtMs = Number.NEGATIVE_INFINITY } = this.store
-    return lastPartialReplyAtMs > startedAtMs ? waitOptions.waitMs + PARTIAL_REPLY_GRACE_MS : FIRST_REPLY_GRACE_MS
+    const limitMs = lastPartialReplyAtMs > startedAtMs ? waitOptions.waitMs + PARTIAL_REPLY_GRACE_MS : FIRST_REPLY_GRACE_MS
+    return Math.max(limitMs, this.getCheckDeadlineMs(claim.name) - startedAtMs)
+  }
+
+  /** A free lock should not time out because its grant waits for a check of the server. A check without a reply is an outage, however. */
+  private getCheckDeadlineMs(name: string): number {
+    const fromMs = this.graceGate.getWithheldFromMs(name)
+    if (fromMs === undefined) return Number.NEGATIVE_INFINITY
+
+    const silentSinceMs = Math.max(fromMs, this.store.lastReplyAtMs ?? fromMs)
+    return Math.min(silentSinceMs + FIRST_REPLY_GRACE_MS, fromMs + SERVER_CHECK_MS)
   }
 
   /** Returns undefined if no request has failed, and the store has reported the lock as busy or is responding to other requests. */
@@ -60,7 +71,10 @@ export class WaitTimeouts {
     const graceFailure = this.graceGate.explain(claim, claim.role, hasAnswered)
     if (graceFailure !== undefined) return createStoreError(claim.name, this.store.lastError ?? graceFailure)
 
-    const isUsable = lastError === undefined && (hasAnswered === true || isResponding(this.store, this.clock.now(), startedAtMs))
+    // The reply that brought a withheld grant does not make the lock busy.
+    const isWithheld = this.graceGate.getWithheldFromMs(claim.name) !== undefined
+    const isServingOthers = !isWithheld && isResponding(this.store, this.clock.now(), startedAtMs)
+    const isUsable = lastError === undefined && (hasAnswered === true || isServingOthers)
     return isUsable ? undefined : createStoreError(claim.name, this.store.lastError ?? lastError)
   }
 }

@@ -34,12 +34,12 @@ export interface GateHost {
 }
 
 export class GraceGate {
-  /** The number of requests that wait for a check, or are confirmed after one. The store has answered them, so they are not overdue. */
-  withheldCount = 0
   private readonly monitor: LossMonitor | undefined
   private readonly watches = new Map<string, ServerWatch>()
   /** The servers whose pause has failed a request, and has been reported. */
   private readonly reported = new Set<ServerWatch>()
+  /** By name, the grants that wait for a check or are confirmed after one, and the arrival of the first. */
+  private readonly withheld = new Map<string, { count: number; readonly sinceMs: number }>()
   private doubtCount = 0
   private unwatch: (() => void) | undefined
   private isStopped = false
@@ -115,6 +115,12 @@ export class GraceGate {
     return pause === undefined || (isBusy && isBrief) ? undefined : new GraceFailure(pause)
   }
 
+  /** If a grant of this lock is withheld, returns from when it depends only on replies. On a server that has just started, that is later. */
+  getWithheldFromMs(name: string): number | undefined {
+    const sinceMs = this.withheld.get(name)?.sinceMs
+    return sinceMs === undefined ? undefined : Math.max(sinceMs, this.findWatch(name)?.settledAtMs ?? sinceMs)
+  }
+
   /** Fails the requests that wait here. The checks go on for the locks that are still held. */
   stop(): void {
     this.isStopped = true
@@ -153,7 +159,9 @@ export class GraceGate {
     role: Role | undefined,
   ): Promise<ClaimReply> {
     let [reply, watch, knownDoubt] = [granted, firstWatch, doubtCount]
-    this.withheldCount += 1
+    const withheld = this.withheld.get(request.name) ?? { count: 0, sinceMs: this.clock.now() }
+    this.withheld.set(request.name, withheld)
+    withheld.count += 1
     try {
       for (let count = 0; count < MAX_CONFIRMATIONS; count += 1) {
         await this.whenOpen(watch, request, role)
@@ -175,7 +183,8 @@ export class GraceGate {
       }
       throw new StoreFailure('unreachable', 'the server changed each time that a grant was confirmed. Retry later')
     } finally {
-      this.withheldCount -= 1
+      withheld.count -= 1
+      if (withheld.count === 0) this.withheld.delete(request.name)
     }
   }
 

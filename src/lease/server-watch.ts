@@ -33,6 +33,8 @@ export class ServerWatch {
   lastDoubt = 0
   /** The server does not allow the check, so its losses go unnoticed. */
   refusal: StoreFailure | undefined
+  /** When the wait for a server that has just started ends. See {@link LossReport.settleMs}. */
+  settledAtMs = Number.NEGATIVE_INFINITY
   /** Only a check ends the pause, because another process may have extended it. A second loss cannot remove this copy. */
   private known: { readonly pause: Pause; readonly atMs: number } | undefined
   private report: LossReport | undefined
@@ -158,6 +160,7 @@ export class ServerWatch {
     this.report = report
     this.refused = undefined
     this.refusal = undefined
+    if (report?.settleMs) this.settledAtMs = this.clock.now() + report.settleMs
     if (hasNewStamp || this.isWaitingForOthers) {
       this.lastDoubt = this.host.nextDoubt()
       this.isCurrent = false

@@ -1,4 +1,5 @@
 import { describe, expect, test, vi } from 'vitest'
+import { AcquireCoordinator } from '../../../src/acquire/acquire-coordinator.js'
 import { GraceGate, MAX_WITHHELD_MS } from '../../../src/lease/grace-gate.js'
 import type { Role } from '../../../src/options/roles.js'
 import { GraceFailure } from '../../../src/store/grace-failure.js'
@@ -7,6 +8,7 @@ import { type ClaimRequest, StoreFailure } from '../../../src/store/store.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { type LockWarning, Warnings } from '../../../src/warnings.js'
 import { FakeStore } from '../../support/store/fake-store.js'
+import { createContext, HANDOFF_LIMITS } from '../../support/store/lock-manager.js'
 
 const GRACE_MS = 30_000
 const CHECK_INTERVAL_MS = 3_000
@@ -154,6 +156,71 @@ describe('without a loss', () => {
     monitor.change('restart')
     expect(await isGranted()).toBe(true)
     expect([monitor.checks, clock.pending, gate.allowsHandoff('a')]).toEqual([[], 0, true])
+  })
+})
+
+describe('a short waitMs', () => {
+  const NEVER = new Promise<never>(() => {})
+
+  function setUpClaims() {
+    const { clock, monitor, store, gate } = setUp()
+    const context = { ...createContext(store, clock), graceGate: gate }
+    const notifications = { isReady: true, ready: () => undefined }
+    const coordinator = new AcquireCoordinator(context, { handoffLimits: HANDOFF_LIMITS, notifications })
+    const claim = async (name: string) => {
+      const call: { outcome?: any } = {}
+      const settle = (outcome: unknown) => (call.outcome = outcome)
+      coordinator.acquire({ ...REQUEST, name }, { waitMs: 20 }).then(settle, settle)
+      await clock.advance(0)
+      return call
+    }
+    /** Lets time pass, at whose end the store replies to some request. */
+    const replyAfter = async (delayMs: number) => {
+      await clock.advance(delayMs)
+      Object.assign(store, { lastReplyAtMs: clock.now() })
+    }
+    return { clock, monitor, store, claim, replyAfter }
+  }
+
+  test('ends 250 ms after the last reply if the check gets none', async () => {
+    const { clock, monitor, claim, replyAfter } = setUpClaims()
+    monitor.whenAnswering = NEVER
+    const call = await claim('a')
+    await replyAfter(100)
+    await clock.advance(249)
+    expect(call.outcome).toBeUndefined()
+    await clock.advance(1)
+    expect(call.outcome).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('no response') })
+  })
+
+  test('gives the check one second while the store replies', async () => {
+    const { clock, monitor, claim, replyAfter } = setUpClaims()
+    monitor.whenAnswering = NEVER
+    const call = await claim('a')
+    for (let count = 0; count < 9; count += 1) await replyAfter(111)
+    expect(call.outcome).toBeUndefined()
+    await clock.advance(1)
+    expect(call.outcome).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+  })
+
+  test('does not wait long for a process that fails to answer after a flush', async () => {
+    const { clock, monitor, claim } = setUpClaims()
+    monitor.change('flush')
+    const call = await claim('a')
+    await clock.advance(250)
+    expect(call.outcome).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('flushed') })
+  })
+
+  test('gets a free lock on a server that has just started, which prolongs no request for another name', async () => {
+    const { clock, monitor, store, claim } = setUpClaims()
+    monitor.settledAtMs = clock.now() + 1_100
+    const withheld = await claim('a')
+    store.autoReply('acquire', () => NEVER as never)
+    const unanswered = await claim('b')
+    await clock.advance(250)
+    expect([withheld.outcome, unanswered.outcome?.code]).toEqual([undefined, 'LOCK_UNAVAILABLE'])
+    await clock.advance(850)
+    expect(withheld.outcome).toMatchObject({ claimId: expect.any(String) })
   })
 })
 
