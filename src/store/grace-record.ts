@@ -87,6 +87,7 @@ function adopt<Server>(
   known: GraceRecord<Server> | undefined,
   rules: ServerRules<Server>,
 ): GraceRecord<Server> {
+  // A record that was created anew after the clock was set back can look the same. It may equally be the predecessor of the known one.
   const isRolledBack = known !== undefined && stored.sinceMs <= known.sinceMs && stored.usedMs < known.usedMs
   const isSameRun = rules.isSameRun(stored, server)
   const loss = rules.findLoss(stored, server) ?? (isRolledBack && isSameRun ? { cause: 'restore' } : undefined)

@@ -121,7 +121,11 @@ export function getGracePeriods(history: History): readonly Period[] {
   let periods = gracePeriods.get(history)
   if (periods === undefined) {
     const pauses = losses.filter((loss) => causesPause(history, loss))
-    periods = [...pauses.map(({ atMs, checkedAtMs }) => getFullPause(history, atMs, checkedAtMs)), ...getVerifications(history)]
+    periods = [
+      ...pauses.map(({ atMs, checkedAtMs }) => getFullPause(history, atMs, checkedAtMs)),
+      ...losses.flatMap((loss) => getApparentRestore(history, loss) ?? []),
+      ...getVerifications(history),
+    ]
     gracePeriods.set(history, periods)
   }
   return periods
@@ -136,6 +140,23 @@ function causesPause({ scenario, losses, losslessChangesMs }: History, { kind, c
   if (!isOnRunningServer(kind)) return true
   const changesMs = [...losslessChangesMs, ...losses.filter((loss) => !isOnRunningServer(loss.kind)).map(({ atMs }) => atMs)]
   return scenario.setup.isUnlogged || changesMs.some((atMs) => atMs < checkedAtMs)
+}
+
+/**
+ * A new grace record looks like a restored one if the clock was set back to before the first use of its predecessor. Each process that
+ * remembers the predecessor can begin a pause, until the clock has caught up.
+ */
+function getApparentRestore(history: History, { kind, atMs, checkedAtMs }: DataLoss): Period | undefined {
+  const { clockChanges, losses, losslessChangesMs, participants } = history
+  const changes = clockChanges.filter((change) => change.atMs < checkedAtMs)
+  const setBackMs = changes.reduce((sum, { byMs }) => sum + Math.max(0, -byMs), 0)
+  if (!isOnRunningServer(kind) || setBackMs === 0) return undefined
+
+  // Each earlier loss or restart has given the record a new first use.
+  const earlierUsesMs = [...losses.map((loss) => loss.checkedAtMs), ...losslessChangesMs].filter((usedAtMs) => usedAtMs < atMs)
+  const firstReplyMs = Math.min(...participants.map(({ link }) => link.repliesMs[0] ?? NEVER))
+  const isBeforeFirstUse = checkedAtMs - setBackMs <= Math.max(firstReplyMs, ...earlierUsesMs) + getStepMs(history)
+  return isBeforeFirstUse ? getFullPause(history, atMs, checkedAtMs + setBackMs) : undefined
 }
 
 export const isOnRunningServer = (kind: DataLoss['kind']): boolean => ['flush', 'eviction', 'deletion'].includes(kind)

@@ -80,6 +80,7 @@ describe('a pause of graceMs follows', () => {
     ['an empty server that can lose its record while it runs', undefined, volatile, { ...usedAgo(100), server: volatile }, 'restart'],
     ['an older record on the same server', usedAgo(5_000), FIRST, usedAgo(100), 'restore'],
     ['a much older record on the same server', usedAgo(600_000), FIRST, usedAgo(100), 'restore'],
+    ['the predecessor of the remembered record', usedAgo(5_000), FIRST, { ...usedAgo(100), sinceMs: NOW_MS - 4_000 }, 'restore'],
     ['an older record on a server that should have lost nothing', usedAgo(5_000), DURABLE, usedAgo(100), 'restore'],
   ] as const)('%s', (_, stored, server, remembered, cause) => {
     const record = revise(stored, server, { remembered })
@@ -144,6 +145,20 @@ describe('a pause', () => {
     const record = revise(usedAgo(0), PROMOTED, {}, NOW_MS - 60_000)
     expect(getPause(record, NOW_MS - 60_000)?.remainingMs).toBe(GRACE_MS)
     expect(record.usedMs).toBe(NOW_MS)
+  })
+
+  test('follows a flush after the clock was set back, because a restore can leave the same record', () => {
+    const earlierMs = NOW_MS - 60_000
+    const dumped = revise(undefined, FIRST, {}, earlierMs)
+    const remembered = revise(undefined, FIRST, { remembered: dumped })
+    const recreated = revise(undefined, FIRST, { remembered }, earlierMs)
+    expect(recreated).toEqual(dumped)
+    expect(revise(recreated, FIRST, { remembered }, earlierMs + 1).pause).toMatchObject({ cause: 'restore' })
+  })
+
+  test('does not follow a flush if the clock was set back by less than the age of the record', () => {
+    const recreated = revise(undefined, FIRST, {}, NOW_MS - 60_000)
+    expect(revise(recreated, FIRST, { remembered: usedAgo(0) }, NOW_MS - 59_999)).toBe(recreated)
   })
 
   test('ends at its deadline', () => {
