@@ -63,6 +63,7 @@ const hasLongerLease = ({ leasesMs, graceMs }: Scenario) => Math.max(...leasesMs
 /** The window outlasts most outages, and no concurrency slot waits for the grace period instead. */
 const usesLongQuota = ({ operations, rateLimit: { windowMs, concurrency }, graceMs }: Scenario) =>
   operations[0] === 'rateLimit' && windowMs >= 3_000 && windowMs < graceMs && concurrency === undefined
+const usesSlots = ({ operations, rateLimit }: Scenario) => operations[0] === 'rateLimit' && rateLimit.concurrency !== undefined
 const FLUSHES = selectLosses('redis', 'deleteData')
 const GATE = ['this.monitor = graceMs > 0 ? store.lossMonitor : void 0', 'this.monitor = void 0'] as const
 const VERIFICATION = ['!needsVerification || await this.host.verifyLocks()', 'true'] as const
@@ -289,6 +290,11 @@ export const FAULTS: Record<string, Fault> = {
     'void 0',
   ],
   'no grace period for the quota of a limiter': [selectLosses('redis', 'failover', usesLongQuota), 'role?.grace === "none"', 'role?.grace'],
+  'no grace period for the slots of a limiter': [
+    selectLosses('redis', 'failover', usesSlots),
+    'role?.grace === "none"',
+    'role?.rateLimiter && role.grace !== "lease"',
+  ],
   'a grace period after a durable restart': [
     selectLosses('redis', 'outage', ({ redis }) => redis.isDurable),
     ' || server.isDurable === true',

@@ -3,7 +3,7 @@
 import type { RateLimitStatus } from '../../../src/rate-limit/index.js'
 import { type LimitedCall, NEVER } from '../history.js'
 import { getOverlapMs } from '../world/world.js'
-import { formatMs, hasLostData, type Invariant, isOnImpairedQuorum, MIN_RATE, TOLERANCE_MS } from './conditions.js'
+import { formatMs, type Invariant, isOnImpairedQuorum, MIN_RATE, TOLERANCE_MS } from './conditions.js'
 import {
   findPause,
   getFirstGrantMs,
@@ -18,6 +18,8 @@ import {
   mayBeReused,
   needsQuota,
 } from './limiter-usage.js'
+import { getSlotLimits } from './loss-limits.js'
+import { applies } from './tally.js'
 
 export const LIMITER_SAFETY: Record<string, Invariant> = {
   /** A reset, or a loss of data that the grace period does not cover, excuses only the calls that were made before it. */
@@ -34,24 +36,24 @@ export const LIMITER_SAFETY: Record<string, Invariant> = {
     }
   },
 
+  /** As in "mutual exclusion", a call counts as excused even if only its end is. */
   *concurrency(history, tally) {
-    const { rateLimit, leasesMs } = history.scenario
-    const { concurrency } = rateLimit
+    const { concurrency } = history.scenario.rateLimit
     if (concurrency === undefined) return
     const started = getStartedCalls(history)
-    for (const { startMs, isPreempted } of started) {
-      // A holder learns of a loss of data when it renews its lease.
-      if (
-        !tally.checks({
-          'paused at its start': isPreempted,
-          'lost data': hasLostData(history, startMs - 2 * Math.max(...leasesMs), startMs),
-        })
-      )
-        continue
-      const active = started.filter((call) => call.startMs <= startMs && call.endMs > startMs)
-      const running = active.filter((call) => !call.isPreempted && hasSlot(call, startMs))
+    for (const call of started) {
+      const { caller, startMs, endMs, isPreempted } = call
+      const runsUntilMs = Math.max(startMs, Math.min(endMs, caller.process.killedAtMs, caller.closedAtMs))
+      tally.checks({ 'paused at its start': isPreempted }, getSlotLimits(history, call, runsUntilMs))
+      if (isPreempted) continue
+
+      const active = started.filter((one) => one.startMs <= startMs && one.endMs > startMs)
+      const running = active.filter((one) => !one.isPreempted && hasSlot(one, startMs))
       tally.allow({ 'lost slot': active.length - running.length })
-      if (running.length > concurrency) yield [startMs, `${running.map(({ label }) => label).join(' and ')} run together`]
+      if (running.length <= concurrency) continue
+
+      const entitled = running.filter((one) => !applies(getSlotLimits(history, one, startMs)))
+      if (entitled.length > concurrency) yield [startMs, `${entitled.map(({ label }) => label).join(' and ')} run together`]
     }
   },
 

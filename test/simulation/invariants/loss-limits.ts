@@ -1,7 +1,7 @@
 /** The limits of the grace period, as docs/guarantees.md states them. Any other loss of data excuses no second holder. */
 
 import { getCheckIntervalMs } from '../../../src/store/loss-monitor.js'
-import type { DataLoss, History, Hold, LockRequest, Participant } from '../history.js'
+import type { DataLoss, History, Hold, LimitedCall, LockRequest, Participant } from '../history.js'
 import { getOverlapMs } from '../world/world.js'
 import {
   getGaps,
@@ -10,11 +10,13 @@ import {
   getRevocations,
   getRoundTripMs,
   getStepMs,
+  hasLostData,
   isClockSetForward,
   isOnRunningServer,
   isUndisturbed,
   MIN_RATE,
   RECOVERY_MS,
+  TOLERANCE_MS,
 } from './conditions.js'
 import type { Exceptions } from './tally.js'
 
@@ -32,18 +34,45 @@ interface Start {
   readonly startMs: number
 }
 
+/** The lease of a lock or of a concurrency slot. */
+interface Lease {
+  readonly caller: Participant
+  /** When it was granted, at the earliest. */
+  readonly fromMs: number
+  readonly leaseMs: number
+}
+
 /** Why another holder may have the lock of this one at `untilMs`. */
 export function getOverlapExceptions(history: History, hold: Hold, untilMs: number): Exceptions {
-  const { 'lost data': hasLostData, ...revocations } = getRevocations(history, hold, untilMs)
-  if (!hasLostData) return revocations
+  const { 'lost data': mayBeLost, ...revocations } = getRevocations(history, hold, untilMs)
+  if (!mayBeLost) return revocations
 
-  const { caller } = hold.request
   const fromMs = getGrantRequestedMs(history, hold)
-  const losses = getLosses(history, fromMs, untilMs)
   const rivals = getOtherHolds(history, hold, fromMs, untilMs).map(({ request, startMs }) => ({ caller: request.caller, startMs }))
-  const hasLongerLease = hold.longestLeaseMs > history.scenario.graceMs
+  const lease = { caller: hold.request.caller, fromMs, leaseMs: hold.longestLeaseMs }
+  return { ...revocations, ...getLeaseLimits(history, lease, rivals, untilMs) }
+}
+
+/** Why another call may have the concurrency slot of this one at `untilMs`. */
+export function getSlotLimits(history: History, call: LimitedCall, untilMs: number): Exceptions {
+  const { scenario, limitedCalls } = history
+  const { caller, calledAtMs, startMs } = call
+  const [leaseMs = 0] = scenario.leasesMs
+  if (!hasLostData(history, calledAtMs - leaseMs, untilMs)) return {}
+
+  // A slot that is handed off locally was granted or renewed up to a lease earlier.
+  const others = limitedCalls.filter((other) => other !== call)
+  const mayHandOff = (other: LimitedCall) =>
+    other.caller === caller && other.calledAtMs < startMs && other.settledAtMs + TOLERANCE_MS >= calledAtMs
+  const fromMs = others.some(mayHandOff) ? Math.min(calledAtMs, startMs - leaseMs) : calledAtMs
+  const rivals = others.filter((other) => other.startMs >= fromMs && other.startMs <= untilMs)
+  return getLeaseLimits(history, { caller, fromMs, leaseMs }, rivals, untilMs)
+}
+
+function getLeaseLimits(history: History, { caller, fromMs, leaseMs }: Lease, rivals: readonly Start[], untilMs: number): Exceptions {
+  const losses = getLosses(history, fromMs, untilMs)
+  const hasLongerLease = leaseMs > history.scenario.graceMs
   return {
-    ...revocations,
     ...getUnnoticedLosses(history, fromMs, untilMs),
     'new process on an empty or unused server': losses.some((loss) =>
       rivals.some((rival) => precedesReport(history, loss, rival, [caller])),
