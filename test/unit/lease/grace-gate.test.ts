@@ -4,7 +4,7 @@ import { GraceGate, MAX_WITHHELD_MS } from '../../../src/lease/grace-gate.js'
 import type { Role } from '../../../src/options/roles.js'
 import { GraceFailure } from '../../../src/store/grace-failure.js'
 import type { LossCause, LossCheck, LossListener, LossMonitor } from '../../../src/store/loss-monitor.js'
-import { type ClaimRequest, StoreFailure } from '../../../src/store/store.js'
+import { type ClaimReply, type ClaimRequest, StoreFailure } from '../../../src/store/store.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { type LockWarning, Warnings } from '../../../src/warnings.js'
 import { FakeStore } from '../../support/store/fake-store.js'
@@ -262,7 +262,7 @@ describe('after a doubt', () => {
     await acquire()
     const acquireAcrossDoubt = async () => {
       sent.length = 0
-      const reply = new Promise((resolve, reject) => gate.acquire(REQUEST, undefined, resolve, reject))
+      const reply = new Promise<ClaimReply>((resolve, reject) => gate.acquire(REQUEST, undefined, resolve, reject))
       monitor.listener?.onDoubt()
       await clock.advance(0)
       return reply
