@@ -15,6 +15,8 @@ const NO_REPLICATION_ID = '0'.repeat(40)
 /** For how long a server has been running before its first use. */
 const INITIAL_UPTIME_MS = 60_000
 const VOTER_KEY = '__halocksmith:voter'
+/** The index in the reply of `lua/ops/check-grace.lua`. */
+const IS_REPLACED_FIELD = 8
 const digests = new Map<string, string>()
 
 export interface ServerSettings {
@@ -200,7 +202,7 @@ export class RedisServer {
     const subscriptions = [...sockets].flatMap(({ channels }) => [...channels])
     const [reply, ...published] = this.host.run(source, keys, [state, ` ${subscriptions.join('  ')} `, ...args])
     world.log?.(this.name, `  ${link.process.name} ${describe(keys, args, reply)}`)
-    const revision = args.map(parseRevision).find((one) => one !== undefined)
+    const revision = findRevision(args, reply)
     if (revision !== undefined) this.observer?.onGraceRecordWritten(link.process)
     for (const [channel, message] of published) {
       const receivers = [...sockets].filter(({ channels }) => channels.has(channel))
@@ -245,10 +247,15 @@ export class RedisServer {
   }
 }
 
-/** Returns undefined unless the operation asks `lua/ops/check-grace.lua` to replace the record. */
-function parseRevision(operation: string): { lacksStamp: boolean } | undefined {
-  const stamp = /^(?:\S+ )?K(?: \S+){4} (\S+) /.exec(operation)?.[1]
-  return stamp === undefined ? undefined : { lacksStamp: stamp === '-' }
+/** Returns undefined unless `lua/ops/check-grace.lua` has replaced the record in this call. */
+function findRevision(operations: readonly string[], reply: unknown): { lacksStamp: boolean } | undefined {
+  const replies = Array.isArray(reply) ? reply.slice(1) : []
+  for (const [index, operation] of operations.entries()) {
+    const stamp = /^(?:\S+ )?\+?K(?: \S+){4} (\S+) /.exec(operation)?.[1]
+    const isReplaced = replies[index]?.[IS_REPLACED_FIELD] === 1
+    if (stamp !== undefined && isReplaced) return { lacksStamp: stamp === '-' }
+  }
+  return undefined
 }
 
 function getDigest(source: string): string {
