@@ -4,15 +4,17 @@ import postgresJs from 'postgres'
 import { expect, onTestFinished, test } from 'vitest'
 import type { LocksmithOptions } from '../../../../src/index.js'
 import { useLocksmiths } from '../../../support/locksmiths.js'
+import { usePrograms } from '../../../support/processes/programs.js'
 import { toBlockablePostgres, type Undo } from '../../../support/servers/blocks.js'
 import { startPgBouncer } from '../../../support/servers/pgbouncer.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
-import { eventually } from '../../../support/util/until.js'
+import { eventually, until } from '../../../support/util/until.js'
 
 /** A blocked server, with the ways to connect that the operating situations do not cover. */
 
 const postgres = usePostgres()
 const create = useLocksmiths()
+const startProgram = usePrograms()
 
 async function throughPgBouncer(): Promise<LocksmithOptions> {
   const bouncer = await startPgBouncer(postgres.server)
@@ -61,6 +63,34 @@ test.each([
     await undo()
   }
   expect(new Set(await Promise.all(waiting))).toEqual(new Set(['granted']))
+})
+
+test('close() settles the calls that wait for an abandoned statement, before the process exits', async () => {
+  const source = `import { once } from 'node:events'
+    import { createLocksmith } from 'halocksmith'
+    const locksmith = createLocksmith({ url: process.env.DATABASE_URL, onWarning() {} })
+    await locksmith.using('first', () => {})
+    let count = 0
+    const timer = setInterval(() => locksmith.tryUsing('name ' + ++count, () => {}).catch(() => {}), 100)
+    const stopped = once(process, 'SIGTERM')
+    console.log('ready')
+    await stopped
+    clearInterval(timer)
+    const [queried] = await Promise.allSettled([locksmith.query(), locksmith.close()])
+    console.log(queried.status)`
+  const options = { cwd: import.meta.dirname, env: { DATABASE_URL: postgres.url } }
+  const { lines, signal, exited } = startProgram(process.execPath, ['--input-type=module', '--eval', source], options)
+  await until(() => lines.length > 0)
+
+  const undo = await (toBlockablePostgres(postgres.server).blocks['a synchronous standby that is down'] as () => Promise<Undo>)()
+  try {
+    const searching = "SELECT FROM pg_stat_activity WHERE state = 'idle' AND starts_with(query, 'SELECT coalesce(wait_event_type')"
+    await until(async () => (await postgres.server.query(searching)).length > 0, { timeoutMs: 30_000, intervalMs: 50 })
+    signal('SIGTERM')
+    expect({ ...(await exited), lines }).toEqual({ code: 0, stderr: '', lines: ['ready', 'rejected'] })
+  } finally {
+    await undo()
+  }
 })
 
 test('a locked row does not stop other locks, also through PgBouncer, which keeps no setting', async () => {
