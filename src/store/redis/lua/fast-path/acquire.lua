@@ -41,7 +41,7 @@
         if not lease_ends then
           -- Two integers are formatted much faster than one float, and each fits the 32 bits of %d on some servers.
           local end_ms = now + ttl
-          lease_ends = string.format('%d%06d', end_ms / 1e6, end_ms % 1e6)
+          lease_ends = string.format('%d%06d', math.floor(end_ms / 1e6), end_ms % 1e6)
         end
         local is_exclusive = mode == 'x'
         local written
