@@ -14,7 +14,7 @@ import { CI_CLIENTS, createNames, findFreeNames, getWorkerArgs } from './proxies
 
 const redis = useRedis()
 const makeLocksmith = useLocksmiths(redis)
-const { expectFree } = useExitScenarios(redis, makeLocksmith)
+const { expectFree, run } = useExitScenarios(redis, makeLocksmith)
 const spawnWorker = useWorkers()
 
 const LIBRARIES = ['redis-3', 'redis-4', 'redis-6', 'ioredis-5', 'ioredis-6', '@valkey/valkey-glide']
@@ -76,4 +76,12 @@ describe('on a Cluster', () => {
   test.each(EXIT_TIMINGS)('when the process exits %s', (when) =>
     expectFree({ nodes: cluster.seeds.map(({ host, port }) => `${host}:${port}`) }, { WHEN: when }),
   )
+})
+
+test('a quorum keeps a lock for its minHoldMs if the process exits right after the release', async ({ skip }) => {
+  const { nodes, createLocksmith } = await startQuorumServers(3, skip)
+  const env = { LOCKSMITH: JSON.stringify({ nodes }), LOCK: JSON.stringify({ minHoldMs: 3_600_000 }), WHEN: 'at once' }
+  await run('releases and exits', env).exited
+  await using locksmith = createLocksmith({})
+  await eventually(async () => expect((await locksmith.query({ name: 'k' })).held[0]?.expiresInMs).toBeGreaterThan(3_000_000))
 })

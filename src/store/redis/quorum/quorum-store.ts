@@ -252,7 +252,6 @@ export class QuorumStore implements LockStore {
         if (tally !== undefined && !tally.sent[index]) return { status: 'absent' }
         // Where the claim is not granted, cancel its queue entry and any request that may still arrive.
         const withdraw = options.withdraw === true || (tally !== undefined && !tally.isGrantedBy(index))
-        if (announced !== undefined) await announced
         try {
           return await node.request(proposedUs, (store) => store.release(name, id, { ...getOptions(), withdraw }, isHolder))
         } catch (error) {
@@ -277,6 +276,8 @@ export class QuorumStore implements LockStore {
       { clock: this.clock, graceMs: RELEASE_GRACE_MS },
     )
     const reply = await releasing
+    // Not before the release, which the process must still be able to send when it exits.
+    if (announced !== undefined) await announced
     if (tally === undefined && reply.status === 'released' && options.withdraw !== true) {
       // The lock was restored from another process, whose requests may still be in flight and must be rejected. Cancel twice: the first
       // cancellation may remove a queue entry, and the second leaves the tombstone.

@@ -73,7 +73,7 @@ const scenarios = {
     const { REDIS_CLIENT: client, LOCKSMITH: options, WHEN: when } = process.env
     const connected = client === undefined ? undefined : await connect(client)
     const locksmith = createLocksmith(connected === undefined ? JSON.parse(options ?? '{}') : { client: connected })
-    const lock = await locksmith.acquire('k', { ttlMs: 60_000 })
+    const lock = await locksmith.acquire('k', JSON.parse(process.env.LOCK ?? '{ "ttlMs": 60000 }'))
     // Run in a separate turn of the event loop, as an application would.
     setTimeout(async () => {
       // Kill the process on exit, so that a client library's native threads get no extra time.
