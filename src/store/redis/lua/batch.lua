@@ -30,6 +30,8 @@ local cached_claim, mode, permits, limit, ttl, claim_ticket, info, holder_record
 local cached_token, token_number, cached_ends, ends, cached_span, span
 -- The key of the grace record once a claim has read it, and on a server that evicts, the changes to its list of held locks.
 local grace_key, listed
+-- A function, on a server that evicts.
+local may_have_unaware_holder
 
 for i = 1, #ARGV do
   local key, operation = KEYS[i], ARGV[i]
@@ -47,6 +49,9 @@ for i = 1, #ARGV do
   local is_claim = opcode == OP_ACQUIRE or opcode == OP_ACQUIRE_OR_RESULT or opcode == OP_STEAL
   if is_claim and not grace_key and V2_PREFIX and #KEYS == #ARGV then
 --- @include "includes/grace-stamp"
+  end
+  if listed and not may_have_unaware_holder then
+--- @include "includes/grace-push"
   end
 
   -- The files below may set `reply`, and never raise an error. They are inlined because creating a closure costs as much as a command.

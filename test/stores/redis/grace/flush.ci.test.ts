@@ -5,6 +5,7 @@ import halocksmith, { type Locksmith, type LocksmithOptions } from '../../../../
 import { configureLibrary, LIBRARIES, preloadLibraries } from '../../../support/clients/libraries.js'
 import { Fleet, LONG_LEASE, SHORT_GRACE_MS, startOwnRedis } from '../../../support/grace.js'
 import { getRejection } from '../../../support/locksmiths.js'
+import { HANG_MS } from '../../../support/util/settles.js'
 import { until } from '../../../support/util/until.js'
 
 /** Redis is flushed, or evicts a lock. A new grant waits only until the connected processes have verified their locks. */
@@ -178,6 +179,24 @@ describe.concurrent('after an eviction', () => {
     const fleet = new Fleet(context, { url: server.url })
     // The server chooses what it evicts, and the effect is the same.
     await expectToldFirst(fleet.create(), await fleet.connect(), () => server.command('DEL', '__halocksmith:{k}'))
+  })
+
+  test('a lock keeps one holder if its queue has survived, and the poll of a later waiter grants it to the first', async (context) => {
+    const server = await startOwnRedis(context, EVICTION_ARGS)
+    const fleet = new Fleet(context, { url: server.url, graceMs: SHORT_GRACE_MS })
+    // A waiter with a short lease polls more often.
+    const [holder, first, later] = [await fleet.spawn(), await fleet.connect(), await fleet.connect({ ttlMs: 500 })]
+    const held = await holder.acquire({ name: 'k', options: { ttlMs: SHORT_GRACE_MS, autoExtend: false } })
+    await holder.process.pause()
+    const starts: Promise<bigint>[] = []
+    for (const waiter of [first, later]) {
+      let hasStarted = false
+      starts.push(waiter.using('k', { waitMs: SHORT_GRACE_MS + HANG_MS }, () => process.hrtime.bigint()).finally(() => (hasStarted = true)))
+      await until(async () => hasStarted || (await server.command('ZCARD', '__halocksmith:{k}:queue')) === starts.length)
+    }
+
+    await server.command('DEL', '__halocksmith:{k}')
+    for (const startedAtNs of await Promise.all(starts)) expect(Number(startedAtNs - held.atNs) / 1e6).toBeGreaterThan(held.remainingMs)
   })
 
   test('a lock keeps one holder while that is stopped', async (context) => {

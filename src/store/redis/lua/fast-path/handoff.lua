@@ -34,7 +34,7 @@ local function hand_off(key, id, used_token)
   if not is_alive(next_id, idle_ms, id) then lease = math.min(CLAIM_WINDOW, lease) end
   -- The other waiters must be told of a short lease: see `notify_short_lease`.
   local is_short_lease = lease < CLAIM_WINDOW / 2
-  if is_short_lease then return nil end
+  if is_short_lease or listed and may_have_unaware_holder() then return nil end
 
   -- The token is the current time, unless the last token has reached that.
   local min_token = math.max(tonumber(redis.call('HGET', key, 'token')), used_token) + TOKEN_STEP

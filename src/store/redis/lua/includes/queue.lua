@@ -166,7 +166,8 @@ local function push_grant(state, id, waiter, alive, has_waiters)
   local window, wake = math.min(CLAIM_WINDOW, waiter.ttl), waiter.wake
   local lease = alive and wake == 'p' and waiter.ttl or window
   local fields = table.concat({ '', format_int(next_token(state)), format_int(now), format_int(lease), has_waiters }, ' ')
-  local receivers, is_counted = notify(state.key, id, wake, 'g', fields)
+  local only_prompts = listed and may_have_unaware_holder()
+  local receivers, is_counted = notify(state.key, id, wake, only_prompts and 'c' or 'g', not only_prompts and fields)
   if receivers == 0 then
     notify_dropped(state.key, id, wake)
     return nil
