@@ -92,6 +92,8 @@ const FEATURES = [
 const LEASES_MS = [150, 400, 1_000, 3_000, 3_000, 8_000, 30_000]
 const MINUTE_MS = 60_000
 export const DAY_MS = 1_440 * MINUTE_MS
+/** The guarantees assume that clocks drift apart by less than the safety margin during a lease. For a long lease, that is one second. */
+const MAX_DRIFT_PER_LEASE_MS = 900
 /** The longest `extend()` of `longWait`, in leases. */
 export const MAX_EXTENSION = 1.5
 const NO_FAULTS = { eventFaults: [], messageFaults: { delay: 0, loss: 0, reset: 0, lostNotification: 0 } }
@@ -402,7 +404,7 @@ function createYear(dice: Dice, mixed: Scenario, counted: readonly Operation[]):
     processCount: 2,
     maxLatencyMs: dice.pick([0.3, 2]),
     // A quorum takes its tokens from the clocks of the processes, which would drift apart by an hour.
-    maxDrift: store === 'quorum' ? 0 : 0.0001,
+    maxDrift: store === 'quorum' ? 0 : MAX_DRIFT_PER_LEASE_MS / longLeaseMs,
     operations: ['mutex', 'query', ...counted, ...(UNSUPPORTED[store]?.includes('transaction') ? [] : ['transaction' as const])],
     features: ['try', 'status', 'actualWeight', 'extend'],
     rateLimit: { windowMs, ...(store === 'quorum' ? { maxCalls: 1 } : dice.pick([{ maxCalls: 3 }, { maxCalls: 4, maxWeight: 9 }])) },

@@ -128,7 +128,10 @@ export const ORDER: Record<string, Invariant> = {
         getWaitEndMs(other) < startMs &&
         (other.options.priority ?? 0) <= (first.options.priority ?? 0) &&
         [first.share, other.share].includes('exclusive')
-      const other = queued.find((request) => overtakes(request) && sharesName(first, request))
+      const overtaking = queued.filter((request) => overtakes(request) && sharesName(first, request))
+      const ownPlaceByMs = getOwnPlaceByMs(history, first)
+      const other = overtaking.find(({ method, calledAtMs }) => method !== 'webLock' || calledAtMs > ownPlaceByMs)
+      tally.allow({ 'shared place in the queue': Number(other === undefined && overtaking.length > 0) })
       if (other !== undefined) yield [startMs, `${other.label} overtakes ${first.label}`]
     }
   },
@@ -155,6 +158,24 @@ export const ORDER: Record<string, Invariant> = {
       }
     }
   },
+}
+
+/**
+ * With local handoff, a call shares its place in the store's queue with the earlier calls of its locksmith. When the last of them is granted,
+ * it joins the end of the queue. Returns by when it has joined, or -Infinity if it has had a place from the start.
+ */
+function getOwnPlaceByMs(history: History, waiter: LockRequest): number {
+  const { caller, calledAtMs, method, share } = waiter
+  // A reader is placed by the time of its call.
+  const keepsPlace = history.scenario.handOverLimit === 0 || method === 'webLock' || share === 0
+  if (keepsPlace) return -NEVER
+
+  const isAhead = (other: LockRequest) => other.calledAtMs <= calledAtMs && getWaitEndMs(other) < getWaitEndMs(waiter)
+  const endsMs = history.requests
+    .filter((other) => other.caller === caller && sharesName(other, waiter) && isAhead(other))
+    .map(getWaitEndMs)
+    .filter((endMs) => endMs > calledAtMs)
+  return Math.max(...endsMs) + TOLERANCE_MS
 }
 
 /** Until when a hold can keep its lock, if its process does not crash. */

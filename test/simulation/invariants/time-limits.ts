@@ -19,6 +19,7 @@ import {
   POLL_MS,
   sharesName,
   TOLERANCE_MS,
+  TURN_LEASE_MS,
 } from './conditions.js'
 
 /** How long a request waits for the first response about a name, for the list of holders, and for each step after a grant. */
@@ -86,9 +87,15 @@ export const TIME_LIMITS: Record<string, Invariant> = {
       const wasInUse = request.lastReplyAtMs > calledAtMs - IN_USE_MS
       const decidedAtMs =
         calledAtMs + getRunningMs(caller, calledAtMs, endMs) - getRollbackMs(request) - HOLDER_LOOKUP_MS - getGraceMs(request, endMs)
-      const turnMs = TURN_WAIT_MS + (hasLostData(history, calledAtMs, endMs) ? NEXT_ROUND_MS : 0)
-      const limitMs = SILENCE_LIMIT_MS + tally.allow({ 'turn of an idempotent request': request.options.idempotent ? turnMs : 0 })
-      if (tally.checks({ 'unused connection': !wasInUse }) && outlastsSilence(request, calledAtMs, decidedAtMs, limitMs))
+      const { idempotent } = request.options
+      // An idempotent attempt starts over if it loses its turn, with the data or because the turn's lease has expired.
+      const firstRoundEndMs = calledAtMs + (hasLostData(history, calledAtMs, endMs) ? 0 : MIN_RATE * TURN_LEASE_MS - TOLERANCE_MS)
+      const limitMs = SILENCE_LIMIT_MS + tally.allow({ 'turn of an idempotent request': idempotent ? TURN_WAIT_MS : 0 })
+      const nextRoundMs = tally.allow({ 'lost turn': idempotent && firstRoundEndMs < decidedAtMs ? NEXT_ROUND_MS : 0 })
+      const isLate =
+        outlastsSilence(request, calledAtMs, Math.min(firstRoundEndMs, decidedAtMs), limitMs) ||
+        outlastsSilence(request, calledAtMs, decidedAtMs, limitMs + nextRoundMs)
+      if (tally.checks({ 'unused connection': !wasInUse }) && isLate)
         yield [endMs, `${label} waits ${formatMs(endMs - calledAtMs)} for a silent server`]
     }
   },
