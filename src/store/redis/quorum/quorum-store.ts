@@ -13,9 +13,10 @@
 import { MAX_DURATION_MS, MAX_PRIORITY } from '../../../checks.js'
 import { sleep } from '../../../util/async/timeout.js'
 import { getSessionId } from '../../../util/claim-id.js'
+import { BoundedMap } from '../../../util/collections/bounded-map.js'
 import { getMajorityValue, majoritySize } from '../../../util/majority.js'
 import { type Clock, systemClock } from '../../../util/time/clock.js'
-import { startCountdown } from '../../release-countdown.js'
+import { type ReleaseCountdown, startCountdown } from '../../release-countdown.js'
 import {
   ALL_CAPABILITIES,
   type ClaimReply,
@@ -70,6 +71,9 @@ const QUERY_GRACE_MS = 100
 /** How long the forced release of one holder waits for the remaining nodes. Unlike a release, it is not repeated on those that miss it. */
 const FORCED_RELEASE_GRACE_MS = 1_000
 
+/** How many releases with `keepMs` are remembered. One matters only while requests for its claim are under way. */
+const MAX_RETENTIONS = 10_000
+
 export class QuorumStore implements LockStore {
   readonly capabilities = ALL_CAPABILITIES
   readonly isQuorum = true
@@ -86,6 +90,8 @@ export class QuorumStore implements LockStore {
   private readonly removers: readonly VoteRemover[]
   private readonly hybridClock = new HybridClock()
   private readonly listeners = new Map<string, SessionListener>()
+  /** By id: what remains of the `keepMs` of a recent release. */
+  private readonly retentions = new BoundedMap<string, ReleaseCountdown>(MAX_RETENTIONS)
   private readonly unwatch: (() => void)[]
   private closed = false
 
@@ -235,6 +241,7 @@ export class QuorumStore implements LockStore {
     const proposedUs = this.hybridClock.next()
     const ttlMs = tally?.request.ttlMs ?? this.claimWindowMs
     const getOptions = startCountdown(options, this.clock)
+    if (options.keepMs) this.retentions.set(id, startCountdown({ keepMs: options.keepMs }, this.clock))
     const isHolder = isHolderRelease(options)
     // The nodes keep the lock for `keepMs`, so a quarantine must cover that like a lease. If no majority replies, the others still keep it.
     const announced = this.admission.announceLease(options.keepMs ?? 0)?.catch(() => undefined)
@@ -383,8 +390,10 @@ export class QuorumStore implements LockStore {
     return attempt === undefined ? MAX_DURATION_MS : attempt.leaseEndMs - this.clock.now()
   }
 
+  /** On a slow node, this request can overtake the holder's release, so it keeps the lock for as long as that would. */
   private releaseOnNode(index: number, name: string, id: string, leaseMs: number, options: ReleaseOptions): Promise<void> {
-    return (this.removers[index] as VoteRemover).remove(name, id, leaseMs, options)
+    const retention = this.retentions.get(id)?.()
+    return (this.removers[index] as VoteRemover).remove(name, id, leaseMs, { ...retention, ...options })
   }
 
   private createNodeListener(index: number, { label }: QuorumNode, listener: SessionListener): SessionListener {
