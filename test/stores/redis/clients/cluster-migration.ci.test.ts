@@ -1,6 +1,7 @@
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { RedisServer } from '../../../../scripts/servers/redis-server.mjs'
 import type { RedisClient } from '../../../../src/store/redis/clients/client.js'
+import type { NodeRedisCluster } from '../../../../src/store/redis/clients/node-redis/cluster.js'
 import { CLUSTER_LIBRARIES, REPRESENTATIVE_CLUSTER_LIBRARIES } from '../../../support/clients/libraries.js'
 import { useCluster } from '../../../support/servers/cluster.js'
 import { settles } from '../../../support/util/settles.js'
@@ -52,13 +53,13 @@ async function migrateDuring<T>(channel: string, request: () => Promise<T>): Pro
 describe.each([...LIBRARIES.values()])('$name', (library) => {
   /** Subscribes to two channels in different slots of one node. */
   const open = async () => {
-    const { client, dispose } = await library.connect(cluster.seeds)
+    const { client, raw, dispose } = await library.connect(cluster.seeds)
     onTestFinished(() => client.close().then(dispose))
     await until(() => client.isUp, { description: 'the client is up' })
     const owner = await cluster.servers.getOwner('{moves}')
     let tag = 0
     while ((await cluster.servers.getOwner(`{${tag}}`)) !== owner) tag++
-    return { client, moving: await subscribe(client, '{moves}'), staying: await subscribe(client, `{${tag}}`) }
+    return { client, raw, moving: await subscribe(client, '{moves}'), staying: await subscribe(client, `{${tag}}`) }
   }
 
   test('follows a slot that migrates while it subscribes to another channel', async () => {
@@ -72,6 +73,26 @@ describe.each([...LIBRARIES.values()])('$name', (library) => {
     await migrateDuring(moving.channel, async () => staying.unsubscribe?.())
     await expectDelivery(client, moving)
   })
+
+  // node-redis reloads its slot map only after a redirection. On a busy machine, attempts to provoke one time out or find an outdated map.
+  if (library.clientId?.startsWith('redis')) {
+    test('follows a slot although the library reloads its slot map only after the attempts to make it do so', async () => {
+      const { client, raw, moving, staying } = await open()
+      const nodeRedis = raw as NodeRedisCluster
+      const sendCommand = vi.spyOn(nodeRedis, 'sendCommand').mockRejectedValue(new Error('no response'))
+      await migrateDuring(moving.channel, async () => staying.unsubscribe?.())
+      await client.command(['SPUBLISH', moving.channel, 'early'], moving.channel)
+
+      sendCommand.mockRestore()
+      const owner = await cluster.servers.getOwner(moving.channel)
+      const slot = await cluster.servers.getSlot(moving.channel)
+      await eventually(async () => {
+        await nodeRedis.sendCommand(moving.channel, false, ['TYPE', moving.channel])
+        expect(nodeRedis.slots[slot]?.master.address).toBe(`${owner.host}:${owner.port}`)
+      })
+      await expectDelivery(client, moving)
+    })
+  }
 
   test('keeps its other subscriptions if a slot migrates while it unsubscribes from a channel in that slot', async () => {
     const { client, moving, staying } = await open()
