@@ -3,6 +3,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest'
 import halocksmith, { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
 import { withModeOptions } from '../../support/mode.mjs'
 import { useRedis } from '../../support/servers/redis.js'
+import { settles } from '../../support/util/settles.js'
 
 /**
  * Connection settings as users write them, against real servers: the lock ends up in the intended database. Invalid settings are covered by
@@ -44,6 +45,13 @@ test.each(Object.keys(FORMS))('%s', async (form) => {
   cleanups.push(() => locksmith.close())
   await locksmith.acquire('a')
   expect(await findDatabases('a')).toEqual([database])
+})
+
+test('lead() rejects if the server lacks the database', async () => {
+  const locksmith = createLocksmith(withModeOptions({ url: `${redis.host}:${redis.port}/99`, redis: { password: PASSWORD } }))
+  cleanups.push(() => locksmith.close())
+  const failure = { code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('DB index is out of range') }
+  await expect(settles(locksmith.lead('mailer', () => {}))).rejects.toMatchObject(failure)
 })
 
 describe('a Unix socket', () => {

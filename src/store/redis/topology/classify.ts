@@ -2,7 +2,8 @@
 
 import { majoritySize } from '../../../util/majority.js'
 import { ClientError } from '../clients/client.js'
-import { hasUnusableSettings, isAuthError, isCommandDenied } from '../clients/shared/library-errors.js'
+import { isCommandDenied } from '../clients/shared/library-errors.js'
+import { toStoreFailure } from '../protocol/replies.js'
 import type { NodeInfo, ProbeResult } from './probe.js'
 
 export type Topology =
@@ -140,9 +141,7 @@ function toContradiction(nodes: readonly ProbeResult[], reason: string): Unknown
 }
 
 function tooFewReplies(nodes: readonly ProbeResult[], minReplies: number): UnknownTopology {
-  const denied = nodes.filter(
-    ({ reply }) => reply instanceof ClientError && (isAuthError(reply) || isCommandDenied(reply) || hasUnusableSettings(reply)),
-  )
+  const denied = nodes.filter(({ reply }) => reply instanceof ClientError && toStoreFailure(reply).kind === 'refused')
   const reason = nodes.length === 1 ? '' : `${minReplies} of ${nodes.length} nodes must respond: `
   // The failure is permanent only if the nodes that deny access are the cause: the rest would be too few even if all of them replied.
   const kind = nodes.length - denied.length < minReplies ? 'refused' : 'unreachable'
