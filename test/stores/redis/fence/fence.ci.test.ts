@@ -186,6 +186,7 @@ describe('a script', () => {
     ['a Lua error', '\n\nerror("oops")', /user_script:3: oops/],
     ['an error after a shebang line', '#!lua flags=allow-oom\r\n\r\nerror("oops")', /user_script:3: oops/],
     ['a returned error reply', "return redis.error_reply('MINE is this')", /^MINE is this/],
+    ['a returned error reply without a code', "return { err = 'insufficient funds' }", /insufficient funds$/],
     ['a syntax error', '\nreturn (', /user_script:/],
   ])('rejects with its own error: %s', async (_, script, message) => {
     const error = await run(script).catch((reason) => reason)
