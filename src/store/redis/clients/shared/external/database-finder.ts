@@ -20,26 +20,30 @@ if may and not may('SELECT', '0') then return 'no select' end
 if redis.pcall('SELECT', '1').err then return 'no search' end
 return may and not may('CLIENT', 'INFO') and 'no info' or 'all'`
 
+/** Ends the searches on a server that accepts any number. */
+const MAX_DATABASE = 9_999
+
 /** MOVE of a key that does not exist writes nothing, but fails if its target is the current database. */
 const MOVE_SCRIPT = `if redis.acl_check_cmd and not redis.acl_check_cmd('MOVE', KEYS[1], '0') then return false end
-for database = 0, math.huge do
+for database = 0, ${MAX_DATABASE} do
   local reply = redis.pcall('MOVE', KEYS[1], database)
   if reply ~= 0 then return string.find(reply.err, 'are the same', 1, true) and database end
 end`
 
 /** Returns the only database whose first keys are those of the current one, or nothing. */
 const COMPARE_SCRIPT = `local keys, found = cjson.encode(redis.call('SCAN', '0')), {}
-for database = 0, math.huge do
+for database = 0, ${MAX_DATABASE} do
   if redis.pcall('SELECT', database).err then return #found == 1 and found[1] end
   if cjson.encode(redis.call('SCAN', '0')) == keys then found[#found + 1] = database end
 end`
 
 /** Writes a key, and returns the database in which it can be deleted. */
 const MARK_SCRIPT = `redis.call('HSET', KEYS[1], 'mark', '')
-for database = 0, math.huge do
+for database = 0, ${MAX_DATABASE} do
   redis.call('SELECT', database)
   if redis.call('HDEL', KEYS[1], 'mark') == 1 then return database end
-end`
+end
+return redis.error_reply('ERR its number is above ${MAX_DATABASE}')`
 
 /** After this time without an answer, the application's connection counts as blocked. */
 const ANSWER_TIMEOUT_MS = 3_000
