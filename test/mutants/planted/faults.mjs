@@ -124,8 +124,8 @@ export const FAULTS = {
     {
       name: 'several locks share a script call without evidence of a single server',
       file: 'src/store/redis/pipeline/single-server-evidence.ts',
-      code: 'this.answer === true ||',
-      replacement: 'this.answer !== false ||',
+      code: "this.answer === 'server' ||",
+      replacement: "this.answer !== 'refused' ||",
       foundBy: { file: 'test/stores/redis/proxies/applications.ci.test.ts', title: 'acquired in a burst are not granted again' },
     },
     {

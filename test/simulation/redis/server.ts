@@ -17,6 +17,7 @@ const INITIAL_UPTIME_MS = 60_000
 const VOTER_KEY = '__halocksmith:voter'
 /** The index in the reply of `lua/ops/check-grace.lua`. */
 const IS_REPLACED_FIELD = 8
+const SERVER_ID_PREFIX = 'halocksmith server '
 const digests = new Map<string, string>()
 
 export interface ServerSettings {
@@ -148,8 +149,8 @@ export class RedisServer {
   /** With a limited throughput, a command waits for all earlier ones. A script takes time for each of its keys. */
   receive(socket: SimulatedSocket, command: string[]): void {
     if (this.throughput === undefined) return this.execute(socket, command)
-    const [name = '', , keyCount] = command
-    const operationCount = name.toUpperCase().startsWith('EVAL') ? Number(keyCount) : 0
+    const [name = '', script, keyCount] = command
+    const operationCount = name.toUpperCase().startsWith('EVAL') && !isServerQuery(script) ? Number(keyCount) : 0
     this.world.at(this.throughput.enqueue(operationCount), () => this.execute(socket, command))
   }
 
@@ -171,7 +172,7 @@ export class RedisServer {
       return
     }
     const reply = this.getReply(socket, command, args)
-    const isLockReply = command.startsWith('EVAL') && args[1] !== '0' && args[2] !== VOTER_KEY && !(reply instanceof Error)
+    const isLockReply = command.startsWith('EVAL') && !isServerQuery(args[0]) && args[2] !== VOTER_KEY && !(reply instanceof Error)
     socket.reply(encode(reply), isLockReply ? socket.onScriptReply : undefined)
   }
 
@@ -189,6 +190,7 @@ export class RedisServer {
     if (command === 'SCAN') return ['0', this.host.listKeys(this.database, args[2])]
     if (!command.startsWith('EVAL')) throw new Error(`the simulated Redis server does not know this command: ${command}`)
     const [script = '', keyCount, ...rest] = args
+    if (isServerQuery(script)) return `${SERVER_ID_PREFIX}${this.runId}`
     if (command === 'EVAL') this.scripts.set(getDigest(script), script)
     const source = command === 'EVAL' ? script : this.scripts.get(script)
     if (source === undefined) return new Error('NOSCRIPT No matching script. Please use EVAL.')
@@ -258,6 +260,11 @@ function findRevision(operations: readonly string[], reply: unknown): { lacksSta
   return undefined
 }
 
+/** Whether a script is that of `protocol/single-server-query.ts`, which is far shorter than the script of the locks. */
+function isServerQuery(script = ''): boolean {
+  return script.length < 1_000 && script.includes(SERVER_ID_PREFIX)
+}
+
 function getDigest(source: string): string {
   if (!digests.has(source)) digests.set(source, createHash('sha1').update(source).digest('hex'))
   return digests.get(source) as string
@@ -276,7 +283,6 @@ function encode(value: unknown): string {
 
 /** Shows each operation with its reply. `src/store/redis/lua/ops/` documents both. */
 function describe(keys: readonly string[], args: readonly string[], reply: unknown): string {
-  if (keys.length === 0) return 'asks whether this is a single server'
   if (keys[0] === VOTER_KEY) return `marks the voter record with ${args.join(', ')}: was ${reply}`
   const replies = typeof reply === 'string' ? reply.split('\n') : reply
   const operations = keys.map((key, i) => {

@@ -1,6 +1,8 @@
 /**
  * An imitation of a sharding proxy such as Envoy's Redis filter. Unlike twemproxy, it answers whatever it cannot route with an error, and
  * never closes a client's connection. All clients share its one connection to each server.
+ *
+ * It follows `command_splitter_impl.cc` of Envoy, `pkg/proxy/mapper.go` of Codis and `SentinelServerPool.cpp` of Predixy.
  */
 
 import { createHash } from 'node:crypto'
@@ -29,6 +31,10 @@ const SERVER_INFO = [
 export interface ShardingProxyOptions {
   /** Answers `HELLO`, `INFO` and `CLIENT` as a single server does. Default: false, so that they are unknown commands. */
   readonly posesAsServer?: boolean
+  /** Routes a script without keys like an empty key, as Codis and Predixy do. Default: false, so that it is refused, as by Envoy. */
+  readonly forwardsKeylessScripts?: boolean
+  /** Sends `SELECT` and `SCAN` to all servers, as Envoy 1.35 and later do. Default: false, so that they are unknown commands. */
+  readonly broadcasts?: boolean
 }
 
 export interface ShardingProxy {
@@ -41,12 +47,13 @@ type EncodedReply = string | Buffer
 
 export async function startShardingProxy(
   servers: readonly { readonly port: number }[],
-  { posesAsServer = false }: ShardingProxyOptions = {},
+  { posesAsServer = false, forwardsKeylessScripts = false, broadcasts = false }: ShardingProxyOptions = {},
 ): Promise<ShardingProxy> {
   const upstreams = servers.map(({ port }) => new Upstream(port))
   const getReply = (words: readonly string[], request: Buffer): EncodedReply | Promise<EncodedReply> => {
     const serverReply = posesAsServer ? replyAsServer(words) : undefined
-    return serverReply ?? route(upstreams, words, request)
+    const joinedReply = broadcasts ? broadcast(upstreams, words, request) : undefined
+    return serverReply ?? joinedReply ?? route(upstreams, words, request, forwardsKeylessScripts)
   }
 
   const clients = new Set<Socket>()
@@ -75,19 +82,38 @@ export async function startShardingProxy(
   return { port, url: `redis://${HOST}:${port}`, close }
 }
 
-function route(upstreams: readonly Upstream[], words: readonly string[], request: Buffer): EncodedReply | Promise<EncodedReply> {
+function route(
+  upstreams: readonly Upstream[],
+  words: readonly string[],
+  request: Buffer,
+  forwardsKeylessScripts: boolean,
+): EncodedReply | Promise<EncodedReply> {
   const command = String(words[0]).toUpperCase()
   if (command === 'PING') return '+PONG\r\n'
 
   const isScript = SCRIPT_COMMANDS.has(command)
   if (!isScript && !KEYED_COMMANDS.has(command)) return `-ERR unknown command '${words[0]}', with args beginning with: \r\n`
 
-  const key = words[isScript ? SCRIPT_KEY_INDEX : 1]
-  if (key === undefined) return '-invalid request\r\n'
+  const key = words[isScript ? SCRIPT_KEY_INDEX : 1] ?? (forwardsKeylessScripts ? '' : undefined)
+  if (key === undefined) return isScript ? `-wrong number of arguments for '${words[0]}' command\r\n` : '-invalid request\r\n'
 
   const hashTag = /\{(.+?)\}/s.exec(key)?.[1] ?? key
   const hash = createHash('sha1').update(hashTag).digest().readUInt16BE()
   return (upstreams[hash % upstreams.length] as Upstream).send(request)
+}
+
+/** Returns undefined for a command that goes to one server. A later connection to a server gets no `SELECT`. */
+function broadcast(upstreams: readonly Upstream[], [command = '']: readonly string[], request: Buffer): Promise<EncodedReply> | undefined {
+  const sendToAll = () => Promise.all(upstreams.map((upstream) => upstream.send(request)))
+  switch (command.toUpperCase()) {
+    case 'SELECT':
+      return sendToAll().then(([reply = '']) => reply)
+    case 'SCAN':
+      // One array has the cursor and the keys of each server.
+      return sendToAll().then((replies) => `*${2 * replies.length}\r\n${replies.map((reply) => `${reply}`.replace('*2\r\n', '')).join('')}`)
+    default:
+      return undefined
+  }
 }
 
 /** Returns undefined for a command that is not part of a handshake. */

@@ -2,7 +2,7 @@
 
 import { afterAll, beforeEach } from 'vitest'
 import { type TestRedis, type UseOptions, useRedis } from './redis.js'
-import { type ShardingProxy, startShardingProxy } from './sharding-proxy.js'
+import { type ShardingProxy, type ShardingProxyOptions, startShardingProxy } from './sharding-proxy.js'
 import { NO_TWEMPROXY, startTwemproxy } from './twemproxy.js'
 
 const SHARD_COUNT = 3
@@ -26,15 +26,19 @@ export const TWEMPROXY: ProxyKind = {
   start: (shards) => startTwemproxy(shards),
 }
 
-const createImitation = (name: string, posesAsServer: boolean): ProxyKind => ({
+const createImitation = (name: string, options: ShardingProxyOptions = {}): ProxyKind => ({
   name,
   closesConnections: false,
-  posesAsServer,
-  start: (shards) => startShardingProxy(shards, { posesAsServer }),
+  posesAsServer: options.posesAsServer === true,
+  start: (shards) => startShardingProxy(shards, options),
 })
 
-export const IMITATION = createImitation('an imitation of Envoy', false)
-const POSING_IMITATION = createImitation('a proxy that poses as a server', true)
+export const IMITATION = createImitation('an imitation of Envoy')
+export const RECENT_ENVOY_IMITATION = createImitation('an imitation of Envoy 1.35', { posesAsServer: true, broadcasts: true })
+export const POSING_IMITATION = createImitation('a proxy that poses as a server and runs scripts without keys', {
+  posesAsServer: true,
+  forwardsKeylessScripts: true,
+})
 export const PROXY_KINDS: readonly ProxyKind[] = [TWEMPROXY, IMITATION, POSING_IMITATION]
 
 /** Like {@link useRedis}, for the servers behind a proxy. */

@@ -33,8 +33,6 @@ const RECONNECT_MS = 1_100
 /** A revision fails only if another process has made one, and all of them soon agree. */
 const MAX_REVISIONS = 10
 const SCRIPT_MISS_INTERVAL_MS = 2_000
-/** One miss may be a reply that was delivered out of order. */
-const MIN_RECORD_MISSES = 2
 
 const shardRecords = lazy((): typeof import('./shard-records.js') => require('./shard-records.js'))
 
@@ -47,8 +45,8 @@ export class RedisLossMonitor implements LossMonitor {
   /** The stamp of the last reply, and that of the last check. */
   private seenStamp: string | undefined
   private checkedStamp: string | undefined
-  /** How often a claim has found no record although it exists, because a proxy has sent the claim to another server. */
-  private recordMissCount = 0
+  /** Whether this connection leads to a proxy with several servers. Asked only when a claim has not found the record. */
+  private hasFoundShards = false
   private scriptMissedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(
@@ -98,6 +96,7 @@ export class RedisLossMonitor implements LossMonitor {
   }
 
   onDisconnected(error: Error): void {
+    this.hasFoundShards = false
     // With several addresses, the error may be that of a sentinel or of a former primary.
     const hasOneAddress = this.client.followsPrimary !== true && this.client.isCluster !== true
     if (hasOneAddress && isConnectionRefused(error)) this.listeners.forEach((listener) => listener.onRefused())
@@ -149,7 +148,7 @@ export class RedisLossMonitor implements LossMonitor {
 
   /** Whether one record cannot stand for all locks. */
   private get isSharded(): boolean {
-    return this.pipeline.quirks.oneNamePerCall || this.recordMissCount >= MIN_RECORD_MISSES
+    return this.pipeline.quirks.oneNamePerCall || this.hasFoundShards
   }
 
   private whenConnected(): Promise<void> {
@@ -176,15 +175,23 @@ export class RedisLossMonitor implements LossMonitor {
     const { checkedStamp } = this
     try {
       const reply = await this.send(key, check)
-      // After a flush, the record would have another stamp.
-      if (hasMissed && reply.stamp === checkedStamp) this.recordMissCount += 1
+      // After a flush, the record would have another stamp. Finding shards ends the checks, so a grace period has to end first.
+      const hasReachedOtherServer = hasMissed && reply.stamp === checkedStamp
+      if (hasReachedOtherServer && findPause(reply) === undefined) await this.findsShards()
       return reply
     } catch (error) {
       // The server of a claim has just replied. The outage of another one must not stop its locks.
-      if (this.seenStamp !== NONE || !(error instanceof ProxyOutageFailure)) throw error
-      this.recordMissCount = MIN_RECORD_MISSES
-      return undefined
+      const mayBeOtherServer = this.seenStamp === NONE && error instanceof ProxyOutageFailure
+      if (mayBeOtherServer && (await this.findsShards())) return undefined
+      throw error
     }
+  }
+
+  private async findsShards(): Promise<boolean> {
+    const { commands, evidence } = this.pipeline
+    const destination = await commands.run(() => evidence.refresh(), 'EVAL')
+    this.hasFoundShards = destination === 'shards'
+    return this.hasFoundShards || destination === 'partial outage'
   }
 
   private async send(key: string, { verifiedStamp }: LossCheck, revision?: GraceRequest['revision']): Promise<GraceReply> {

@@ -1,7 +1,7 @@
 /** A batch of operations, and the EVAL or EVALSHA command that runs it. */
 
 import type { ListNode } from '../../../util/collections/linked-list.js'
-import type { RedisClient } from '../clients/client.js'
+import type { RoutingClient } from '../clients/builtin/cluster.js'
 import { createCallId } from '../clients/shared/call-id.js'
 import { getKeyTypes, resultKey } from '../protocol/keys.js'
 import type { Operation } from '../protocol/operations.js'
@@ -133,14 +133,14 @@ function declareKeys(args: string[], operations: readonly ScriptOperation[], scr
  * is short. They are then repeated with the source, for another server that lacks the script.
  */
 export function flushReleasesOnExit(
-  client: RedisClient,
+  client: RoutingClient,
   script: LuaScript,
   operations: readonly ScriptOperation[],
   knownQuirks: ServerQuirks,
 ): void {
   const send = (groups: readonly ScriptOperation[][], sendFullScript: boolean): void => {
     for (const group of groups) {
-      const args = buildScriptCommand(group, script, { declareAllKeys: true, sendFullScript }, createCallId())
+      const args = buildScriptCommand(group, script, { declareAllKeys: true, sendFullScript }, createCallId(client.lockDatabase))
       const key = group[0]?.key
       if (client.sendOnExit) client.sendOnExit(args, key)
       else client.command(args, key).catch(() => {})

@@ -13,7 +13,8 @@ import { DRIFT } from '../../../util/time/lease-timing.js'
 import { nextTick } from '../../../util/time/native-timers.js'
 import { setReplyTimer } from '../../../util/time/reply-timer.js'
 import { closedFailure, StoreFailure } from '../../store.js'
-import { ClientError, type RedisClient } from '../clients/client.js'
+import type { RoutingClient } from '../clients/builtin/cluster.js'
+import { ClientError } from '../clients/client.js'
 import { createCallId, describeForeignReply, ForeignReplyError, rethrowIfForeign } from '../clients/shared/call-id.js'
 import { isAuthError, isConnectionError, isNotPrimaryCode } from '../clients/shared/library-errors.js'
 import type { Operation } from '../protocol/operations.js'
@@ -82,7 +83,7 @@ export class ScriptPipeline {
   private readonly ackQueue: ReplicaAckQueue<ScriptOperation>
   private readonly backlog: Backlog
   private readonly caller: ScriptCaller
-  private readonly evidence: SingleServerEvidence
+  readonly evidence: SingleServerEvidence
   /** Oldest first. */
   private readonly inFlight = new LinkedList<ScriptBatch>()
   private isFlushScheduled = false
@@ -110,11 +111,13 @@ export class ScriptPipeline {
   }
 
   constructor(
-    private readonly client: RedisClient,
+    private readonly client: RoutingClient,
     private readonly clock: Clock,
     private readonly script: LuaScript,
     private readonly batchLimit = DEFAULT_BATCH_LIMIT,
     private readonly hooks: ScriptPipelineHooks = {},
+    /** The beginning of the keys that the user may access. */
+    prefix = '',
   ) {
     this.keepAlive = new KeepAlive(clock, (active) => {
       client.keepProcessAlive(active)
@@ -125,7 +128,7 @@ export class ScriptPipeline {
     this.quirks = { ...getDefaultQuirks(this.isCluster), oneNamePerCall: this.isCluster || client.isShardingProxy === true }
     this.ackQueue = new ReplicaAckQueue(batchLimit, this.isCluster)
     this.backlog = new Backlog(clock)
-    this.evidence = new SingleServerEvidence(client, clock, () => this.onEvidenceSettled())
+    this.evidence = new SingleServerEvidence(client, clock, prefix, () => this.onEvidenceSettled())
     this.caller = new ScriptCaller(client, script, {
       isInFlight: (batch) => this.inFlight.has(batch),
       onReply: (batch, reply, ackedReplicas) => this.deliver(batch, reply, ackedReplicas),
@@ -327,7 +330,7 @@ export class ScriptPipeline {
   private startBatch(operations: readonly ScriptOperation[], quirks: ServerQuirks, replicaAck?: ReplicaAck): ScriptBatch {
     const sentAtMs = this.clock.now()
     const { connectionId } = this
-    const callId = createCallId()
+    const callId = createCallId(this.client.lockDatabase)
     const batch: ScriptBatch = {
       operations,
       callId,

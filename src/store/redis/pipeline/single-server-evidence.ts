@@ -5,27 +5,28 @@ import { runOutsideContext } from '../../../util/async/context.js'
 import type { Clock } from '../../../util/time/clock.js'
 import { withNativeTimers } from '../../../util/time/with-native-timers.js'
 import type { RedisClient } from '../clients/client.js'
-import { checkSingleServer } from '../protocol/single-server-query.js'
+import { type Destination, findDestination } from '../protocol/single-server-query.js'
 
 /** The pause after a query without an answer. It grows, because the query itself may be what ends the connection. */
 const getPauseMs = backoff({ baseMs: 250, maxMs: 600_000 })
 
 export class SingleServerEvidence {
-  private answer: boolean | undefined
-  /** Identifies the query in flight. */
-  private query: symbol | undefined
+  private answer: Destination | undefined
+  /** The query in flight. */
+  private query: Promise<Destination | undefined> | undefined
   private failureCount = 0
   private notBeforeMs = Number.NEGATIVE_INFINITY
 
   constructor(
     private readonly client: RedisClient,
     private readonly clock: Clock,
+    private readonly prefix: string,
     /** Called when a query is no longer in flight, unless its connection was lost. */
     private readonly onSettled: () => void,
   ) {}
 
   get isConfirmed(): boolean {
-    return this.answer === true || this.client.isSingleServer === true
+    return this.answer === 'server' || this.client.isSingleServer === true
   }
 
   get isPending(): boolean {
@@ -35,17 +36,23 @@ export class SingleServerEvidence {
   /** Sends the query, unless it has been answered, is in flight, or has just failed. */
   request(): void {
     const isNeeded = this.answer === undefined && !this.isPending && !this.isConfirmed
-    if (!isNeeded || !this.client.isUp || this.clock.now() < this.notBeforeMs) return
+    if (isNeeded && this.client.isUp && this.clock.now() >= this.notBeforeMs) void this.refresh()
+  }
 
-    const query = Symbol('query')
-    this.query = query
+  /** Sends the query even if it has been answered, unless it is in flight. */
+  refresh(): Promise<Destination | undefined> {
+    if (this.query !== undefined) return this.query
+
     // The answer serves all callers.
-    void runOutsideContext(async () => {
-      const answer = await checkSingleServer((args) => withNativeTimers(() => this.client.command(args)))
-      if (query !== this.query) return
-      this.record(answer)
+    const query: Promise<Destination | undefined> = runOutsideContext(async () => {
+      const answer = await findDestination((args) => withNativeTimers(() => this.client.command(args)), this.prefix)
+      if (query !== this.query) return undefined
+      this.record(answer === 'partial outage' ? undefined : answer)
       this.onSettled()
+      return answer
     })
+    this.query = query
+    return query
   }
 
   /** The next connection may lead elsewhere. */
@@ -54,7 +61,7 @@ export class SingleServerEvidence {
     this.answer = undefined
   }
 
-  private record(answer: boolean | undefined): void {
+  private record(answer: Destination | undefined): void {
     this.query = undefined
     this.answer = answer
     if (answer === undefined) {

@@ -257,6 +257,8 @@ export function parseCountReply(reply: OperationReply): number {
 
 export function parseScanReply(reply: unknown): { cursor: string; keys: string[] } {
   if (!Array.isArray(reply) || !Array.isArray(reply[1])) throw unexpectedReplyFailure(reply)
+  // Envoy joins the replies of all its servers, and sends each of them the same cursor.
+  if (reply.length > 2) throw new StoreFailure('refused', 'the proxy cannot list the keys of several servers. Query a single lock name')
   return { cursor: replyToString(reply[0]), keys: reply[1].map(replyToString) }
 }
 

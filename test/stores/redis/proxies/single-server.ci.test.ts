@@ -80,6 +80,12 @@ describe.each(CLIENTS)('$id with a $handshake handshake', ({ id, handshake }) =>
     await waitUntilBatched((await connect(id, handshake, relay.port, LOGIN)).locksmith, relay)
   })
 
+  test('bursts are batched for a user without INFO', async () => {
+    await createUser('~*', '&*', '+@all', '-info')
+    const relay = await startProxy(redis)
+    await waitUntilBatched((await connect(id, handshake, relay.port, LOGIN)).locksmith, relay)
+  })
+
   test('a listing is complete, also as the first request', async () => {
     const names = createNames('order')
     await acquireAtOnce(makeLocksmith(), names)

@@ -4,8 +4,10 @@ import type { NodeCommand } from '../../../../store/redis/clients/client.js'
 import { isCommandDenied, isProxyOutage, toClientError } from '../../../../store/redis/clients/shared/library-errors.js'
 import { withReplyTimeout } from '../../../../store/redis/clients/shared/reply-timeout.js'
 import { Keyspace } from '../../../../store/redis/protocol/keys.js'
-import { checkSingleServer } from '../../../../store/redis/protocol/single-server-query.js'
+import { parseScanReply } from '../../../../store/redis/protocol/replies.js'
+import { findDestination } from '../../../../store/redis/protocol/single-server-query.js'
 import type { SeedNode } from '../../../../store/redis/topology/probe.js'
+import { StoreFailure } from '../../../../store/store.js'
 import { systemClock } from '../../../../util/time/clock.js'
 import { type Finding, note, tradeOff } from '../finding.js'
 import { createTestLockName } from '../locks.js'
@@ -26,7 +28,7 @@ export async function describeProxy({ client, label }: SeedNode, prefix: string)
   const keys = new Keyspace(prefix)
   const name = createTestLockName()
 
-  const isProxy = client.isShardingProxy === true || (await routesOnlyByKey(send, keys.stateKey(name)))
+  const isProxy = client.isShardingProxy === true || (await routesByKey(send, prefix, keys.stateKey(name)))
   if (!isProxy) return []
 
   const findings = [
@@ -42,8 +44,8 @@ export async function describeProxy({ client, label }: SeedNode, prefix: string)
   if (await isUnsupported(withTimeout(subscribing.then((unsubscribe) => unsubscribe())))) {
     findings.push(note('the proxy does not forward SUBSCRIBE, so waiters get no notifications, and poll'))
   }
-  if (await isUnsupported(send(['SCAN', '0', 'COUNT', '1']))) {
-    findings.push(note('the proxy does not forward SCAN, so listings fail: ls, top, the dashboard and query() without a name'))
+  if (await isUnsupported(send(['SCAN', '0', 'COUNT', '1']).then(parseScanReply))) {
+    findings.push(note('the proxy does not support SCAN, so listings fail: ls, top, the dashboard and query() without a name'))
   }
   if (await isUnsupported(send(['WAIT', '0', '1']))) {
     findings.push(note('the proxy does not forward WAIT, so requests with minReplicas fail'))
@@ -52,8 +54,9 @@ export async function describeProxy({ client, label }: SeedNode, prefix: string)
 }
 
 /** A server without EVAL also refuses a script without keys, so the same command must be accepted with a key. */
-async function routesOnlyByKey(send: NodeCommand, key: string): Promise<boolean> {
-  if ((await checkSingleServer(send)) !== false) return false
+async function routesByKey(send: NodeCommand, prefix: string, key: string): Promise<boolean> {
+  const destination = await findDestination(send, prefix)
+  if (destination === undefined || destination === 'server') return false
 
   return send(['EVAL', 'return 1', '1', key]).then(
     () => true,
@@ -66,6 +69,7 @@ async function isUnsupported(reply: Promise<unknown>): Promise<boolean> {
     await reply
     return false
   } catch (error) {
+    if (error instanceof StoreFailure) return error.kind === 'refused'
     // Only a server checks its ACL, so the proxy has forwarded a command that fails with NOPERM.
     const clientError = toClientError(error)
     return isCommandDenied(clientError) && clientError.replyCode !== 'NOPERM'

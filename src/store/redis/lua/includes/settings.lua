@@ -38,6 +38,12 @@ local oom_error
 local time = redis.call('TIME')
 local server_us_text = time[1] .. (#time[2] == 6 and time[2] or string.sub('00000' .. time[2], -6))
 local reply_head = table.remove(ARGV) .. server_us_text
+-- Envoy shares its connections between clients, and replaces them without a SELECT. Database 0 is never selected, because twemproxy can
+-- map it to another. A server that has no SELECT in scripts keeps the database of the connection.
+do
+  local database = string.match(reply_head, '^(%d+)/')
+  if database then redis.pcall('SELECT', database) end
+end
 local now_us_text, now_us = server_us_text, tonumber(server_us_text)
 local now = math.floor(now_us / 1000)
 -- Tokens and tickets must have 16 digits and be safe integers in JavaScript. A date before 2001 or after 2255 is wrong in any case, and is

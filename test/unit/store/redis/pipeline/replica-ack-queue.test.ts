@@ -290,7 +290,7 @@ describe('without evidence of a single server', () => {
     client.isSingleServer = false
     const results = [send('a', 1), send('b', 2), send('c', 1)]
     await flushPromises()
-    call()
+    while (client.pending.length > 4) expect(call().args[1]).toContain('halocksmith server')
     expect(client.pending).toEqual(['EVAL', 'EVALSHA', 'EVALSHA', 'WAIT'])
     return { ...fixture, results, calls: [call(), call(), call()] as const, wait: client.take('WAIT') }
   }
