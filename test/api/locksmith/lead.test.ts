@@ -36,6 +36,32 @@ describeEachStore((store) => {
   describe('lead', () => {
     const uniqueName = () => `leader${count++}`
 
+    test.each(['release', Symbol.asyncDispose] as const)('stops a leader that steps down with %s, and then resolves', async (method) => {
+      const name = uniqueName()
+      const [a, b] = [createLeader({ stopsOnAbort: true }), createLeader()]
+      const first = create().lead(name, a.fn)
+      const lock = await a.waitForTerm()
+      const second = create().lead(name, b.fn)
+
+      const releasing = lock[method]()
+      expect(lock.signal.reason).toMatchObject({ code: 'LOCK_LOST', message: expect.stringContaining('stepping down') })
+      await Promise.all([releasing, first, b.waitForTerm()])
+      b.end()
+      await second
+      expect([a.terms.length, b.terms[0]?.signal.aborted]).toEqual([1, false])
+    })
+
+    test('after a release, ignores only the errors that report it', async () => {
+      const stepDown = (then: (lock: HeldLock) => unknown) =>
+        create().lead(uniqueName(), async (lock) => {
+          await lock.release()
+          await then(lock)
+        })
+      await stepDown((lock) => lock.assertHeld())
+      await stepDown(({ signal }) => delay(60_000, undefined, { signal }))
+      await expect(stepDown(() => Promise.reject(new Error('no more')))).rejects.toThrow('no more')
+    })
+
     test('runs one leader at a time, and moves on to the next when the callback returns or throws', async () => {
       const name = uniqueName()
       const [a, b, c] = [createLeader(), createLeader(), createLeader()]
