@@ -80,9 +80,14 @@ export function getEnclosingLocks(context?: AsyncContext): HeldLockRef[] {
 
 /** Unlinks finished sections. The chain would otherwise grow forever when code that outlives its section keeps starting new ones. */
 function pruneFinished(section: LockContext | undefined): LockContext | undefined {
+  const first = skipFinished(section)
+  for (let current = first; current !== undefined; current = current.outer) current.outer = skipFinished(current.outer)
+  return first
+}
+
+function skipFinished(section: LockContext | undefined): LockContext | undefined {
   let first = section
   while (first?.locks.every(isReleasedOrLost)) first = first.outer
-  if (first?.outer !== undefined) first.outer = pruneFinished(first.outer)
   return first
 }
 

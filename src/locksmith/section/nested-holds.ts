@@ -7,6 +7,7 @@
 import type { WaitOptions } from '../../acquire/claim.js'
 import type { LockMode } from '../../locks/lock-definition.js'
 import { addAbortListener, getAbortReason } from '../../util/async/abort.js'
+import { LinkedList, type ListNode } from '../../util/collections/linked-list.js'
 import { createKeepAliveToggle } from '../../util/process/keep-alive.js'
 import { nextSequenceNumber } from '../../util/sequence.js'
 import type { Clock } from '../../util/time/clock.js'
@@ -48,33 +49,45 @@ export class NestedHold {
     this.removeIfFinished()
   }
 
-  removeIfFinished(): void {
-    if (!this.hasEnded || !this.children.isEmpty) return
-    for (const queue of this.parentQueues.splice(0)) queue.remove(this)
+  /** The end of a hold can finish those that enclose it. They may be nested too deeply for a recursion. */
+  private removeIfFinished(): void {
+    const holds: NestedHold[] = [this]
+    for (const hold of holds) {
+      if (!hold.hasEnded || !hold.children.isEmpty) continue
+      for (const queue of hold.parentQueues.splice(0)) {
+        queue.remove(hold)
+        if (queue.parent !== undefined) holds.push(queue.parent)
+      }
+    }
   }
 }
 
-interface NestedWaiter {
+interface NestedWaiter extends ListNode<NestedWaiter> {
   readonly request: NestedHoldRequest
   readonly settle: (result: NestedHold | 'ended') => void
 }
 
-/** The active holds and waiting claims directly inside one section. */
+/** The active holds and waiting claims directly inside one section. There may be thousands, so a claim must not visit all of them. */
 export class NestedHoldQueue {
   private readonly active = new Set<NestedHold>()
-  private readonly waiters = new Set<NestedWaiter>()
+  /** The active holds that are exclusive. */
+  private readonly exclusive = new Set<NestedHold>()
+  /** The active holds of `acquire()`. Only these can enclose a claim in this queue: see {@link NestedHold.excludes}. */
+  private readonly withoutSection = new Set<NestedHold>()
+  private activePermits = 0
+  private readonly waiters = new LinkedList<NestedWaiter>()
   /** Whether the section that acquired the lock has finished. */
   isClosed = false
 
   constructor(
     /** The mode in which the section holds the lock. */
     private readonly lockMode: LockMode,
-    private readonly parent?: NestedHold,
+    readonly parent?: NestedHold,
   ) {}
 
   /** Whether no nested section is running. */
   get isEmpty(): boolean {
-    return ![...this.active].some(({ request }) => request.isSection)
+    return this.active.size === this.withoutSection.size
   }
 
   hasOnly(hold: NestedHold): boolean {
@@ -102,24 +115,30 @@ export class NestedHoldQueue {
 
       const keepAlive = createKeepAliveToggle()
       const dequeue = () => {
-        this.waiters.delete(waiter)
+        // If waiters share a signal, the abort of one can admit another, whose listener still runs.
+        if (this.waiters.has(waiter)) this.waiters.remove(waiter)
         timer?.cancel()
         for (const removeListener of listenerRemovers) removeListener()
         keepAlive(false)
-        this.grantWaiters()
       }
       const settle = (result: NestedHold | 'ended' | null) => {
         dequeue()
         resolve(result)
       }
+      // A waiter that leaves may have blocked those behind it.
+      const giveUp = (result: 'ended' | null) => {
+        settle(result)
+        this.grantWaiters()
+      }
 
-      const waiter = { request, settle }
-      const timer = waitMs < Number.POSITIVE_INFINITY ? clock.after(waitMs, () => settle(null)) : undefined
-      const listenerRemovers = [addAbortListener(lockSignal, () => isLockGone() && settle('ended'))]
+      const waiter: NestedWaiter = { request, settle, prev: undefined, next: undefined }
+      const timer = waitMs < Number.POSITIVE_INFINITY ? clock.after(waitMs, () => giveUp(null)) : undefined
+      const listenerRemovers = [addAbortListener(lockSignal, () => isLockGone() && giveUp('ended'))]
       if (signal !== undefined) {
         const abort = () => {
           dequeue()
           reject(getAbortReason(signal))
+          this.grantWaiters()
         }
         listenerRemovers.push(addAbortListener(signal, abort))
       }
@@ -131,14 +150,20 @@ export class NestedHoldQueue {
   }
 
   add(hold: NestedHold): void {
+    const { lockMode, isSection } = hold.request
     this.active.add(hold)
+    this.activePermits += lockMode.permits
+    if (lockMode.mode === 'exclusive') this.exclusive.add(hold)
+    if (!isSection) this.withoutSection.add(hold)
     hold.parentQueues.push(this)
   }
 
   remove(hold: NestedHold): void {
     this.active.delete(hold)
+    this.activePermits -= hold.request.lockMode.permits
+    this.exclusive.delete(hold)
+    this.withoutSection.delete(hold)
     this.grantWaiters()
-    this.parent?.removeIfFinished()
   }
 
   close(): void {
@@ -147,7 +172,8 @@ export class NestedHoldQueue {
   }
 
   private grantWaiters(): void {
-    for (const { request, settle } of this.waiters) {
+    while (this.waiters.first !== undefined) {
+      const { request, settle } = this.waiters.first
       if (this.isClosed || !this.hasCapacityFor(request)) return
       settle(this.grant(request))
     }
@@ -161,24 +187,29 @@ export class NestedHoldQueue {
 
   /** A claim that may be nested in a hold must not queue behind claims that wait for that hold to end. */
   private maySkipQueue(request: NestedHoldRequest): boolean {
-    return this.waiters.size === 0 || [...this.active].some((hold) => !hold.excludes(request))
+    return this.waiters.first === undefined || this.getEnclosingHolds(request).length > 0
+  }
+
+  private getEnclosingHolds(request: NestedHoldRequest): NestedHold[] {
+    return [...this.withoutSection].filter((hold) => !hold.excludes(request))
   }
 
   private hasCapacityFor(request: NestedHoldRequest): boolean {
-    const others = [...this.active].filter((hold) => hold.excludes(request)).map((hold) => hold.request.lockMode)
-    if (others.length === 0) return true
     const { lockMode } = request
-    const modes = [lockMode, ...others]
-    if (modes.some(({ mode }) => mode === 'exclusive')) return false
+    if ([...this.exclusive].some((hold) => hold.excludes(request))) return false
 
     // Inside an exclusive lock, the siblings share the limit that the claim states. Otherwise they share the section's permits.
     const isSectionExclusive = this.lockMode.mode === 'exclusive'
     const limit = isSectionExclusive ? lockMode.limit : this.lockMode.limit
-    const isReadLock = limit === 0
+    const isShared = lockMode.mode !== 'exclusive'
+    const isReadLock = isShared && limit === 0
     if (isReadLock) return true
 
+    const enclosing = this.getEnclosingHolds(request)
+    if (enclosing.length === this.active.size) return true
+
     const availablePermits = isSectionExclusive ? limit : this.lockMode.permits
-    const neededPermits = modes.reduce((sum, claimed) => sum + claimed.permits, 0)
-    return neededPermits <= availablePermits
+    const siblingPermits = enclosing.reduce((sum, hold) => sum - hold.request.lockMode.permits, this.activePermits)
+    return isShared && siblingPermits + lockMode.permits <= availablePermits
   }
 }

@@ -36,6 +36,30 @@ describeEachStore((store) => {
   describe('concurrent nested claims', () => {
     const uniqueName = () => `nested${count++}`
 
+    test('admits 20,000 readers that wait for a nested writer', async () => {
+      const { read, write } = create().readWriteLock(uniqueName(), { ...REENTRANT, ttlMs: 600_000 })
+      const tracker = new ConcurrencyTracker()
+      const startReaders = () => Array.from({ length: 20_000 }, () => read.using(tracker.callback))
+      await write.using(() => Promise.all([write.using(tracker.callback), ...startReaders()]))
+      expect(tracker.peak).toBe(20_000)
+    })
+
+    test('keeps the other waiters if the abort of one admits another with the same signal', async () => {
+      const { read, write } = create().readWriteLock(uniqueName(), REENTRANT)
+      const controller = new AbortController()
+      const { signal } = controller
+      const abortSoon = () => new Promise(setImmediate).then(() => controller.abort())
+      const results = await write.using(() =>
+        Promise.allSettled([
+          read.using(abortSoon),
+          write.using({ signal }, () => {}),
+          read.using({ signal }, () => {}),
+          write.using(() => {}),
+        ]),
+      )
+      expect([results[1].status, results[3].status]).toEqual(['rejected', 'fulfilled'])
+    })
+
     const APIS: [string, (locksmith: Locksmith, name: string, fn: () => Promise<void>) => Promise<unknown>][] = [
       ['using', (locksmith, name, fn) => locksmith.using(name, REENTRANT, fn)],
       ['using on a mutex', (locksmith, name, fn) => locksmith.mutex(name, REENTRANT).using(fn)],
