@@ -28,7 +28,7 @@ const MAX_JSON_BYTES = 1_048_576
 const MAX_WHITESPACE_BYTES = 8 * MAX_JSON_BYTES
 /** Follows the JSON if the type information was too large to store. */
 const INCOMPLETE = ' '
-/** Matches the stored reason of an oversized result. 3.5.3 writes and matches the same words. */
+/** Matches the stored reason of an oversized result. 3.5.3 matches the same words. */
 const TOO_LONG = /^it has \d+ bytes/
 
 /** All whitespace characters that JSON allows. Each encodes two bits. */
@@ -91,7 +91,7 @@ export function encodeResult(value: unknown): EncodedResult {
   } catch (error) {
     return encodeWithoutJson(value, `it can't be written as JSON: ${isError(error) ? error.message : String(error)}`)
   }
-  if ('oversizedBytes' in written) return encodeFailure(`it has ${written.oversizedBytes} bytes as JSON, and may have ${MAX_JSON_BYTES}`)
+  if (written === 'too large') return encodeFailure(`it has ${MAX_JSON_BYTES + 1} bytes or more as JSON, and may have ${MAX_JSON_BYTES}`)
   return written.json === undefined ? encodeWithoutJson(value, '') : encodeWithJson(value, written.json)
 }
 

@@ -14,7 +14,10 @@ import { BytesEntry, writeTable } from './value-table.js'
 /** No version reads an encoding that is larger than this before compression. */
 export const MAX_ENCODED_BYTES = 64 * 1_048_576
 
-/** The value is not data: it is a function, a socket or an unread response, for example. */
+/** Encoding more values would block the renewals of the caller's lock, and they hardly fit into a stored result. */
+const MAX_VALUES = 2_000_000
+
+/** The value is too large, or it is not data: it is a function, a socket or an unread response, for example. */
 export class NotSerializableError extends Error {}
 
 /**
@@ -108,6 +111,7 @@ class ValueEncoder {
   private readonly indexes = new Map<unknown, number>()
   /** The objects that contain the current one, outermost first. */
   private readonly ancestors: object[] = []
+  private valueCount = 0
 
   constructor(private readonly hasJson: boolean) {}
 
@@ -153,6 +157,7 @@ class ValueEncoder {
 
   private encodeBuiltinData(value: object): unknown {
     if (types.isDate(value)) return ['Date', value.getTime()]
+    if (types.isMap(value) || types.isSet(value)) this.countValues(types.isMap(value) ? 2 * value.size : value.size)
     if (types.isMap(value)) return ['Map', ...Array.from(value).flatMap((pair) => pair.map((element) => this.addElement(element)))]
     if (types.isSet(value)) return ['Set', ...Array.from(value, (element) => this.addElement(element))]
     if (ArrayBuffer.isView(value)) {
@@ -177,13 +182,24 @@ class ValueEncoder {
     }
 
     if (typeof value !== 'object' || value === null) return this.encodePrimitive(hasJsonForm(value) ? value : null)
-    if (Array.isArray(value)) return Array.from(value, (element) => this.addElement(element))
+    if (Array.isArray(value)) {
+      this.countValues(value.length)
+      return Array.from(value, (element) => this.addElement(element))
+    }
     const data = value === source ? undefined : this.encodeBuiltinData(value)
     if (data !== undefined) return data
     if (value !== source && isOpaque(value, true)) throw createOpaqueError(value)
 
     const entries = Object.entries(value).filter(([, element]) => hasJsonForm(element))
+    this.countValues(entries.length)
     return Object.fromEntries(entries.map(([key, element]) => [key, this.add(element)]))
+  }
+
+  /** The message starts like that of any oversized result, by which readers recognize one. A value takes at least two bytes. */
+  private countValues(count: number): void {
+    this.valueCount += count
+    if (this.valueCount <= MAX_VALUES) return
+    throw new NotSerializableError(`it has ${2 * MAX_VALUES} bytes or more in over ${MAX_VALUES} values, which is too large to store`)
   }
 
   /** Adds an element of an array, Map or Set. As in JSON, a function or symbol becomes null. */

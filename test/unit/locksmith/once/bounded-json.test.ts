@@ -13,12 +13,12 @@ const anyJsonValue = fc.anything({
   values: [fc.double(), fc.constant(undefined), anyString, fc.uint8Array({ size: 'medium' }).map((bytes) => Buffer.from(bytes))],
 })
 
-test('returns the same JSON as JSON.stringify(), or its exact size', () => {
+test('returns the same JSON as JSON.stringify(), unless that is too large', () => {
   const property = fc.property(anyJsonValue, fc.nat(400), (part, maxBytes) => {
     for (const value of [part, [part, part]]) {
       const json: string | undefined = JSON.stringify(value)
       const bytes = Buffer.byteLength(json ?? '')
-      expect(stringifyBounded(value, maxBytes)).toEqual(bytes > maxBytes ? { oversizedBytes: bytes } : { json })
+      expect(stringifyBounded(value, maxBytes)).toEqual(bytes > maxBytes ? 'too large' : { json })
     }
   })
   fc.assert(property, fuzzParams(300))
@@ -36,7 +36,7 @@ test.each([
   try {
     JSON.stringify(value)
   } catch (error) {
-    for (const maxBytes of [10, 10_000]) expect(() => stringifyBounded(value, maxBytes)).toThrow(error as Error)
+    for (const maxBytes of [20, 10_000]) expect(() => stringifyBounded(value, maxBytes)).toThrow(error as Error)
   }
 })
 
@@ -60,11 +60,11 @@ test.each([
   ['a string', 'a'.repeat(200_000)],
   ['a Buffer', Buffer.alloc(100_000)],
   ['a typed array', new Uint8Array(20_000)],
-])('measures %s beyond the limit without building its whole JSON', (_, part) => {
+])('refuses %s beyond the limit without building its whole JSON', (_, part) => {
   const oversizedBytes = JSON.stringify({ part }).length
   const stringify = vi.spyOn(JSON, 'stringify')
   onTestFinished(() => stringify.mockRestore())
-  expect(stringifyBounded({ part }, 100)).toEqual({ oversizedBytes })
+  expect(stringifyBounded({ part }, 100)).toBe('too large')
   expect(Math.max(...stringify.mock.results.map(({ value }) => value.length))).toBeLessThan(oversizedBytes / 2)
 })
 
@@ -73,7 +73,7 @@ test('does not copy the elements of a typed array to the heap after the limit is
   const value = ['a'.repeat(200), { samples }]
   const listValues = vi.spyOn(Object, 'values')
   onTestFinished(() => listValues.mockRestore())
-  expect(stringifyBounded(value, 100)).toEqual({ oversizedBytes: JSON.stringify(value).length })
+  expect(stringifyBounded(value, 100)).toBe('too large')
   expect(listValues.mock.calls.some(([object]) => object === samples)).toBe(false)
 })
 

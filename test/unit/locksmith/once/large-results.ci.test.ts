@@ -11,7 +11,9 @@ import { requireRelease, V3_5_3 } from '../../../support/released.js'
 
 const root = fileURLToPath(new URL('../../../..', import.meta.url))
 
-describe('with a heap of 256 MB, a result of 40 MB reaches its caller with a warning, and the job counts as run', () => {
+const SPARSE_ARRAY = 'Object.assign([], { 2_000_000_000: 1 })'
+
+describe('with a heap of 256 MB, a result of 40 MB or more reaches its caller with a warning, and the job counts as run', () => {
   const inContainers = (value: string) => [value, `{ a: [{ b: { c: [${value}] } }] }`, `new Map([['€', ${value}]])`]
 
   test.each([
@@ -23,6 +25,12 @@ describe('with a heap of 256 MB, a result of 40 MB reaches its caller with a war
     ['other views', ['DataView', 'Int32Array', 'Float64Array', 'BigInt64Array'].map((type) => `new ${type}(bytes.buffer)`)],
     ['many small Buffers', inContainers('Array.from({ length: 40_000 }, (_, i) => bytes.subarray(i * 1_000, (i + 1) * 1_000))')],
     ['many rows with a tiny Buffer', ['Array.from({ length: 720_000 }, (_, id) => ({ id, flag: bytes.subarray(id, id + 1) }))']],
+    [
+      'shared references',
+      [40, 3_000, 20_000].map((length) => `Array.from({ length: ${length} }).reduce((next) => ({ a: next, b: next }), {})`),
+    ],
+    ['an array with a large index', [...inContainers(SPARSE_ARRAY), `[1n, ${SPARSE_ARRAY}]`]],
+    ['a Set of millions', ['new Set(Array(3_000_000).keys())']],
     ['a Buffer beside a BigInt, or from toJSON()', ['{ bytes, id: 1n }', '{ toJSON: () => ({ bytes }) }']],
   ])('%s', { timeout: 180_000 }, async (_, expressions) => {
     const program = `
@@ -56,8 +64,12 @@ test.each<[string, () => unknown]>([
   ['a Map near its limit', () => new Map([['file', randomBytes(2_000_000)]])],
   ['a Map beyond its limit', () => new Map([['file', randomBytes(2_100_000)]])],
   ['a BigInt after a Buffer that is too long for JSON', () => ({ file: Buffer.alloc(2_000_000), id: 1n })],
+  [
+    'a BigInt after rows that are too long for JSON',
+    () => ({ rows: Array.from({ length: 50_000 }, () => ({ state: 'waiting for a reply' })), count: 1n }),
+  ],
   ['a BigInt after too much data', () => ({ file: randomBytes(1_100_000), id: 1n })],
-])('encodes %s as the last release does', async (_, create) => {
+])('encodes %s as the last release does, apart from the size of oversized JSON', async (_, create) => {
   const value = create()
   const store = new MemoryStore()
   const release = vi.spyOn(store, 'release')
@@ -65,6 +77,7 @@ test.each<[string, () => unknown]>([
   await locksmith.once('k', { ttlMs: 600_000 }, () => value)
   await store.close()
 
+  const expected = release.mock.calls[0]?.[2]?.outcome?.text.replace(/^xit has \d+ bytes as JSON/, 'xit has 1048577 bytes or more as JSON')
   // A diff of megabytes would take minutes.
-  expect(encodeResult(value).encoded === release.mock.calls[0]?.[2]?.outcome?.text).toBe(true)
+  expect(encodeResult(value).encoded === expected).toBe(true)
 })
