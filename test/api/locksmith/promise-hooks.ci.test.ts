@@ -137,3 +137,13 @@ test('the delayed check uses no global timer, and does not keep the process aliv
     assert(!globalDelaysMs.includes(1_000))
     assert(!process.getActiveResourcesInfo().includes('Timeout'))
   `))
+
+test('a nested request shares the lock of a long callback that follows two short ones', () =>
+  expectToPass(`
+    await locksmith.using('a', () => {})
+    await locksmith.using('a', () => {})
+    await locksmith.using('a', { reentrant: true }, async () => {
+      await outlastCheck()
+      await locksmith.using('a', { reentrant: true, waitMs: 0 }, () => {})
+    })
+  `))
