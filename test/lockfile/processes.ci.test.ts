@@ -40,8 +40,49 @@ test('an exit listener can release the lock', () => {
   expect([status, readdirSync(dir)]).toEqual([0, []])
 })
 
-test('adds no signal listener', () => {
-  expect(run('lockSync(file, options); console.log(process.eventNames().filter((name) => /^SIG/.test(String(name))))').stdout).toBe('[]\n')
+/** A signal listener does not keep a process alive. */
+const raise = (signal: string) => `process.kill(process.pid, '${signal}'); setTimeout(() => {}, 20_000)`
+
+test.each(['SIGINT', 'SIGTERM', 'SIGHUP'])(
+  'cleans up after %s, which still ends the process, also with several copies of the module',
+  (name) => {
+    const { signal } = run(`lockSync(file, options); load().lockSync(file + '2', options); ${raise(name)}`)
+    expect([signal, readdirSync(dir)]).toEqual([name, []])
+  },
+)
+
+test.each([
+  ['on', 'before'],
+  ['once', 'before'],
+  ['on', 'after'],
+  ['once', 'after'],
+])('keeps the lock for a signal listener that %s() has added %s it', (method, order) => {
+  const listen = `process.${method}('SIGTERM', () => setTimeout(() => (console.log(fs.existsSync(file + '.lock')), process.exit(7)), 20))`
+  const steps = order === 'before' ? [listen, 'lockSync(file, options)'] : ['lockSync(file, options)', listen]
+  const { status, stdout } = run(`${steps.join('; ')}; ${raise('SIGTERM')}`)
+  expect([status, stdout, readdirSync(dir)]).toEqual([7, 'true\n', []])
+})
+
+test('cleans up after a listener that raises the signal again, with nothing else left to do', () => {
+  const { signal } = run(`lockSync(file, options)
+    const timer = setTimeout(() => {}, 20_000)
+    process.once('SIGINT', () => (clearTimeout(timer), process.kill(process.pid, 'SIGINT')))
+    process.kill(process.pid, 'SIGINT')`)
+  expect([signal, readdirSync(dir)]).toEqual(['SIGINT', []])
+})
+
+test('cleans up beside proper-lockfile, which ends the process only if it has the only listener', () => {
+  const { signal } = run(`lockSync(file, options); require('proper-lockfile').lockSync(file + '2', options); ${raise('SIGINT')}`)
+  expect([signal, readdirSync(dir)]).toEqual(['SIGINT', []])
+})
+
+test('a signal during synchronous code still ends the process after the release', () => {
+  expect(run("const release = lockSync(file, options); process.kill(process.pid, 'SIGINT'); release()").signal).toBe('SIGINT')
+})
+
+test('removes its signal listeners after the last release', () => {
+  const { stdout } = run("lockSync(file, options)(); process.on('exit', () => console.log(String(process.listenerCount('SIGINT'))))")
+  expect(stdout).toBe('0\n')
 })
 
 test('a lost lock is an uncaught exception by default', () => {
@@ -88,7 +129,7 @@ test.runIf(IS_LINUX_ROOT)('a blocked holder keeps its lock against another user'
 
 test.runIf(IS_LINUX_ROOT)("explains why another user's lock stays in a sticky directory", () => {
   chmodSync(dir, 0o1777)
-  run("process.setuid(40001); lockSync(file, options); process.kill(process.pid, 'SIGINT')")
+  run("process.setuid(40001); lockSync(file, options); process.kill(process.pid, 'SIGKILL')")
   expect(run('process.setuid(40002); lockSync(file, options)').stderr).toMatch(/EPERM.*a\.lock\. Have its owner remove it.*sticky/)
 })
 
