@@ -14,6 +14,8 @@ const SLICE_LENGTH = 65_536
 const MIN_VALUE_BYTES = 2
 /** A key cannot be replaced, so it counts as one more value for each this many characters. */
 const KEY_LENGTH_PER_VALUE = 32
+/** An object with more keys is too large for any result, and would take seconds to search for Buffers. */
+const MAX_KEY_COUNT = 500_000
 /** For a Buffer up to this size, `toJSON()` costs less than avoiding it. */
 const MAX_SMALL_BUFFER_BYTES = 64
 
@@ -112,7 +114,9 @@ class BoundedReplacer {
     const existing = this.copies.get(container)
     if (existing !== undefined) return existing
 
-    if (!mayHaveBuffer(container)) return container
+    const keys = Array.isArray(container) ? [] : Object.keys(container)
+    if (keys.length > MAX_KEY_COUNT) throw new TooManyValuesError()
+    if (!mayHaveBuffer(container, keys)) return container
 
     const copy = Array.isArray(container)
       ? Array.from(container, (child) => this.wrapBuffer(child))
@@ -123,9 +127,9 @@ class BoundedReplacer {
 }
 
 /** Calls no getter of an object, because a second call may return something else. */
-function mayHaveBuffer(container: object): boolean {
+function mayHaveBuffer(container: object, keys: readonly string[]): boolean {
   if (Array.isArray(container)) return container.some(isLargeBuffer)
-  return Object.keys(container).some((key) => {
+  return keys.some((key) => {
     const property = Object.getOwnPropertyDescriptor(container, key)
     return property?.get !== undefined || isLargeBuffer(property?.value)
   })

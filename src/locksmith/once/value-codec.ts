@@ -123,6 +123,8 @@ class ValueEncoder {
       if (typeof value === 'object' && value !== null) this.checkCycle(value)
       return existingIndex
     }
+    // A new value takes an entry besides its index.
+    this.countValues(1)
     const index = this.table.push(null) - 1
     this.indexes.set(key, index)
     this.table[index] = typeof value === 'object' && value !== null ? this.encodeObject(value) : this.encodePrimitive(value)
@@ -199,7 +201,7 @@ class ValueEncoder {
   private countValues(count: number): void {
     this.valueCount += count
     if (this.valueCount <= MAX_VALUES) return
-    throw new NotSerializableError(`it has ${2 * MAX_VALUES} bytes or more in over ${MAX_VALUES} values, which is too large to store`)
+    throw new NotSerializableError(`it has ${2 * MAX_VALUES} bytes or more of data that JSON can't represent, in too many values`)
   }
 
   /** Adds an element of an array, Map or Set. As in JSON, a function or symbol becomes null. */

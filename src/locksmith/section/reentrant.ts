@@ -46,6 +46,9 @@ const rootQueues = new WeakMap<SingleHeldLock, NestedHoldQueue>()
 /** For each lock, the sequence number at which the last hold that called `guard()` ended. */
 const guardedHoldEndedAt = new WeakMap<SingleHeldLock, number>()
 
+/** The locks of a section by name. A nested claim may ask for each of thousands. */
+const partsByName = new WeakMap<readonly Part[], ReadonlyMap<string, Part>>()
+
 /** A claim that has waited this long for a hold may be deadlocked with a sibling that awaits it. */
 const SLOW_WAIT_MS = 5_000
 
@@ -176,7 +179,7 @@ function findEnclosingLock(manager: object, name: string, lockMode: LockMode): E
   for (let section = getLockContext(); section !== undefined; section = section.outer) {
     const { reentrancy } = section
     if (reentrancy?.manager !== manager) continue
-    const part = section.locks.find((candidate) => candidate.name === name) as Part | undefined
+    const part = findPart(section.locks as readonly Part[], name)
     if (part === undefined) continue
 
     // An intermediate section: it only shares the lock, so the search continues outward for the section that acquired it.
@@ -207,6 +210,12 @@ function findEnclosingLock(manager: object, name: string, lockMode: LockMode): E
     intermediateHolds = []
   }
   return undefined
+}
+
+function findPart(parts: readonly Part[], name: string): Part | undefined {
+  const index = partsByName.get(parts) ?? new Map(parts.map((part) => [part.name, part]))
+  partsByName.set(parts, index)
+  return index.get(name)
 }
 
 /**
