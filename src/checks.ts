@@ -12,6 +12,9 @@ export const MAX_PERMITS = 2 ** 31 - 1
 /** The largest priority of an application's request. Only a rate limiter uses a higher one. */
 export const MAX_PRIORITY = 1_000_000
 
+/** The most names in one lock. Each takes a round trip, and has its own lease. */
+export const MAX_NAME_COUNT = 20_000
+
 /** Calls `read`, which inspects a user's value. An error from a getter or proxy trap becomes the `cause` of a LockOptionError. */
 export function readOption<T>(option: string, value: unknown, read: () => T): T {
   try {
@@ -23,6 +26,8 @@ export function readOption<T>(option: string, value: unknown, read: () => T): T 
 }
 
 export function checkObject(option: string, value: unknown): asserts value is Record<string, unknown> {
+  // Listing the keys of binary data would create a string for each byte.
+  if (ArrayBuffer.isView(value)) throw new LockOptionError(option, value, 'must be an object, not binary data')
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return
   // A string may be a URL with a password.
   throw new LockOptionError(option, typeof value === 'string' ? REDACTED : value, 'must be an object')

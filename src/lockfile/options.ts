@@ -9,6 +9,10 @@ import type { LockOptions, RetryOptions } from './types.js'
 const MIN_STALE_MS = 2_000
 export const MIN_UPDATE_MS = 1_000
 const MAX_POLL_MS = 100
+/** The longest path of any supported system, which is Windows. */
+const MAX_PATH_LENGTH = 32_767
+/** Every waiter reads the metadata on each attempt. */
+const MAX_METADATA_LENGTH = 1_048_576
 
 /** Returns the delay after a failed attempt, or undefined to give up. The first attempt has the index 0. */
 type Backoff = (index: number, isLocked: boolean) => number | undefined
@@ -45,6 +49,7 @@ export function resolveOptions(file: unknown, input: LockOptions | undefined, is
   const { realpath, lockfilePath, fs, stale, update, retries, waitMs, onCompromised, signal, metadata } = { realpath: true, ...options }
   // `fs.realpath()` also accepts a URL or a Buffer, and rejects other objects.
   ensure(typeof file === 'string' || Boolean(file && realpath && typeof file === 'object'), 'file', 'a path')
+  ensure(typeof file !== 'string' || file.length <= MAX_PATH_LENGTH, 'file', `a path of at most ${MAX_PATH_LENGTH} characters`)
   ensure(!realpath || typeof realpath !== 'string', 'realpath', 'a boolean')
   ensure(!fs || typeof fs === 'object', 'fs', 'an object like node:fs')
   ensure(!onCompromised || typeof onCompromised === 'function', 'onCompromised', 'a function')
@@ -70,15 +75,38 @@ export function resolveOptions(file: unknown, input: LockOptions | undefined, is
 /** Returns a copy, because the caller may change the value before it is written. */
 export function copyMetadata(metadata: unknown): unknown {
   if (metadata === undefined) return undefined
-  const { result, error } = attempt(() => JSON.parse(JSON.stringify(metadata)))
-  ensure(!error, 'metadata', 'serializable as JSON')
-  return result
+  const { result: json } = attempt(() => stringifyMetadata(metadata))
+  ensure(
+    json !== undefined && json.length <= MAX_METADATA_LENGTH,
+    'metadata',
+    `serializable as JSON of at most ${MAX_METADATA_LENGTH} characters`,
+  )
+  return JSON.parse(json as string)
+}
+
+/** Stops at the limit, because the JSON of a huge value could exhaust the heap. */
+function stringifyMetadata(metadata: unknown): string | undefined {
+  let minLength = 0
+  const count = (length: number) => {
+    minLength += length
+    if (minLength > MAX_METADATA_LENGTH) throw new RangeError('too long')
+  }
+  // A Buffer is converted to an array before the replacer receives it.
+  const countBinary = (part: unknown) => count(ArrayBuffer.isView(part) ? part.byteLength : 0)
+
+  countBinary(metadata)
+  return JSON.stringify(metadata, function (this: unknown, key, part: unknown) {
+    if (part !== undefined && !Array.isArray(this)) count(key.length)
+    if (typeof part === 'string' || Array.isArray(part)) count(part.length)
+    if (typeof part === 'object' && part !== null) Object.values(part).forEach(countBinary)
+    return part
+  })
 }
 
 /** proper-lockfile passes the option to `node:fs`, which also accepts a Buffer or a URL. */
 function toLockPath(value: unknown): string {
   const path = typeof value === 'string' || Buffer.isBuffer(value) ? `${value}` : attempt(() => fileURLToPath(value as URL)).result
-  ensure(path !== undefined, 'lockfilePath', 'a path')
+  ensure(path !== undefined && path.length <= MAX_PATH_LENGTH, 'lockfilePath', 'a path')
   return path as string
 }
 

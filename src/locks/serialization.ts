@@ -1,6 +1,6 @@
 /** The JSON format of `lock.serialize()`, which `restore()` parses to take over a lock in another process. */
 
-import { checkInteger, MAX_DURATION_MS } from '../checks.js'
+import { checkInteger, MAX_DURATION_MS, MAX_NAME_COUNT } from '../checks.js'
 import { LockOptionError, REDACTED } from '../errors.js'
 import type { LeaseTerms } from '../lease/lease.js'
 import { checkLimit, checkMinReplicas, checkOwner, checkPermits, checkTtlMs } from '../options/acquire.js'
@@ -22,6 +22,8 @@ export interface SerializedLock extends Pick<LeaseTerms, 'name' | 'ttlMs' | 'aut
 
 /** Increment this when older versions of the library can no longer read the format. */
 const VERSION = 1
+/** Fits the most names that a lock can have, with the longest name and owner. */
+const MAX_LENGTH = 32 * 1_048_576
 
 /** @param heldMs how long the lock has been held. Limits are stored as remaining durations, because clocks differ between processes */
 export function serializeLock(
@@ -50,6 +52,7 @@ export function parseSerializedLocks(serialized: unknown): SerializedLock[] {
   // The string gives full control of the lock, so errors must not include it.
   const createError = (reason: string) => new LockOptionError('serialized', typeof serialized === 'string' ? REDACTED : serialized, reason)
   if (typeof serialized !== 'string') throw createError('must be a string returned by serialize(), or { name, owner }')
+  if (serialized.length > MAX_LENGTH) throw createError(`must be a string returned by serialize(), of at most ${MAX_LENGTH} characters`)
   let parsed: { version?: unknown; locks?: unknown }
   try {
     parsed = JSON.parse(serialized) ?? {}
@@ -58,6 +61,7 @@ export function parseSerializedLocks(serialized: unknown): SerializedLock[] {
   }
   if (parsed.version !== VERSION) throw createError(`must have format version ${VERSION}`)
   if (!Array.isArray(parsed.locks) || parsed.locks.length === 0) throw createError('must contain at least one lock')
+  if (parsed.locks.length > MAX_NAME_COUNT) throw createError(`must contain at most ${MAX_NAME_COUNT} locks`)
   return parsed.locks.map((lock: Record<string, unknown>) => {
     const { name, id, ttlMs, autoExtend, fencingToken, minReplicas, maxHoldMs, minHoldMs, shared, owner } = lock ?? {}
     if (typeof id !== 'string' || !/^[\w-]{22}\.[0-9a-z]{1,16}$/.test(id)) throw createError('must contain a valid id for each lock')

@@ -82,6 +82,8 @@ const CORE_OPTIONS = [
 const DEFAULT_HANDOFF_COUNT = 16
 const DEFAULT_HANDOFF_MS = 50
 const MAX_HANDOFF_COUNT = 1_000_000
+/** Leaves room for certificates in the query. */
+const MAX_URL_LENGTH = 65_536
 
 /** The options `handOverLimit` and `handOverMs`. */
 export interface HandoffLimits {
@@ -142,6 +144,9 @@ function toSettings(stores: StoreSet, options: LocksmithOptions): LocksmithSetti
   const { ttlMs, waitMs, minReplicas, name, handOverLimit, handOverMs, detectDeadlocks = true, graceMs = DEFAULT_GRACE_MS } = options
   if (name !== undefined && (typeof name !== 'string' || name.length > 256)) {
     throw new LockOptionError('name', name, 'must be a string of at most 256 characters')
+  }
+  if (typeof options.url === 'string' && options.url.length > MAX_URL_LENGTH) {
+    throw new LockOptionError('url', REDACTED, `must have at most ${MAX_URL_LENGTH} characters`)
   }
   const warnings = resolveWarnings(options)
   const defaults = Object.freeze({

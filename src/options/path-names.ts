@@ -12,6 +12,8 @@ import { isLongName } from './names.js'
 
 /** The most symbolic links that any supported system follows in one path. More indicate a loop. */
 const MAX_LINKS = 63
+/** The longest path of any supported system, which is Windows. */
+const MAX_PATH_LENGTH = 32_767
 /** The code points that a shortened name keeps. At four bytes each, they leave room for the digest. */
 const HEAD_CODE_POINTS = 40
 const TAIL_CODE_POINTS = 60
@@ -39,6 +41,7 @@ function checkPath(path: unknown, isWindows: boolean): string {
   const text = url === undefined ? path : parseUrl(url, isWindows)
   if (typeof text !== 'string') throw new LockOptionError('path', path, 'must be a string or a file: URL')
   if (text === '') throw new LockOptionError('path', text, "must not be empty. For the working directory, use '.'")
+  if (text.length > MAX_PATH_LENGTH) throw new LockOptionError('path', text, `must have at most ${MAX_PATH_LENGTH} characters`)
   if (text.includes('\0')) throw new LockOptionError('path', text, 'must not contain a null byte')
   return text
 }

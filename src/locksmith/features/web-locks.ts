@@ -4,7 +4,7 @@
  */
 
 import { isSignal } from '../../checks.js'
-import { isLockError } from '../../errors.js'
+import { formatValue, isLockError } from '../../errors.js'
 import type { SingleHeldLock } from '../../locks/held-lock.js'
 import type { LockMode } from '../../locks/lock-definition.js'
 import type { LockInfo } from '../../locks/lock-info.js'
@@ -180,7 +180,7 @@ function readMode(value: unknown): WebLockMode {
   if (value === undefined) return 'exclusive'
   const mode = `${value}`
   if (mode !== 'exclusive' && mode !== 'shared') {
-    throw new TypeError(`Invalid lock mode ${JSON.stringify(mode)}. Use "exclusive" or "shared"`)
+    throw new TypeError(`Invalid lock mode ${formatValue(mode)}. Use "exclusive" or "shared"`)
   }
   return mode
 }
@@ -207,10 +207,8 @@ function getUnsupportedReason({ name, mode, ifAvailable, steal, signal }: Reques
 
 function runRequest(manager: LockManager, request: Request, acknowledge: () => void): Promise<unknown> {
   const { name, mode, ifAvailable, steal, signal } = request
-  const stored = toStoredName(name)
+  const stored = toStoredName(checkName(name, 'name', true))
   const isLong = stored !== name
-  // Reject lone surrogates, which the digest of a long name cannot distinguish.
-  if (isLong) checkName(name, 'name', true)
   let lock: SingleHeldLock | null = null
   const aroundAttempt = async (attempt: () => Promise<SingleHeldLock | null>) => {
     // A steal that has been stolen in turn must not take the lock back. As the specification requires, its callback still runs.
