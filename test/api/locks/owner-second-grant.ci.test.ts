@@ -7,6 +7,7 @@ import { RedisStore } from '../../../src/store/redis/redis-store.js'
 import type { ClaimRequest } from '../../../src/store/store.js'
 import { TestStore } from '../../../src/testing/index.js'
 import { describeEachStore } from '../../support/stores.js'
+import { until } from '../../support/util/until.js'
 
 const CART = { name: 'cart', owner: 'run-1' }
 
@@ -43,5 +44,23 @@ describeEachStore((store) => {
     const { fencingToken } = await store.create().restore(CART)
     expect(fencingToken).toBeGreaterThan(tokenInBetween)
     expect((await other.query({ name: 'cart' })).held).toMatchObject([{ fencingToken, owner: CART.owner }])
+  })
+
+  test.each(['extend()', 'its regular check'])('a handle of the first grant learns of its loss from %s', async (trigger) => {
+    const [first, other] = [store.create(), store.create()]
+    const interfereWithNextRenewal = prepareInterference(async (lockStore, request) => {
+      await lockStore.release(request.name, request.id)
+      await other.using('cart', () => {})
+      await lockStore.acquire(request)
+    })
+    await first.acquire('cart', { owner: CART.owner, ttlMs: 600_000 })
+    await first.close()
+    const handle = await store.create().restore(CART)
+    const { signal } = handle
+
+    interfereWithNextRenewal()
+    if (trigger === 'extend()') await expect(handle.extend()).rejects.toMatchObject({ code: 'LOCK_LOST' })
+    await until(() => signal.aborted, { timeoutMs: 30_000 })
+    expect(handle.state).toBe('lost')
   })
 })

@@ -111,7 +111,7 @@ test('a lease is not longer if the clock is set back during its renewal', async 
     await store.query({})
     return write(writes)
   })
-  expect(await store.renew('k', 'a.1', TTL_MS)).toEqual({ status: 'held', validUntilMs: expect.closeTo(localMs + TTL_MS, -2) })
+  expect(await store.renew('k', 'a.1', TTL_MS)).toMatchObject({ status: 'held', validUntilMs: expect.closeTo(localMs + TTL_MS, -2) })
 })
 
 test('a renewal after a rollback fails the late write of a process that saw the lease expire', async () => {

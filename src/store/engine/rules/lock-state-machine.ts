@@ -181,7 +181,7 @@ export class LockStateMachine {
 
     const leaseMs = getLeaseDurationMs({ ttlMs, keepForMs: holder.claim.keepForMs }, holder.session)
     const validUntilMs = this.extendLease(holder, this.getLeaseEndMs(nowMs, leaseMs))
-    return ttlMs > VERIFY_TTL_MS ? { status: 'held', validUntilMs } : { status: 'held', validUntilMs, storedToken: holder.fencingToken }
+    return { status: 'held', validUntilMs, fencingToken: holder.fencingToken }
   }
 
   /** Binds the grant to another session. Without a session whose exit the store detects, only the lease applies from now on. */

@@ -32,7 +32,7 @@ export const processExitCases = skipUnless('detectsProcessExit', [
       assert.deepEqual(expiries, [Number.POSITIVE_INFINITY])
       const binding = { session: id.split('.')[0], ...UNTIL_EXIT }
       const renewed = await fixture.store.renew('ship', id, LONG_LEASE_MS, undefined, undefined, binding)
-      assert.deepEqual(renewed, { status: 'held', validUntilMs: Number.POSITIVE_INFINITY })
+      assert.equal(renewed.status === 'held' && renewed.validUntilMs, Number.POSITIVE_INFINITY)
       assert.deepEqual(await fixture.store.release('ship', id), { status: 'released' })
     },
   },
@@ -100,7 +100,7 @@ export const processExitCases = skipUnless('detectsProcessExit', [
         await sender.unsubscribe()
         assert.equal(await isFree(fixture), false)
         const attached = await fixture.peer.renew('ship', id, ttlMs, undefined, undefined, { session: receiver.name, ...UNTIL_EXIT })
-        assert.deepEqual(attached, { status: 'held', validUntilMs: Number.POSITIVE_INFINITY })
+        assert.equal(attached.status === 'held' && attached.validUntilMs, Number.POSITIVE_INFINITY)
       })
       await fixture.advance(2 * ttlMs)
       assert.equal(await isFree(fixture), false)
