@@ -187,12 +187,24 @@ const SELECT_XID = 'SELECT txid_current_if_assigned()::text AS xid'
 const XID_STATEMENT: SqlStatement = { fragments: [`${SELECT_XID} WHERE NOT pg_is_in_recovery()`], values: [] }
 
 /**
+ * A host that dies closes no connection, and by default the server notices that after two hours. With these TCP keepalive settings, it ends
+ * an idle transaction after 30 seconds. They last until the end of the transaction, and stricter ones remain.
+ */
+const SET_KEEPALIVE = `concat(${limitKeepalive('idle', 15)}, ${limitKeepalive('interval', 5)}, ${limitKeepalive('count', 3)})`
+
+/** A value below 1 stands for the operating system's default. */
+function limitKeepalive(suffix: string, max: number): string {
+  const name = `'tcp_keepalives_${suffix}'`
+  return `CASE WHEN current_setting(${name})::int NOT BETWEEN 1 AND ${max} THEN set_config(${name}, '${max}', true) END`
+}
+
+/**
  * Builds the statement that selects the row of each name whose holder has not changed, and locks it until the transaction ends. Rows are
  * locked in name order to prevent deadlocks.
  */
 function createGuardStatement(table: string, names: readonly GuardedName[], databaseIdSql = 'NULL'): SqlStatement {
   const select = `${SELECT_XID}, current_setting('transaction_isolation') AS isolation, ${databaseIdSql} AS database`
-  return selectRows(select, table, names, '<=', 'ORDER BY name FOR SHARE')
+  return selectRows(`${select}, ${SET_KEEPALIVE} AS keepalive`, table, names, '<=', 'ORDER BY name FOR SHARE')
 }
 
 /** Builds the statement that tells why a row is missing. It returns `true` if row-level security applies and no later holder is visible. */
