@@ -1,9 +1,9 @@
 // It replaces the library's timers, so it must come first.
 import './virtual-suite.js'
-import { expect, test } from 'vitest'
+import { expect, test, vi } from 'vitest'
 import { createLocksmith, type HeldLock, type Locksmith, type LocksmithOptions } from '../../../src/index.js'
 import { createRateLimiter } from '../../../src/rate-limit/index.js'
-import { createRecordStore, type RecordBackend } from '../../../src/store/index.js'
+import { createRecordStore, type RecordBackend, type RecordWrite } from '../../../src/store/index.js'
 import { MemoryDatabase, openMemoryBackend } from './memory-records.js'
 import { runInVirtualTime } from './virtual-suite.js'
 
@@ -77,6 +77,43 @@ for (const jobCount of [500, 5_000]) {
     const warnings = processes.flatMap(({ warnings }) => warnings).filter((code) => code !== 'WAITING')
     expect([runCount, unrelated.state, termCount, warnings]).toEqual([jobCount, 'held', 1, []])
     await Promise.allSettled([leading, ...processes.map(({ locksmith }) => locksmith.close())])
+  })
+}
+
+/**
+ * Counts what a process sends until all its jobs wait for those of another, on a backend that overlaps requests. The other process is idle
+ * meanwhile, because races for a record would make the counts vary.
+ */
+async function countCostPerJob(jobCount: number): Promise<{ statements: number; readRows: number }> {
+  const database = new MemoryDatabase(
+    () => Date.now(),
+    () => sleep(ROUND_TRIP_MS / 2),
+  )
+  const open = (backend: RecordBackend) => createLocksmith({ store: createRecordStore(backend), ttlMs: 3_600_000, onWarning() {} })
+  const backend = openMemoryBackend(database)
+  const [read, write, reserve] = [vi.spyOn(backend, 'read'), vi.spyOn(backend, 'write'), vi.spyOn(backend, 'reserve')]
+  const [runner, waiter] = [open(openMemoryBackend(database)), open(backend)]
+  await Promise.all(times(jobCount, (name) => runner.acquire(name)))
+
+  const calls = Promise.allSettled(times(jobCount, (name) => waiter.once(name, KEEP, work)))
+  const writtenKeys = () => new Set(write.mock.calls.flatMap(([writes]) => writes.filter(isUpdate).map(({ key }) => key)))
+  while (writtenKeys().size < jobCount) await sleep(ROUND_TRIP_MS)
+
+  const statementCount = read.mock.calls.length + write.mock.calls.length + reserve.mock.calls.length
+  const readRowCount = read.mock.calls.reduce((sum, [keys]) => sum + keys.length, 0)
+  await Promise.all([calls, waiter.close()])
+  await runner.close()
+  return { statements: statementCount / jobCount, readRows: readRowCount / jobCount }
+}
+
+const isUpdate = ({ expectedVersion }: RecordWrite) => expectedVersion !== 0
+
+for (const jobCount of [500, 5_000]) {
+  testInVirtualTime(`the polls of ${jobCount} waiting jobs do not multiply their cost`, async () => {
+    const { statements, readRows } = await countCostPerJob(jobCount)
+    // A record is read to join its queue, and polled at the end of the backlog. Statements are shared by batches of about 100.
+    expect(readRows).toBeLessThan(3)
+    expect(statements).toBeLessThan(0.03)
   })
 }
 

@@ -15,6 +15,11 @@ export class KeyedBatcher<Job extends { readonly key: string }> {
   /** @param run executes a batch, and must not reject. Each job stays in progress until its key is passed to `finish()` */
   constructor(private readonly run: (batch: readonly Job[]) => Promise<void>) {}
 
+  /** Whether more jobs are in progress than fit into a batch. */
+  get hasBacklog(): boolean {
+    return this.successors.size > MAX_BATCH_KEYS
+  }
+
   add(job: Job): void {
     if (this.successors.has(job.key)) this.successors.set(job.key, job)
     else {

@@ -73,6 +73,10 @@ export class RowUpdater {
     return this.retriedRenewals.size > 0
   }
 
+  get hasBacklog(): boolean {
+    return this.batcher.hasBacklog
+  }
+
   /** See `DocumentBackend.update()`. */
   update<Result>(key: string, apply: Apply<Result>, operations: OperationBatch): Promise<Result> {
     if (this.closed) return Promise.reject(closedFailure())

@@ -26,6 +26,11 @@ const DELAY_PER_POSITION_MS = 10
 const ADVANCE_FRACTION = 0.6
 const MAX_DELAY_PER_POSITION_MS = 30
 const MAX_KEYS_PER_READ = 500
+/**
+ * In a burst, both the number of awaited records and the time of their wait grow with its size, so regular polls would cost its square.
+ * While updates have a backlog, this many of them therefore start for each record that waiters poll. A few waiters hardly notice that.
+ */
+const UPDATES_PER_POLLED_RECORD = 8
 
 interface Watch {
   readonly row: RecordRow
@@ -51,6 +56,7 @@ interface WatcherContext {
   read(keys: readonly string[]): Promise<readonly RecordRow[]>
   getServerTimeMs(): number
   isRetryingRenewal(): boolean
+  hasBacklog(): boolean
   onChange(key: string, row: RecordRow): void
 }
 
@@ -58,8 +64,14 @@ export class RecordWatcher {
   readonly listeners = new Map<string, BackendListener>()
   private readonly awaited = new Group()
   private readonly held = new Group()
+  /** The updates that have started since the last poll of the awaited records. */
+  private updateCount = 0
 
   constructor(private readonly context: WatcherContext) {}
+
+  countUpdate(): void {
+    this.updateCount += 1
+  }
 
   /** Records a row that this process has written. */
   track(key: string, row: RecordRow): void {
@@ -162,6 +174,15 @@ export class RecordWatcher {
   }
 
   private async poll(group: Group): Promise<void> {
+    if (group === this.awaited) {
+      const yieldsToBacklog = this.context.hasBacklog() && this.updateCount < UPDATES_PER_POLLED_RECORD * group.watches.size
+      if (yieldsToBacklog) {
+        group.dueMs = Number.POSITIVE_INFINITY
+        return this.schedule(group, MAX_DELAY_MS)
+      }
+      this.updateCount = 0
+    }
+
     group.dueMs = Number.NEGATIVE_INFINITY
     const startedMs = systemClock.now()
     // At most half of the time is spent polling. A failed poll is not reported here, because requests and renewals report the outage.

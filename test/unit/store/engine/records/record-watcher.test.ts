@@ -7,6 +7,8 @@ import { systemClock } from '../../../../../src/util/time/clock.js'
 const SESSION = 'session'
 /** The first waiter polls every few milliseconds. */
 const MAX_LATE_MS = 5
+/** The updates of other locks that start during a poll. */
+const UPDATES_PER_ROUND = 128
 
 /** Has only what the watcher needs to find the position of the session's waiter, and whether it has become the holder. */
 function createRow(turnsLeft: number): RecordRow {
@@ -19,7 +21,7 @@ function createRow(turnsLeft: number): RecordRow {
 }
 
 /** Waits behind holders that keep the lock for these times. Resolves to how late the waiter noticed its turn, and after how many polls. */
-async function waitBehind(holdsMs: readonly number[]): Promise<{ lateMs: number; pollCount: number }> {
+async function waitBehind(holdsMs: readonly number[], hasBacklog = false): Promise<{ lateMs: number; pollCount: number }> {
   const clock = new FakeClock()
   vi.spyOn(systemClock, 'now').mockImplementation(() => clock.now())
   vi.spyOn(systemClock, 'after').mockImplementation((delayMs, fire) => clock.after(delayMs, fire))
@@ -34,18 +36,21 @@ async function waitBehind(holdsMs: readonly number[]): Promise<{ lateMs: number;
 
   const turnAtMs = clock.now() + totalMs
   const result = { lateMs: Number.POSITIVE_INFINITY, pollCount: 0 }
-  const watcher = new RecordWatcher({
+  const watcher: RecordWatcher = new RecordWatcher({
     checkEveryMs: 2_000,
     async read() {
       result.pollCount++
+      for (let i = 0; i < UPDATES_PER_ROUND; i++) watcher.countUpdate()
       if (turnsLeft === 0) result.lateMs = clock.now() - turnAtMs
       return [createRow(turnsLeft)]
     },
     getServerTimeMs: () => 0,
     isRetryingRenewal: () => false,
+    hasBacklog: () => hasBacklog,
     onChange() {},
   })
   watcher.listeners.set(SESSION, { onMessage() {}, onRestored() {}, onDisconnected() {}, onWarning() {} })
+  for (let i = 0; i < UPDATES_PER_ROUND; i++) watcher.countUpdate()
   watcher.track('key', createRow(turnsLeft))
   await clock.advance(totalMs + 500)
   watcher.close()
@@ -61,4 +66,9 @@ test('a waiter far back polls less often than the lock changes hands', async () 
   const { lateMs, pollCount } = await waitBehind(new Array(30).fill(20))
   expect(lateMs).toBeLessThanOrEqual(MAX_LATE_MS)
   expect(pollCount).toBeLessThan(30)
+})
+
+test('a single waiter is awake for its turn while the updates of other locks have a backlog', async () => {
+  const { lateMs } = await waitBehind([20], true)
+  expect(lateMs).toBeLessThanOrEqual(MAX_LATE_MS)
 })
