@@ -27,7 +27,7 @@ async function open() {
   const backend = {
     read: vi.fn<RecordBackend['read']>(async (keys) => ({ records: records.find(keys), nowMs: localMs + offsetMs })),
     write: vi.fn(write),
-    reserve: async () => true,
+    reserve: vi.fn<RecordBackend['reserve']>(async () => true),
     scan: async () => [],
     close: async () => {},
   }
@@ -89,6 +89,34 @@ test.each([
   await runner.store.release('k', 'a.1', { outcome: { text: 'result', keepMs } })
   if (keepMs > 0) await runner.store.forget?.('k')
   await expectGrant(other.store, 'b.1', { acceptCachedResult: true })
+})
+
+test('a slow process writes a busy record after its first reservation', async () => {
+  const ROUND_TRIP_MS = 1_900
+  const [holder, { backend, request }] = [await open(), await open()]
+  let ttlMs = 60_000
+  const patchRecord = (fields: object) => records.set('k', { ...(records.get('k') as RecordWrite), ...fields })
+  const changeRecord = () => {
+    patchRecord({ reservedUntilMs: 0 })
+    return holder.store.renew('k', 'a.1', (ttlMs += 10_000))
+  }
+  await expectGrant(holder.store, 'a.1', { ttlMs })
+
+  backend.read.mockImplementation(async (keys) => ({ records: records.find(keys), nowMs: (localMs += ROUND_TRIP_MS) + offsetMs }))
+  backend.write.mockImplementation(async (writes) => {
+    if (backend.reserve.mock.calls.length === 0) await changeRecord()
+    return write(writes)
+  })
+  backend.reserve.mockImplementation(async (_key, { version, untilMs }) => {
+    // A reservation does not last until the next one arrives. The changes stop at some point, so that the request ends in any case.
+    if (backend.reserve.mock.calls.length < 4) await changeRecord()
+    patchRecord({ version, reservedUntilMs: untilMs })
+    localMs += ROUND_TRIP_MS
+    return true
+  })
+
+  expect(await request('b.1', true)).toBe('waiting')
+  expect(backend.reserve).toHaveBeenCalledTimes(1)
 })
 
 test('a late read does not shorten a cached result', async () => {

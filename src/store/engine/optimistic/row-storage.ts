@@ -24,6 +24,8 @@ export interface RowRequest {
 
 export interface ReadRow extends Row {
   readonly isReserved: boolean
+  /** A local time before the read, after which the document has not changed. Default: the time of the reply. */
+  readonly unchangedSinceMs?: number
   /** For {@link RowStorage.getConnections}. */
   readonly checkedKeys?: string | null | undefined
   /** Why the row cannot be used. */

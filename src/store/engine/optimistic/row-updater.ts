@@ -364,7 +364,7 @@ export class RowUpdater {
     const nowMs = systemClock.now()
     // An unchanged state keeps the time when it was first seen, so that the clock sample of a repeated read is newer. See `plan()`.
     const isSameState = known !== undefined && known.document?.state === document?.state
-    const seenAtMs = isSameState ? known.seenAtMs : nowMs
+    const seenAtMs = isSameState ? known.seenAtMs : (row.unchangedSinceMs ?? nowMs)
     const isContended = seemsContended(row, previous, nowMs)
 
     const cached = { version, document, history, seenAtMs, isContended, expiresAtMs: undefined, isReserved }
