@@ -29,3 +29,16 @@ test("reads records that exceed the server's limit on a reply several times", as
     expect(found.records.map(({ key }) => key)).toEqual(keys.slice(0, count))
   }
 }, 120_000)
+
+test('reads all records if the first half is small, and the rest exceeds the limit on a reply', async () => {
+  await using client = new MongoClient(target.url)
+  const keys = Array.from({ length: 8 }, (_, index) => `${index}`)
+  const records = client.db().collection<{ _id: string }>('uneven')
+  for (const [index, _id] of keys.entries()) {
+    await records.insertOne({ _id, ...{ version: 1, value: 'x'.repeat(index < 4 ? 10 : 6_900_000), heldUntil: 1 } })
+  }
+  const backend = new MongodbBackend(resolveMongodbOptions({ client }, { collection: 'uneven' }, ''))
+
+  const found = [(await backend.read(keys, false)).records, await backend.scan('', 0, 100)]
+  expect(found.map((each) => each.map(({ key }) => key))).toEqual([keys, keys])
+}, 120_000)
