@@ -95,7 +95,7 @@ test('a slow process writes a busy record after its first reservation', async ()
   const ROUND_TRIP_MS = 1_900
   const [holder, { backend, request }] = [await open(), await open()]
   let ttlMs = 60_000
-  const patchRecord = (fields: object) => records.set('k', { ...(records.get('k') as RecordWrite), ...fields })
+  const patchRecord = (fields: object) => records.set('k', { ...records.get('k')!, ...fields })
   const changeRecord = () => {
     patchRecord({ reservedUntilMs: 0 })
     return holder.store.renew('k', 'a.1', (ttlMs += 10_000))
