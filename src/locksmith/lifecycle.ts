@@ -10,6 +10,8 @@ export class Lifecycle {
    * `close()` would wait for. The promises never reject.
    */
   readonly takeovers = new Set<Promise<void>>()
+  /** One promise for each running callback of a rate limiter, which holds no lock unless it has a `concurrency`. They never reject. */
+  readonly limitedCalls = new Set<Promise<void>>()
   private operationCount = 0
 
   get hasOperations(): boolean {
@@ -35,14 +37,23 @@ export class Lifecycle {
 
   /** Adds an entry to {@link takeovers}. Returns the function that ends it. */
   beginTakeover(): () => void {
-    let markEnded = () => {}
-    const ended = new Promise<void>((resolve) => {
-      markEnded = resolve
-    })
-    this.takeovers.add(ended)
-    return () => {
-      this.takeovers.delete(ended)
-      markEnded()
-    }
+    return addEntry(this.takeovers)
+  }
+
+  /** Adds an entry to {@link limitedCalls}. Returns the function that ends it. */
+  beginLimitedCall(): () => void {
+    return addEntry(this.limitedCalls)
+  }
+}
+
+function addEntry(running: Set<Promise<void>>): () => void {
+  let markEnded = () => {}
+  const ended = new Promise<void>((resolve) => {
+    markEnded = resolve
+  })
+  running.add(ended)
+  return () => {
+    running.delete(ended)
+    markEnded()
   }
 }

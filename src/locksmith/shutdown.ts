@@ -39,7 +39,8 @@ export async function shutDown(drainMs: number, session: SessionParts, requests:
   // Must come first, or locks would be handed off to claims that are about to be rejected.
   const claimsCanceled = coordinator.close()
   services.graceGate.stop()
-  if (drainMs > 0) await drain(drainMs, session)
+  // The holders that have yet to start are included.
+  if (drainMs > 0) await waitForCalls(drainMs, [...lifecycle.takeovers, ...lifecycle.limitedCalls], isDrainable, services)
   lifecycle.isDrained = true
   worker?.endWait()
   services.resultThrottle.close()
@@ -47,7 +48,7 @@ export async function shutDown(drainMs: number, session: SessionParts, requests:
   const cause = new LockClosedError('The locksmith was closed')
   for (const handle of [...leaseManager.leases].flatMap(getHandles)) handle.requestStop('its locksmith is closing', cause)
   const handlesReleased = release([...leaseManager.leases].filter((lease) => !isSection(lease)))
-  await leaseManager.waitUntilDrained(GRACE_PERIOD_MS, isSection)
+  await waitForCalls(GRACE_PERIOD_MS, [...lifecycle.limitedCalls], isSection, services)
   const sectionsReleased = release([...leaseManager.leases])
   // Other locks are already being released, by their holders or because they were granted during shutdown.
   const othersReleased = claimsCanceled.then(() => Promise.allSettled(releaser.releases.values()))
@@ -68,13 +69,24 @@ export async function shutDown(drainMs: number, session: SessionParts, requests:
   services.silenceMonitor.close()
 }
 
-/** Waits until the calls that have their locks have released them. That includes the holders that have yet to start. */
-async function drain(drainMs: number, { lifecycle, services: { clock, leaseManager } }: SessionParts): Promise<void> {
-  const untilMs = clock.now() + drainMs
-  if (lifecycle.takeovers.size > 0) await waitAtMost(drainMs, clock, Promise.all(lifecycle.takeovers), 0)
+/** Waits until the calls without a lease have ended, and the matching leases are released, but at most `limitMs` in all. */
+function waitForCalls(
+  limitMs: number,
+  calls: readonly Promise<void>[],
+  matches: (lease: Lease) => boolean,
+  { clock, leaseManager }: LockServices,
+): Promise<void> {
+  if (calls.length === 0) return leaseManager.waitUntilDrained(limitMs, matches)
 
-  const remainingMs = Math.ceil(untilMs - clock.now())
-  if (remainingMs > 0) await leaseManager.waitUntilDrained(remainingMs, (lease) => lease.belongsTo === 'process' || isSection(lease))
+  const untilMs = clock.now() + limitMs
+  return waitAtMost(limitMs, clock, Promise.all(calls), 0).then(() => {
+    const remainingMs = Math.ceil(untilMs - clock.now())
+    return remainingMs > 0 ? leaseManager.waitUntilDrained(remainingMs, matches) : undefined
+  })
+}
+
+function isDrainable(lease: Lease): boolean {
+  return lease.belongsTo === 'process' || isSection(lease)
 }
 
 function isSection({ terms }: Lease): boolean {

@@ -3,7 +3,7 @@
  * that have quota would pile up while they wait for slots, and then start together.
  */
 
-import { type HeldLock, isLockError, type Locksmith, type LockTimeoutError } from '../api.js'
+import { type HeldLock, isLockError, LockClosedError, type Locksmith, type LockTimeoutError } from '../api.js'
 import { MAX_PERMITS } from '../checks.js'
 import type { LimiterLock, LimiterServices } from '../limiter-contract.js'
 import { getSinceLastStartMs, hasFreeQuota, type LimiterEntries, type LimiterSummary, summarizeLimiter } from '../locks/limiter-summary.js'
@@ -123,6 +123,7 @@ export class Limiter {
     let permits = new CallPermits(this.quotas, call)
     let turn: Turn | undefined
     let running: T | Promise<T>
+    let endCall: (() => void) | undefined
     try {
       // A call that has to wait for two quotas takes a turn first. Otherwise, all calls that have the first quota would be ahead of any
       // priority, and their permits would expire while they wait for the second.
@@ -144,6 +145,7 @@ export class Limiter {
         // The call of the previous turn starts first, even if this one has got its permits earlier.
         if (turn?.previous !== undefined && attempt < MAX_ORDERED_ATTEMPTS) await permits.waitWhileCovered(turn.previous)
         call.signal?.throwIfAborted()
+        this.assertOpen()
         if (isLost(slot)) return 'lost slot'
 
         // The subscribers of the event run synchronously and may use up the permits' margin, so the check is repeated after them.
@@ -157,6 +159,7 @@ export class Limiter {
       }
 
       call.hasStarted = true
+      endCall = this.services.beginCall?.()
       running = invoke(fn)
     } finally {
       // Releasing the turn can block the event loop, so it must not happen between the last check and the start of the callback.
@@ -175,7 +178,13 @@ export class Limiter {
     } finally {
       // The call has ended, so no refund will follow. Telling the store only saves space: the weight counts either way.
       permits.keepWeight()
+      endCall?.()
     }
+  }
+
+  /** `close()` waits only for the callbacks that are already running, so no further one may start. */
+  private assertOpen(): void {
+    if (this.services.isClosed) throw new LockClosedError('The locksmith was closed', { key: this.name })
   }
 
   private mayStart(permits: CallPermits, slot: Slot | undefined): boolean {
