@@ -1,4 +1,4 @@
-/** The requests of one locksmith for the limiter turns of one name. They use the same limit, or each would need its own queue slot. */
+/** The requests of one locksmith for the limiter turns of one name. They use the same limit, so that they share a queue slot. */
 
 import type { HeldLock } from '../api.js'
 import { addAbortListener, getAbortReason } from '../util/async/abort.js'

@@ -177,14 +177,22 @@ describe('counted claims', () => {
     expect(takeRequests().map(({ args: [{ id }] }) => id)).toEqual(['session.5'])
   })
 
-  test('reject immediately with LOCK_CONFLICT if their limit differs from that of earlier claims', async () => {
+  test('reject immediately with LOCK_CONFLICT if they are readers behind semaphore claims', async () => {
     startClaim(permit)
     startClaim(permit)
-    const other = startClaim({ ...permit, limit: 4 })
+    const other = startClaim(reader)
     const [, , request] = takeRequests()
-    expect(request?.args[0]).toMatchObject({ id: 'session.3', limit: 4, queue: true })
+    expect(request?.args[0]).toMatchObject({ id: 'session.3', limit: 0, queue: true })
     await request?.reply({ status: 'conflict', limit: 3 })
     expect(other.value).toMatchObject({ code: 'LOCK_CONFLICT' })
+  })
+
+  test('with another limit are requested together, once the earlier claims are granted', async () => {
+    for (const limit of [3, 4, 4, 4]) startClaim({ ...permit, limit })
+    const [first, ...others] = takeRequests()
+    expect(others).toEqual([])
+    await first?.reply(grantedReply())
+    expect(takeRequests().map(({ args: [{ limit }] }) => limit)).toEqual([4, 4, 4])
   })
 
   test('hand their permits off to claims for the same number of permits', async () => {

@@ -84,8 +84,16 @@ describe('request selection', () => {
     expect(enqueueAll(PERMIT, { ...PERMIT, minReplicas: 1 }, PERMIT)).toEqual(['enqueue', undefined, undefined])
   })
 
-  test('selects a claim with a different limit at any position, so that the conflict is reported immediately', () => {
-    expect(enqueueAll(CLAIM, PERMIT, { ...PERMIT, limit: 4 }, READER)).toEqual(['enqueue', undefined, 'enqueue', 'enqueue'])
+  test('selects a reader among semaphore claims at any position, so that the conflict is reported immediately', () => {
+    expect(enqueueAll(CLAIM, PERMIT, READER)).toEqual(['enqueue', undefined, 'enqueue'])
+  })
+
+  test('selects no claim behind one with another limit', () => {
+    expect(enqueueAll(PERMIT, { ...PERMIT, limit: 4 }, { ...PERMIT, limit: 4 })).toEqual(['enqueue', undefined, undefined])
+  })
+
+  test('lets claims with different limits join the queue in the store together, if they keep their order of arrival', () => {
+    expect(enqueueAll(...[3, 4, 3].map((limit) => ({ ...PERMIT, limit, role: LONG_WAIT })))).toEqual(['enqueue', 'enqueue', 'enqueue'])
   })
 })
 
@@ -118,6 +126,19 @@ test.each([
   const reader = enqueue(READER)
   reader.reportWaiting()
   expect(queue.estimateEarlyTicket(reader)).toBe(ticket)
+})
+
+test.each([
+  { place: 'at the place of its arrival', previousTicket: 1_000, ticket: 7_000 },
+  { place: 'behind a previous claim that joined later', previousTicket: 9_000, ticket: 9_001 },
+  { place: 'at the end, if the ticket of the previous claim is unknown', previousTicket: 0, ticket: 0 },
+])('a claim that has waited locally joins the queue in the store $place', async ({ previousTicket, ticket }) => {
+  addSlot(enqueue({ ...PERMIT, role: LONG_WAIT }), previousTicket)
+  queue.ticketBaseline = { newTicket: 2_000, atMs: clock.now() }
+  await clock.advance(5)
+  const pending = enqueue({ ...PERMIT, permits: 2, role: LONG_WAIT })
+  pending.reportWaiting()
+  expect(queue.estimateTicket(pending)).toBe(ticket)
 })
 
 describe('polling', () => {
