@@ -32,7 +32,7 @@ import { BoundedMap } from '../util/collections/bounded-map.js'
 import { CompactingMap } from '../util/collections/compacting-map.js'
 import { setImmediate } from '../util/time/native-timers.js'
 import * as errors from './acquire-errors.js'
-import { AcquireRequester, type AcquireResult, type RequesterOptions } from './acquire-requester.js'
+import { AcquireRequester, type AcquireResult, type RequesterOptions, type WaitObserver } from './acquire-requester.js'
 import { type CacheHit, type Claim, type GrantedClaim, isHandoffCompatible, type WaitOptions } from './claim.js'
 import { ClaimCanceller } from './claim-canceller.js'
 import { HandoffThrottle } from './handoff-throttle.js'
@@ -77,7 +77,9 @@ export class AcquireCoordinator {
     )
     this.outageReporter = new OutageReporter(store, clock, context.warnings, () => this.queues.values())
     const { queues, canceller, outageReporter } = this
-    this.requester = new AcquireRequester(context, { queues, canceller, outageReporter, onResult: this.onResult.bind(this) }, options)
+    const parts = { queues, canceller, outageReporter, onResult: this.onResult.bind(this) }
+    const waitObserver: WaitObserver = { watch: (queue) => this.onWaiting(queue), unwatch: (queue) => options.waitObserver?.unwatch(queue) }
+    this.requester = new AcquireRequester(context, parts, { ...options, waitObserver })
   }
 
   /** Waits until a claim is granted. Resolves to null if the lock was busy for the whole wait. */
@@ -243,6 +245,22 @@ export class AcquireCoordinator {
   private poll(slot: QueueSlot): void {
     if (this.overtakenSlots.delete(slot)) this.requester.resend(slot)
     else this.requester.send(slot)
+  }
+
+  /** Called for each `waiting` reply. Runs the first claim's `waitCheck`, and rejects every claim whose own check fails on those holders. */
+  private onWaiting(queue: WaitQueue): void {
+    this.options.waitObserver?.watch(queue)
+
+    const first = queue.waiters.first?.claim
+    const rejectFailed = (holders: unknown) => {
+      // Start with the last claim, so that none takes over a slot.
+      for (const pending of [...queue.waiters].reverse()) {
+        const error = pending.claim.role?.waitCheck?.getError(holders, pending.claim.permits)
+        if (error !== undefined) this.rejectClaim(pending, error)
+      }
+    }
+    // If the read fails, the claims keep waiting, and a later reply repeats it.
+    first?.role?.waitCheck?.read(queue.pollTimer.nextEndMs, first.permits)?.then(rejectFailed, () => undefined)
   }
 
   private tryAcquire(pending: PendingClaim): void {

@@ -64,6 +64,11 @@ export class PollTimer implements HeapEntry {
     private readonly poll: (scope: 'all' | 'one') => void,
   ) {}
 
+  /** When the earliest lease of the holders expires. Infinity if that has not been reported since the last poll. */
+  get nextEndMs(): number {
+    return this.leaseExpiresAtMs
+  }
+
   /** Polls when the earliest lease of the current holders expires. One request is then enough to advance the store's queue. */
   pollAtLeaseExpiry(atMs: number): void {
     this.leaseExpiresAtMs = Math.min(atMs, this.notifiedExpiryMs) + 1 + Math.random() * LEASE_EXPIRY_JITTER_MS

@@ -30,8 +30,7 @@ export class LimiterSemaphore {
   }
 
   /** Marks the options of a request as those of this limiter. */
-  mark(options: SemaphoreOptions, isInSlot = false): SemaphoreOptions {
-    const request = isInSlot ? { ...this.request, isInSlot } : this.request
+  mark(options: SemaphoreOptions, request = this.request): SemaphoreOptions {
     return { ...options, [LIMITER_REQUEST]: request } as SemaphoreOptions
   }
 }

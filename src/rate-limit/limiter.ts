@@ -17,6 +17,7 @@ import { Pauses } from './pauses.js'
 import { Quota } from './quota.js'
 import { type Turn, TurnQueue } from './turn-queue.js'
 import { readEntries, SharedUsage } from './usage.js'
+import { trackWindow } from './window-check.js'
 
 /** The `retryAfterMs` of a call that found all slots taken. It is a guess, because nothing tells when a running call will end. */
 const BUSY_RETRY_MS = 1_000
@@ -159,7 +160,7 @@ export class Limiter {
       }
 
       call.hasStarted = true
-      endCall = this.services.beginCall?.()
+      endCall = this.beginCall()
       running = invoke(fn)
     } finally {
       // Releasing the turn can block the event loop, so it must not happen between the last check and the start of the callback.
@@ -185,6 +186,17 @@ export class Limiter {
   /** `close()` waits only for the callbacks that are already running, so no further one may start. */
   private assertOpen(): void {
     if (this.services.isClosed) throw new LockClosedError('The locksmith was closed', { key: this.name })
+  }
+
+  /** Registers a running callback. Returns the function to call when it has ended. */
+  private beginCall(): () => void {
+    const { services } = this
+    const endForClose = services.beginCall?.()
+    const endForWindow = trackWindow(services, this.name, this.options.windowMs)
+    return () => {
+      endForWindow()
+      endForClose?.()
+    }
   }
 
   private mayStart(permits: CallPermits, slot: Slot | undefined): boolean {
@@ -225,8 +237,19 @@ export class Limiter {
   private async getRetryAfterMs({ weight }: Call, obstacle: Obstacle): Promise<number> {
     const { windowMs } = this.options
     const busyMs = obstacle === 'concurrency' ? Math.min(BUSY_RETRY_MS, windowMs) : undefined
-    const estimate = (entries: LimiterEntries) => Math.max(busyMs ?? 1, summarizeLimiter(entries, { ...this.options, weight }).retryAfterMs)
+    const estimate = (entries: LimiterEntries) => {
+      this.checkWindows(entries, weight)
+      return Math.max(busyMs ?? 1, summarizeLimiter(entries, { ...this.options, weight }).retryAfterMs)
+    }
     return this.usage.read().then(estimate, () => busyMs ?? windowMs)
+  }
+
+  /** For a single attempt. The locksmith runs the same check for a call that waits. @throws LockConflictError */
+  private checkWindows({ held }: LimiterEntries, weight: number): void {
+    for (const quota of this.quotas) {
+      const error = quota.windowCheck.getError(held, quota.getPermits(weight))
+      if (error !== undefined) throw error
+    }
   }
 
   /** Returns the error for a call that has stopped waiting. The reason of its signal belongs to the caller, and is not changed. */
@@ -247,6 +270,7 @@ export class Limiter {
   private async explainTimeout(call: Call, lockName: string | undefined, original?: LockTimeoutError): Promise<LockTimeoutError> {
     const { waitMs, weight, clock } = call
     const entries = await withTimeout(LOOKUP_TIMEOUT_MS, clock, this.usage.read(), () => new Error('no answer')).catch(() => undefined)
+    if (entries !== undefined && call.isSingleAttempt) this.checkWindows(entries, weight)
     const summary = entries && summarizeLimiter(entries, { ...this.options, weight })
 
     // The weight quota is the first. If it has room for the call, the limit on calls must have refused it.

@@ -4,10 +4,18 @@
  */
 
 import type { AcquireOptions, HeldLock, Locksmith } from '../api.js'
-import { isShortWindow, type LimiterLock, type LimiterServices, PERMIT_OWNER, type Refund } from '../limiter-contract.js'
+import {
+  isShortWindow,
+  type LimiterLock,
+  type LimiterRequest,
+  type LimiterServices,
+  PERMIT_OWNER,
+  type Refund,
+} from '../limiter-contract.js'
 import { DRIFT, safetyMarginMs } from '../util/time/lease-timing.js'
 import { getLedger } from './ledger.js'
 import { LimiterSemaphore } from './limiter-semaphore.js'
+import { WindowCheck } from './window-check.js'
 
 const MIN_MARGIN_MS = 8
 /** In a short window, a permit is released on time. Its lease is only the fallback, and must be long enough for a slow reply. */
@@ -17,6 +25,7 @@ const MAX_MARGIN_MS = 1_000
 /** The margin before the first measurement. It costs little of the rate, whereas each extension is another write of a contended row. */
 const FIRST_MARGIN_WINDOW_SHARE = 1 / 256
 const MAX_FIRST_MARGIN_MS = 256
+/** `MAX_EXCESS_MS` of `window-check.ts` must exceed this. */
 const MAX_RETRY_MARGIN_MS = 60_000
 /** The share by which the margin follows each measurement. */
 const SMOOTHING = 0.2
@@ -26,6 +35,9 @@ const MARGIN_HEADROOM = 1.5
 export type Permit = HeldLock & LimiterLock
 
 export class Quota extends LimiterSemaphore {
+  readonly windowCheck: WindowCheck
+  /** Marks the requests of calls. */
+  private readonly callRequest: LimiterRequest
   private readonly minMarginMs: number
   /** The time from a grant until its call starts. A permit lasts this much longer than the window, or it has to be extended. */
   marginMs: number
@@ -37,9 +49,11 @@ export class Quota extends LimiterSemaphore {
     limit: number,
     readonly windowMs: number,
     /** Each call takes a concurrency slot first. */
-    private readonly isInSlot: boolean,
+    isInSlot: boolean,
   ) {
     super(locksmith, name, kind, limit)
+    this.windowCheck = new WindowCheck(locksmith, this, windowMs)
+    this.callRequest = { ...this.request, ...(isInSlot && { isInSlot }), waitCheck: this.windowCheck }
     this.minMarginMs = isShortWindow(windowMs) ? SHORT_WINDOW_MARGIN_MS : MIN_MARGIN_MS
     const firstMarginMs = mayBeDistant(this.services) ? Math.min(MAX_FIRST_MARGIN_MS, windowMs * FIRST_MARGIN_WINDOW_SHARE) : 0
     this.marginMs = Math.max(this.minMarginMs, firstMarginMs)
@@ -85,8 +99,9 @@ export class Quota extends LimiterSemaphore {
     // Waiting calls share a queue slot only if they request the same lease, so the margin is rounded up to a power of two.
     const marginMs = 2 ** (Math.ceil(Math.log2(this.marginMs)) + restartCount)
     const ttlMs = this.getLeaseMs(marginMs)
-    const request = this.mark({ ...options, permits: this.getPermits(weight), owner: PERMIT_OWNER, ttlMs }, this.isInSlot)
+    const request = this.mark({ ...options, permits: this.getPermits(weight), owner: PERMIT_OWNER, ttlMs }, this.callRequest)
     const permit = await (isTry ? this.semaphore.tryAcquire : this.semaphore.acquire)(request)
+    if (permit !== null) this.windowCheck.recordGrant()
 
     // The margin of later calls follows how much of this lease had passed when the permit arrived.
     const usedMs = permit === null ? 0 : marginMs + this.windowMs - permit.remainingMs

@@ -15,6 +15,7 @@ export interface RateLimiter {
    *
    * @throws LockTimeoutError if `fn` could not start within `waitMs`
    * @throws LockOptionError if an option is invalid, or `weight` exceeds `maxWeight`
+   * @throws LockConflictError if a limiter with the same name and a much longer window has used up the quota
    * @throws the error of `fn`, or any error of `Locksmith.acquire()`
    * @example const rates = await limiter.using(() => fetchRates())
    */
