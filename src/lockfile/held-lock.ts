@@ -1,5 +1,6 @@
 /** A lock of this thread, from its acquisition until it is released or lost. */
 
+import { dirname } from 'node:path'
 import { addCleanUp, removeCleanUp } from './at-exit.js'
 import type { Claim } from './claim.js'
 import type { LockDirectory } from './lock-directory.js'
@@ -46,7 +47,7 @@ export class HeldLock {
     this.#directory = directory
     this.#isSync = isSync
     heldLocks.add(this)
-    addCleanUp(this.#onExit)
+    addCleanUp(this.#onExit, dirname(directory.path))
     this.#scheduleRenewal(settings.updateMs)
   }
 

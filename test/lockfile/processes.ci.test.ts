@@ -4,7 +4,7 @@ import { chmodSync, chownSync, readdirSync, readFileSync, utimesSync, writeFileS
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { Worker } from 'node:worker_threads'
-import { beforeEach, expect, onTestFinished, test } from 'vitest'
+import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { checkSync, lockSync } from '../../src/lockfile/index.js'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { until } from '../support/util/until.js'
@@ -43,46 +43,63 @@ test('an exit listener can release the lock', () => {
 /** A signal listener does not keep a process alive. */
 const raise = (signal: string) => `process.kill(process.pid, '${signal}'); setTimeout(() => {}, 20_000)`
 
-test.each(['SIGINT', 'SIGTERM', 'SIGHUP'])(
-  'cleans up after %s, which still ends the process, also with several copies of the module',
-  (name) => {
-    const { signal } = run(`lockSync(file, options); load().lockSync(file + '2', options); ${raise(name)}`)
-    expect([signal, readdirSync(dir)]).toEqual([name, []])
-  },
-)
-
-test.each([
-  ['on', 'before'],
-  ['once', 'before'],
-  ['on', 'after'],
-  ['once', 'after'],
-])('keeps the lock for a signal listener that %s() has added %s it', (method, order) => {
-  const listen = `process.${method}('SIGTERM', () => setTimeout(() => (console.log(fs.existsSync(file + '.lock')), process.exit(7)), 20))`
-  const steps = order === 'before' ? [listen, 'lockSync(file, options)'] : ['lockSync(file, options)', listen]
-  const { status, stdout } = run(`${steps.join('; ')}; ${raise('SIGTERM')}`)
-  expect([status, stdout, readdirSync(dir)]).toEqual([7, 'true\n', []])
+test('adds no signal listener in an ordinary directory', () => {
+  expect(run('lockSync(file, options); console.log(process.eventNames().filter((name) => /^SIG/.test(String(name))))').stdout).toBe('[]\n')
 })
 
-test('cleans up after a listener that raises the signal again, with nothing else left to do', () => {
-  const { signal } = run(`lockSync(file, options)
+describe.skipIf(process.platform === 'win32')('in a directory with the sticky bit', () => {
+  beforeEach(() => chmodSync(dir, 0o1777))
+
+  test.each(['SIGINT', 'SIGTERM', 'SIGHUP'])(
+    'cleans up after %s, which still ends the process, also with several copies of the module',
+    (name) => {
+      const { signal } = run(`lockSync(file, options); load().lockSync(file + '2', options); ${raise(name)}`)
+      expect([signal, readdirSync(dir)]).toEqual([name, []])
+    },
+  )
+
+  test.each([
+    ['on', 'before'],
+    ['once', 'before'],
+    ['on', 'after'],
+    ['once', 'after'],
+  ])('keeps the lock for a signal listener that %s() has added %s it', (method, order) => {
+    const listen = `process.${method}('SIGTERM', () => setTimeout(() => (console.log(fs.existsSync(file + '.lock')), process.exit(7)), 20))`
+    const steps = order === 'before' ? [listen, 'lockSync(file, options)'] : ['lockSync(file, options)', listen]
+    const { status, stdout } = run(`${steps.join('; ')}; ${raise('SIGTERM')}`)
+    expect([status, stdout, readdirSync(dir)]).toEqual([7, 'true\n', []])
+  })
+
+  test('cleans up after a listener that raises the signal again, with nothing else left to do', () => {
+    const { signal } = run(`lockSync(file, options)
     const timer = setTimeout(() => {}, 20_000)
     process.once('SIGINT', () => (clearTimeout(timer), process.kill(process.pid, 'SIGINT')))
     process.kill(process.pid, 'SIGINT')`)
-  expect([signal, readdirSync(dir)]).toEqual(['SIGINT', []])
-})
+    expect([signal, readdirSync(dir)]).toEqual(['SIGINT', []])
+  })
 
-test('cleans up beside proper-lockfile, which ends the process only if it has the only listener', () => {
-  const { signal } = run(`lockSync(file, options); require('proper-lockfile').lockSync(file + '2', options); ${raise('SIGINT')}`)
-  expect([signal, readdirSync(dir)]).toEqual(['SIGINT', []])
-})
+  test('cleans up beside proper-lockfile, which ends the process only if it has the only listener', () => {
+    const { signal } = run(`lockSync(file, options); require('proper-lockfile').lockSync(file + '2', options); ${raise('SIGINT')}`)
+    expect([signal, readdirSync(dir)]).toEqual(['SIGINT', []])
+  })
 
-test('a signal during synchronous code still ends the process after the release', () => {
-  expect(run("const release = lockSync(file, options); process.kill(process.pid, 'SIGINT'); release()").signal).toBe('SIGINT')
-})
+  test('a signal during synchronous code still ends the process after the release', () => {
+    expect(run("const release = lockSync(file, options); process.kill(process.pid, 'SIGINT'); release()").signal).toBe('SIGINT')
+  })
 
-test('removes its signal listeners after the last release', () => {
-  const { stdout } = run("lockSync(file, options)(); process.on('exit', () => console.log(String(process.listenerCount('SIGINT'))))")
-  expect(stdout).toBe('0\n')
+  test('a signal during the last synchronous code still ends the process', () => {
+    const { signal } = run("lockSync(file, options); process.kill(process.pid, 'SIGTERM')")
+    expect([signal, readdirSync(dir)]).toEqual(['SIGTERM', []])
+  })
+
+  test('a signal long after the last release still ends the process', () => {
+    expect(run(`lockSync(file, options)(); setTimeout(() => { ${raise('SIGINT')} }, 20)`).signal).toBe('SIGINT')
+  })
+
+  test.each(["process.emit('SIGINT')", "process.on('SIGTERM', () => {}).emit('SIGTERM', 'SIGTERM')"])('keeps the lock after %s', (code) => {
+    const { status, stdout } = run(`lockSync(file, options); ${code}; console.log(fs.existsSync(file + '.lock'))`)
+    expect([status, stdout]).toEqual([0, 'true\n'])
+  })
 })
 
 test('a lost lock is an uncaught exception by default', () => {
