@@ -38,7 +38,7 @@ export function checkNames(names: unknown, allowLong = false): string[] {
   return readOption('names', names, () => {
     if (!Array.isArray(names)) return [checkName(names, 'name', allowLong)]
     if (names.length === 0) throw new LockOptionError('names', names, 'must contain at least one name')
-    if (names.length > MAX_NAME_COUNT) {
+    if (names.length > MAX_NAME_COUNT && hasTooManyDistinct(names)) {
       throw new LockOptionError(
         'names',
         names,
@@ -48,4 +48,10 @@ export function checkNames(names: unknown, allowLong = false): string[] {
     // `map` would skip holes in the array.
     return Array.from(names, (name) => checkName(name, 'name', allowLong))
   })
+}
+
+/** Stops at the limit, because a set of all names could exhaust the heap. */
+function hasTooManyDistinct(names: readonly unknown[]): boolean {
+  const distinct = new Set<unknown>()
+  return names.some((name) => distinct.add(name).size > MAX_NAME_COUNT)
 }
