@@ -131,12 +131,6 @@ export type RenewReply =
       readonly storedUntilMs?: number
       /** The largest token that the store has for this grant. Needed only if a late request can obtain a second grant for the same id. */
       readonly fencingToken?: number
-      /**
-       * The grant's token, after a verification. Unlike `fencingToken`, only `restore({ name, owner })` compares it, so it ends no lease.
-       *
-       * @internal
-       */
-      readonly storedToken?: number
       /** The token of the {@link HolderUpdate} was not stored, because another holder may have the same token. */
       readonly tokenRefused?: boolean
     }
