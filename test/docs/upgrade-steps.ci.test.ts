@@ -634,6 +634,39 @@ describe('the v2 API', () => {
   })
 })
 
+describe('leaders, limiters and large inputs', () => {
+  testRow('Call `lock.release()` in `lead()`', async (statement) => {
+    const isAborted = async (version: Version, stepDown: string) => {
+      const signals: AbortSignal[] = []
+      const leader = new Function('signals', `return async (lock) => { signals.push(lock.signal); ${stepDown} }`)(signals)
+      await version.open({ url: redis.url }).lead('job', leader)
+      expect(await version.isBusy({ url: redis.url })).toBe(false)
+      return signals[0]?.aborted
+    }
+    expect(await isAborted(before, 'await lock.release()')).toBe(false)
+    expect(await isAborted(after, 'await lock.release()')).toBe(true)
+    expect(await isAborted(after, statement)).toBe(false)
+  })
+
+  testRow('Pass an input beyond its', async () => {
+    const request = (version: Version, length: number) => version.open({ url: redis.url }).locks.request('x'.repeat(length), () => 'ran')
+    expect(await request(before, 2 ** 20 + 1)).toBe('ran')
+    await expect(request(after, 2 ** 20 + 1)).rejects.toThrow(/1048576|1,048,576|1 MiB/)
+    expect(await request(after, 2 ** 20)).toBe('ran')
+  })
+
+  testRow('Use one name for rate limiters', async () => {
+    const call = (version: Version, name: string, windowMs: number) => {
+      const limiter = version.load('/rate-limit').createRateLimiter(version.open({ url: redis.url }), name, { maxCalls: 1, windowMs })
+      return limiter.tryUsing(() => {})
+    }
+    await call(before, 'api', 86_400_000)
+    expect(await call(before, 'api', 1_000)).toMatchObject({ ran: false })
+    await expect(call(after, 'api', 1_000)).rejects.toMatchObject({ code: 'LOCK_CONFLICT' })
+    expect(await call(after, 'api:second', 1_000)).toMatchObject({ ran: true })
+  })
+})
+
 describe('lock files', () => {
   function createFile(): string {
     const file = join(fs.realpathSync(createTempDir()), 'data')
@@ -651,6 +684,22 @@ describe('lock files', () => {
     await releaseLost(before)
     await expect(releaseLost(after)).rejects.toMatchObject({ code: 'ECOMPROMISED' })
     await releaseLost(after, toOptions(option))
+  })
+
+  testRow('Run long synchronous code after', async (option) => {
+    const file = createFile()
+    fs.chmodSync(join(file, '..'), 0o1777)
+    const interrupt = (version: Version, options = {}) =>
+      version.run(
+        `require('node:module').createRequire(${JSON.stringify(version.entry)})('halocksmith/lockfile')
+          .lockSync(${JSON.stringify(file)}, ${JSON.stringify(options)})
+        process.kill(process.pid, 'SIGTERM')
+        require('node:fs').writeSync(1, 'continued')`,
+        [],
+      )
+    expect(await interrupt(after)).toBe('continued')
+    expect(await interrupt(before)).toBe('')
+    expect(await interrupt(after, { [option]: `${createFile()}.lock` })).toBe('')
   })
 
   testRow("Set a lock file's `stale`", async (_, command) => {

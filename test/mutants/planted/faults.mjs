@@ -56,6 +56,13 @@ export const FAULTS = {
       replacement: 'used + 1,',
       foundBy: { file: 'test/stores/redis/conformance/redis-store.ci.test.ts', title: 'frees only the permits of the lease that expired' },
     },
+    {
+      name: 'a cancellation on a Redis quorum ends minHoldMs',
+      file: 'src/store/redis/quorum/quorum-store.ts',
+      code: '{ ...retention, ...options }',
+      replacement: 'options',
+      foundBy: { file: 'test/stores/redis/faults/quorum-min-hold.ci.test.ts', title: 'a slow server keeps a released lock' },
+    },
   ],
   'The same with a client that returns the replies to other commands': [
     {
@@ -93,6 +100,13 @@ export const FAULTS = {
       code: 'this.isShared && operations.some(mustNotRepeat)',
       replacement: 'false',
       foundBy: { file: 'test/stores/redis/faults/network-foreign-replies.ci.test.ts', title: 'does not repeat forceRelease' },
+    },
+    {
+      name: 'a Redis call ID has no terminator',
+      file: 'src/store/redis/clients/shared/call-id.ts',
+      code: '{callCount}:`',
+      replacement: '{callCount}`',
+      foundBy: { file: 'test/unit/store/redis/clients/shared/call-id.test.ts', title: 'no call accepts the reply to another' },
     },
   ],
   'The same on SQLite, and with replication': [
@@ -135,6 +149,13 @@ export const FAULTS = {
       replacement: '',
       foundBy: { file: 'test/stores/postgres/faults/pgpool.ci.test.ts', title: 'crosses a statement, with a URL' },
     },
+    {
+      name: 'scripts that have run on several servers count as evidence of one',
+      file: 'src/store/redis/protocol/single-server-query.ts',
+      code: "if (serverCount > 1) return 'shards'",
+      replacement: '',
+      foundBy: { file: 'test/stores/redis/proxies/applications.ci.test.ts', title: 'acquired in a burst are not granted again' },
+    },
   ],
   'One holder after the store has lost writes': [
     {
@@ -164,6 +185,13 @@ export const FAULTS = {
       code: 'isDurable: Number(isDurable) === 1',
       replacement: 'isDurable: true',
       foundBy: { file: 'test/stores/mysql/grace.ci.test.ts', title: 'does not flush each commit' },
+    },
+    {
+      name: 'a waiter is sent its grant after an eviction',
+      file: 'src/store/redis/lua/includes/queue.lua',
+      code: 'local only_prompts = listed and',
+      replacement: 'local only_prompts = false and',
+      foundBy: { file: 'test/stores/redis/grace/flush.ci.test.ts', title: 'if its queue has survived' },
     },
   ],
   'No pause without a possible loss': [
@@ -334,6 +362,13 @@ export const FAULTS = {
       code: 'operation.isHolder === true',
       replacement: 'false',
       foundBy: { file: 'test/stores/redis/holders-first.ci.test.ts', title: 'minReplicas.*behind 5000 waiters' },
+    },
+    {
+      name: 'waiters poll every record during a backlog',
+      file: 'src/store/engine/records/record-watcher.ts',
+      code: 'UPDATES_PER_POLLED_RECORD = 8',
+      replacement: 'UPDATES_PER_POLLED_RECORD = 0',
+      foundBy: { file: 'test/stores/records/overload.ci.test.ts', title: 'polls of 5000 waiting jobs' },
     },
   ],
   'One run per interval, also after an outage': [
@@ -534,6 +569,24 @@ export const FAULTS = {
       foundBy: { file: 'test/unit/rate-limit/fake-timers.test.ts', title: 'waitMs covers the slot' },
     },
   ],
+  '`close()` waits for running calls': [
+    {
+      name: 'a running call is not registered for close()',
+      file: 'src/rate-limit/limiter.ts',
+      code: 'services.beginCall?.()',
+      replacement: 'undefined',
+      foundBy: { file: 'test/api/rate-limit/close.test.ts', title: 'lets a running call finish', store: 'memory' },
+    },
+  ],
+  'A much longer window under the same name is reported': [
+    {
+      name: 'the permits of a much longer window are ignored',
+      file: 'src/rate-limit/window-check.ts',
+      code: 'permits <= freeCount',
+      replacement: 'true',
+      foundBy: { file: 'test/api/rate-limit/windows.test.ts', title: 'daily window has used up', store: 'memory' },
+    },
+  ],
   'The lock lasts until its release or expiry': [
     {
       name: "a renewal binds an owner's lock to its process on SQLite",
@@ -566,6 +619,13 @@ export const FAULTS = {
       code: ' && this.leases.size === 0) this.stop()',
       replacement: ') this.stop()',
       foundBy: { file: 'test/unit/locksmith/owners.ci.test.ts', title: 'unless its signal has been read' },
+    },
+    {
+      name: "a renewal does not report the grant's token",
+      file: 'src/store/engine/rules/lock-state-machine.ts',
+      code: "{ status: 'held', validUntilMs, fencingToken: holder.fencingToken }",
+      replacement: "{ status: 'held', validUntilMs }",
+      foundBy: { file: 'test/api/locks/owner-second-grant.ci.test.ts', title: 'learns of its loss from extend' },
     },
   ],
   'A finished run holds nothing': [
@@ -650,6 +710,20 @@ export const FAULTS = {
       replacement: 'revocations.slice(middle + 1)',
       foundBy: { file: 'test/stores/mongodb/store.ci.test.ts', title: 'that are requested together' },
     },
+    {
+      name: 'guard() leaves the keepalive of the server',
+      file: 'src/fence/guard.ts',
+      code: 'SET_KEEPALIVE} AS keepalive',
+      replacement: "'NULL'} AS keepalive",
+      foundBy: { file: 'test/stores/postgres/guard/keepalive.ci.test.ts', title: 'gives up on a silent host' },
+    },
+    {
+      name: 'the keepalive of guard() outlasts the transaction',
+      file: 'src/fence/guard.ts',
+      code: "{max}', true)",
+      replacement: "{max}', false)",
+      foundBy: { file: 'test/stores/postgres/guard/keepalive.ci.test.ts', title: 'gives up on a silent host' },
+    },
   ],
   'A short pause keeps the lock, and a loss is reported': [
     {
@@ -720,6 +794,13 @@ export const FAULTS = {
       code: 'MIN_RESERVATION_MS + ROUNDS_PER_RESERVATION * this.longestRoundMs',
       replacement: 'MIN_RESERVATION_MS',
       foundBy: { file: 'test/unit/store/engine/optimistic/contention.test.ts', title: 'three of the longest rounds' },
+    },
+    {
+      name: 'a reserved row is dated at the reply to its read',
+      file: 'src/store/engine/optimistic/row-updater.ts',
+      code: '(row.unchangedSinceMs ?? nowMs)',
+      replacement: 'nowMs',
+      foundBy: { file: 'test/stores/records/server-clock.test.ts', title: 'after its first reservation' },
     },
   ],
   'It renews its lease': [
@@ -1301,6 +1382,15 @@ export const FAULTS = {
       foundBy: { file: 'test/api/locksmith/lead.test.ts', title: 'holds the lock until the callback returns', store: 'memory' },
     },
   ],
+  'A leader that releases its lock is stopped': [
+    {
+      name: 'a release does not abort the signal of a leader',
+      file: 'src/locksmith/features/lead.ts',
+      code: "lock.requestStop('the leader is stepping down', undefined)",
+      replacement: '{}',
+      foundBy: { file: 'test/api/locksmith/lead.test.ts', title: 'stops a leader that steps down', store: 'memory' },
+    },
+  ],
   'A backlog of short jobs keeps its order, and does not look like a stuck holder': [
     {
       name: 'a grant of any age is handed off',
@@ -1333,6 +1423,24 @@ export const FAULTS = {
       foundBy: { file: 'test/unit/acquire/local-order.test.ts', title: 'when another process releases' },
     },
   ],
+  'A backlog keeps its order when the limit changes, or its weights differ': [
+    {
+      name: 'an estimated ticket can precede that of the previous claim',
+      file: 'src/acquire/wait-queue.ts',
+      code: 'Math.max(estimate, previousTicket + 1)',
+      replacement: 'estimate',
+      foundBy: { file: 'test/unit/acquire/wait-queue.test.ts', title: 'behind a previous claim' },
+    },
+  ],
+  'A nested reentrant request shares the lock, however long its callback has run': [
+    {
+      name: 'the delayed disable() of the context ignores running callbacks',
+      file: 'src/locksmith/section/context-storage.ts',
+      code: 'if (canDisable()) disable()',
+      replacement: 'disable()',
+      foundBy: { file: 'test/api/locksmith/promise-hooks.ci.test.ts', title: 'follows two short ones' },
+    },
+  ],
   'A deadlock is detected': [
     {
       name: 'a withdrawn slot does not rejoin the queue after the release',
@@ -1356,6 +1464,15 @@ export const FAULTS = {
       code: 'cursor = page.nextCursor',
       replacement: 'cursor &&= page.nextCursor',
       foundBy: { file: 'test/api/limits-together.ci.test.ts', title: 'lists 10,000 locks', store: 'sqlite' },
+    },
+  ],
+  'An input beyond its limit is refused in a small heap': [
+    {
+      name: 'metadata is serialized before it is measured',
+      file: 'src/options/acquire.ts',
+      code: 'minBytes += key.length + entry.length',
+      replacement: '',
+      foundBy: { file: 'test/api/input-limits.ci.test.ts', title: 'acquire.*metadata' },
     },
   ],
   '`guard()` keeps a holder that has lost its lock from committing': [
@@ -1400,6 +1517,13 @@ export const FAULTS = {
       code: '{ session, upsert: true,',
       replacement: '{ upsert: true,',
       foundBy: { file: 'test/stores/mongodb/store.ci.test.ts', title: 'to nobody until the commit' },
+    },
+    {
+      name: 'guard() on PostgreSQL accepts an empty reply to another query',
+      file: 'src/fence/guard.ts',
+      code: 'rows.length > 0 && rows.every',
+      replacement: 'rows.every',
+      foundBy: { file: 'test/unit/fence/guard.test.ts', title: 'no rows' },
     },
   ],
   '`guard()` rejects in a copy of the database': [
@@ -1592,6 +1716,15 @@ export const FAULTS = {
       code: 'this.#scheduleRenewal(updateMs)',
       replacement: 'this.#scheduleRenewal(staleMs)',
       foundBy: { file: 'test/lockfile/lockfile.test.ts', title: 'reports the loss if its directory was deleted' },
+    },
+  ],
+  'In a directory such as `/tmp`, a signal that ends the process releases its lock files': [
+    {
+      name: 'lock files ignore signals',
+      file: 'src/lockfile/at-exit.ts',
+      code: 'isListening && listeners.every(isOwn)',
+      replacement: 'false',
+      foundBy: { file: 'test/lockfile/processes.ci.test.ts', title: 'cleans up after SIGINT' },
     },
   ],
   'A blocked or stopped holder keeps its lock file': [
@@ -1865,6 +1998,13 @@ export const FAULTS = {
       code: 'match[9] !== sha1(payload + session)',
       replacement: 'match[9] === undefined',
       foundBy: { file: 'test/unit/fuzz-parsers.ci.test.ts', title: 'unless it is signed' },
+    },
+    {
+      name: 'a MongoDB read ends early if its first record is small',
+      file: 'src/store/mongodb/mongodb-backend.ts',
+      code: 'records.reduce((sum, { value }) => sum + value.length, 0) >=',
+      replacement: '(records[0]?.value.length ?? 0) * records.length >=',
+      foundBy: { file: 'test/stores/mongodb/large-rows.ci.test.ts', title: 'first half is small' },
     },
   ],
   'Malformed input causes no crash or hang': [
