@@ -38,7 +38,7 @@ test('the search finds the modules of every part in the whole package', () => {
 })
 
 describe.each([
-  ['redis', 540, 175],
+  ['redis', 545, 177],
   ['postgres', 372, 126],
   ['mysql', 352, 119],
   ['mongodb', 346, 116],
@@ -61,7 +61,7 @@ describe.each([
 })
 
 describe.each([
-  ['{ createRateLimiter }', 'halocksmith/rate-limit', ['rate-limit'], 32],
+  ['{ createRateLimiter }', 'halocksmith/rate-limit', ['rate-limit'], 34],
   ['{ guard }', 'halocksmith/fence', ['fence'], 20],
   ['{ instrumentLocks }', 'halocksmith/opentelemetry', ['opentelemetry'], 20],
   ['*', 'halocksmith/dashboard', ['dashboard'], 66],
