@@ -48,6 +48,14 @@ describe.concurrent('locking works for a user', () => {
     expect(await contender.using('k', { waitMs: 15_000 }, () => lock.signal.aborted)).toBe(true)
   })
 
+  test.for(['first', 'second'])('without INFO, who comes %s and shares a prefix with another user', async (order, context) => {
+    const { server, url } = await startWithUser(context, [...ACL_RULES, '-info'])
+    const urls = order === 'first' ? [url, server.url] : [server.url, url]
+    const locksmiths = urls.map((each) => new Fleet(context, { url: each }).create())
+    for (const locksmith of locksmiths) await expectNoPause(locksmith)
+    for (const each of urls) await expectNoPause(new Fleet(context, { url: each }).create())
+  })
+
   test('without the channels', async (context) => {
     const { url } = await startWithUser(context, [...ACL_RULES, 'resetchannels'])
     await expectNoPause(new Fleet(context, { url }).create())

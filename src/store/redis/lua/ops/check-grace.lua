@@ -112,9 +112,13 @@ local function check_grace(key, fields)
 
   local about = read_info('server')
   local run = string.match(about, 'run_id:(%w+)') or '-'
-  local is_same_run = string.match(stored_server, '^%S+') == run
+  -- Users with and without INFO can share a record. An unknown run ID shows no change of the server, and replaces no known one.
+  local stored_run = string.match(stored_server, '^%S+')
+  local keeps_description = run == '-' and (stored_run or '-') ~= '-'
+  if keeps_description then run = stored_run end
+  local is_same_run = stored_run == run or stored_run == '-'
   local server, described = stored_server, tonumber(values[5]) or 0
-  if not is_same_run or math.abs(now - described) > DESCRIBE_INTERVAL_MS then
+  if not keeps_description and (stored_run ~= run or math.abs(now - described) > DESCRIBE_INTERVAL_MS) then
     server, evicts = describe_server(run, about)
     described = now
   end
