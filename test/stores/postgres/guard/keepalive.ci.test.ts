@@ -3,7 +3,7 @@
 import pg from 'pg'
 import { beforeAll, expect, onTestFinished, test } from 'vitest'
 import { guard } from '../../../../src/fence/index.js'
-import { useLocksmiths } from '../../../support/locksmiths.js'
+import { getRejection, useLocksmiths } from '../../../support/locksmiths.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
 
 const postgres = usePostgres()
@@ -55,4 +55,20 @@ test('a stricter setting remains, and the defaults of the system return', async 
 
   await client.query('COMMIT')
   expect(await readKeepalive(client)).toEqual(before)
+})
+
+test('a role that may not call set_config() gets the statement that allows it', async () => {
+  await using lock = await createLocksmith().acquire('stock')
+  const client = await connect()
+  await postgres.run('REVOKE EXECUTE ON FUNCTION set_config FROM PUBLIC')
+  onTestFinished(async () => void (await postgres.run('GRANT EXECUTE ON FUNCTION set_config TO PUBLIC')))
+
+  await client.query('BEGIN')
+  const { message } = await getRejection(guard(lock, client))
+  await client.query('ROLLBACK')
+  await postgres.run(`${/GRANT .* TO/.exec(message)?.[0]} guarding`)
+
+  await client.query('BEGIN')
+  await expect(guard(lock, client)).resolves.toBeUndefined()
+  await client.query('COMMIT')
 })
