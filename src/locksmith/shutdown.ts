@@ -49,6 +49,7 @@ export async function shutDown(drainMs: number, session: SessionParts, requests:
   for (const handle of [...leaseManager.leases].flatMap(getHandles)) handle.requestStop('its locksmith is closing', cause)
   const handlesReleased = release([...leaseManager.leases].filter((lease) => !isSection(lease)))
   await waitForCalls(GRACE_PERIOD_MS, [...lifecycle.limitedCalls], isSection, services)
+  lifecycle.limitedCalls.clear()
   const sectionsReleased = release([...leaseManager.leases])
   // Other locks are already being released, by their holders or because they were granted during shutdown.
   const othersReleased = claimsCanceled.then(() => Promise.allSettled(releaser.releases.values()))

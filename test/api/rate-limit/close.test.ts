@@ -22,6 +22,27 @@ describeEachStore((store) => {
     finish()
     await closing
   })
+
+  test('a call that ends during close() is charged its actual weight, and can pause the limiter', async () => {
+    const locksmith = store.create()
+    const limits = { windowMs: HOUR_MS, maxWeight: 100 }
+    const { using, pause } = createRateLimiter(locksmith, 'api', limits)
+    const other = createRateLimiter(store.create(), 'api', limits)
+    let closing: Promise<void> | undefined
+    await using({ weight: 1, actualWeight: () => 60 }, () => void (closing = locksmith.close({ drainMs: HOUR_MS })))
+    await closing
+    expect(await other.tryUsing({ weight: 50 }, () => {})).toMatchObject({ ran: false })
+    await expect(pause(HOUR_MS)).rejects.toMatchObject({ code: 'LOCK_CLOSED' })
+
+    const second = store.create()
+    const limiter = createRateLimiter(second, 'api', limits)
+    await limiter.using({ weight: 1 }, () => {
+      closing = second.close({ drainMs: HOUR_MS })
+      return limiter.pause(HOUR_MS)
+    })
+    await closing
+    expect(await other.tryUsing({ weight: 1 }, () => {})).toMatchObject({ ran: false })
+  })
 })
 
 test.each([
