@@ -27,6 +27,7 @@ import { usePostgres } from '../support/servers/postgres.js'
 import { useRecordServer } from '../support/servers/record-servers.js'
 import { useRedis } from '../support/servers/redis.js'
 import { useReplicaSet } from '../support/servers/replicas.js'
+import { startShardingProxy } from '../support/servers/sharding-proxy.js'
 import { tlsFile } from '../support/servers/tls.js'
 import { until } from '../support/util/until.js'
 import { read } from '../tidy/project-files.js'
@@ -634,7 +635,18 @@ describe('the v2 API', () => {
   })
 })
 
-describe('leaders, limiters and large inputs', () => {
+describe('proxies, leaders, limiters and large inputs', () => {
+  testRow('Select a Redis database behind a proxy', async () => {
+    const proxy = await startShardingProxy([redis], { posesAsServer: true, ignoresSelect: true })
+    onTestFinished(() => proxy.close())
+    await before.open({ url: `${proxy.url}/7` }).acquire('job')
+
+    for (const options of [{ url: `${proxy.url}/7` }, { client: await connectClient({ url: `${proxy.url}/7` }) }]) {
+      await expect(after.open(options as LocksmithOptions).acquire('job')).rejects.toThrow('Remove the database number')
+    }
+    expect(await after.isBusy({ url: proxy.url })).toBe(true)
+  })
+
   testRow('Call `lock.release()` in `lead()`', async (statement) => {
     const isAborted = async (version: Version, stepDown: string) => {
       const signals: AbortSignal[] = []

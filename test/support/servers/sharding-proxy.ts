@@ -35,6 +35,8 @@ export interface ShardingProxyOptions {
   readonly forwardsKeylessScripts?: boolean
   /** Sends `SELECT` and `SCAN` to all servers, as Envoy 1.35 and later do. Default: false, so that they are unknown commands. */
   readonly broadcasts?: boolean
+  /** Confirms `SELECT` without selecting anything, as some versions of Envoy before 1.35 do. Default: false. */
+  readonly ignoresSelect?: boolean
 }
 
 export interface ShardingProxy {
@@ -47,10 +49,11 @@ type EncodedReply = string | Buffer
 
 export async function startShardingProxy(
   servers: readonly { readonly port: number }[],
-  { posesAsServer = false, forwardsKeylessScripts = false, broadcasts = false }: ShardingProxyOptions = {},
+  { posesAsServer = false, forwardsKeylessScripts = false, broadcasts = false, ignoresSelect = false }: ShardingProxyOptions = {},
 ): Promise<ShardingProxy> {
   const upstreams = servers.map(({ port }) => new Upstream(port))
   const getReply = (words: readonly string[], request: Buffer): EncodedReply | Promise<EncodedReply> => {
+    if (ignoresSelect && words[0]?.toUpperCase() === 'SELECT') return '+OK\r\n'
     const serverReply = posesAsServer ? replyAsServer(words) : undefined
     const joinedReply = broadcasts ? broadcast(upstreams, words, request) : undefined
     return serverReply ?? joinedReply ?? route(upstreams, words, request, forwardsKeylessScripts)

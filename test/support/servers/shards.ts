@@ -35,7 +35,7 @@ const createImitation = (name: string, options: ShardingProxyOptions = {}): Prox
 
 export const IMITATION = createImitation('an imitation of Envoy')
 export const RECENT_ENVOY_IMITATION = createImitation('an imitation of Envoy 1.35', { posesAsServer: true, broadcasts: true })
-export const POSING_IMITATION = createImitation('a proxy that poses as a server and runs scripts without keys', {
+const POSING_IMITATION = createImitation('a proxy that poses as a server and runs scripts without keys', {
   posesAsServer: true,
   forwardsKeylessScripts: true,
 })

@@ -23,7 +23,7 @@ const TAG_COUNT = 32
 /** No other command has a reply that begins like this, so it needs no call ID. */
 const ID_PREFIX = 'halocksmith server '
 
-/** Writes nothing, and adds no entry to the ACL log. For a user without INFO, the address of a table stands in for the run ID. */
+/** Writes nothing, and since Redis 7 adds no entry to the ACL log. For a user without INFO, the address of a table stands in for the run ID. */
 const IDENTIFY_SCRIPT = `local info = select(2, pcall(redis.acl_check_cmd, 'INFO')) and redis.pcall('INFO', 'server')
 return '${ID_PREFIX}' .. (tostring(info):match('run_id:%w+') or tostring(redis))`
 
