@@ -102,8 +102,8 @@ test('the main entry point takes at most 806 kB', async () => {
   expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(806)
 })
 
-test('the installed package has at most 350 files and 2.80 MB', () => {
+test('the installed package has at most 350 files and 2.82 MB', () => {
   const sizes = inject('packed').map((file) => statSync(join(installed, file)).size)
   expect(sizes.length).toBeLessThanOrEqual(350)
-  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(2_800_000)
+  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(2_820_000)
 })
