@@ -87,6 +87,7 @@ describe('the handshake', () => {
       [
         ['HELLO', '3', 'AUTH', username, password, 'SETNAME', name],
         ['SELECT', '2'],
+        ['SELECT', '2147483647'],
       ],
     ],
     [2, { database: 0 }, []],
@@ -98,10 +99,11 @@ describe('the handshake', () => {
         ['AUTH', username, password],
         ['CLIENT', 'SETNAME', name],
         ['SELECT', '2'],
+        ['SELECT', '2147483647'],
       ],
     ],
   ])('in RESP%i with %o', async (protocol, options, steps) => {
-    const peer = await listen()
+    const peer = await listen((command) => (command.includes('2147483647') ? '-ERR DB index is out of range\r\n' : '+OK\r\n'))
     await createTransport(peer.port, options, protocol).transport.connect()
     expect(peer.commands).toEqual([...steps, ...setInfoCommands])
   })
