@@ -33,6 +33,15 @@ const RELEASED_BY_OTHERS: Fault<SingleDeployment> = {
   },
 }
 
+/** A flush removes the queue too, so only a waiter's next poll finds the lock free. The flushes therefore last for several polls. */
+const FLUSHED_FOR_LONG: Fault<SingleDeployment> = {
+  description: FLUSHED.description,
+  async inject(...args) {
+    for (let round = 1; round < 5; round += 1) await (await FLUSHED.inject(...args))?.()
+    return FLUSHED.inject(...args)
+  },
+}
+
 /** Runs a history in which all claims contend for one name, and hold it for `holdMs`. */
 async function run(
   { skip, onTestFinished }: TestContext,
@@ -61,7 +70,7 @@ describe.concurrent('the verdict rejects', () => {
   })
 
   test.sequential('a flush without a grace period', { timeout: HISTORY_TEST_TIMEOUT_MS }, async (context) => {
-    const { violations } = await run(context, [FLUSHED], [300, 600], 0)
+    const { violations } = await run(context, [FLUSHED_FOR_LONG], [300, 600], 0)
     expect(violations).toContainEqual(expect.stringMatching(/^acquired while held by/))
   })
 
