@@ -7,6 +7,8 @@ import { LockOptionError } from '../errors.js'
 const MAX_NAME_BYTES = 512
 /** For a Web Lock or a v2 key: see {@link toStoredName}. */
 const MAX_LONG_NAME_BYTES = 1_048_576
+/** A longer list is refused unread. */
+const MAX_NAMES_WITH_REPEATS = 200_000
 
 /** @throws LockOptionError unless the name is a well-formed string of at most 512 UTF-8 bytes, or of 1 MiB with `allowLong` */
 export function checkName(name: unknown, option = 'name', allowLong = false): string {
@@ -38,7 +40,8 @@ export function checkNames(names: unknown, allowLong = false): string[] {
   return readOption('names', names, () => {
     if (!Array.isArray(names)) return [checkName(names, 'name', allowLong)]
     if (names.length === 0) throw new LockOptionError('names', names, 'must contain at least one name')
-    if (names.length > MAX_NAME_COUNT && hasTooManyDistinct(names)) {
+    const isTooLong = names.length > MAX_NAME_COUNT && (names.length > MAX_NAMES_WITH_REPEATS || new Set(names).size > MAX_NAME_COUNT)
+    if (isTooLong) {
       throw new LockOptionError(
         'names',
         names,
@@ -48,10 +51,4 @@ export function checkNames(names: unknown, allowLong = false): string[] {
     // `map` would skip holes in the array.
     return Array.from(names, (name) => checkName(name, 'name', allowLong))
   })
-}
-
-/** Stops at the limit, because a set of all names could exhaust the heap. */
-function hasTooManyDistinct(names: readonly unknown[]): boolean {
-  const distinct = new Set<unknown>()
-  return names.some((name) => distinct.add(name).size > MAX_NAME_COUNT)
 }

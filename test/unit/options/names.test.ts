@@ -30,6 +30,8 @@ describe('lock names', () => {
   test('accepts one name or a non-empty array of names', () => {
     expect(checkNames('a')).toEqual(['a'])
     expect(checkNames(['b', 'a'])).toEqual(['b', 'a'])
+    expect(checkNames(Array(25_000).fill('a'))).toHaveLength(25_000)
+    expect(() => checkNames(Array(2 ** 32 - 1))).toThrow('at most 20000 names')
     expect(expectOptionError(() => checkNames([])).message).toContain('must contain at least one name')
     expect(expectOptionError(() => checkNames(['a', 1])).option).toBe('name')
     expect(expectOptionError(() => checkNames({ 0: 'a' })).option).toBe('name')
