@@ -1,5 +1,7 @@
 /** What the calls of a locksmith and its shutdown know of each other. */
 
+import { addPending } from '../util/async/pending-set.js'
+
 export class Lifecycle {
   /** `close()` was called, so requests are rejected. A call that already has its lock can still start. */
   isClosed = false
@@ -37,23 +39,11 @@ export class Lifecycle {
 
   /** Adds an entry to {@link takeovers}. Returns the function that ends it. */
   beginTakeover(): () => void {
-    return addEntry(this.takeovers)
+    return addPending(this.takeovers)
   }
 
   /** Adds an entry to {@link limitedCalls}. Returns the function that ends it. */
   beginLimitedCall(): () => void {
-    return addEntry(this.limitedCalls)
-  }
-}
-
-function addEntry(running: Set<Promise<void>>): () => void {
-  let markEnded = () => {}
-  const ended = new Promise<void>((resolve) => {
-    markEnded = resolve
-  })
-  running.add(ended)
-  return () => {
-    running.delete(ended)
-    markEnded()
+    return addPending(this.limitedCalls)
   }
 }

@@ -40,8 +40,7 @@ export function checkNames(names: unknown, allowLong = false): string[] {
   return readOption('names', names, () => {
     if (!Array.isArray(names)) return [checkName(names, 'name', allowLong)]
     if (names.length === 0) throw new LockOptionError('names', names, 'must contain at least one name')
-    const isTooLong = names.length > MAX_NAME_COUNT && (names.length > MAX_NAMES_WITH_REPEATS || new Set(names).size > MAX_NAME_COUNT)
-    if (isTooLong) {
+    if (hasTooManyNames(names)) {
       throw new LockOptionError(
         'names',
         names,
@@ -51,4 +50,10 @@ export function checkNames(names: unknown, allowLong = false): string[] {
     // `map` would skip holes in the array.
     return Array.from(names, (name) => checkName(name, 'name', allowLong))
   })
+}
+
+function hasTooManyNames(names: readonly unknown[]): boolean {
+  if (names.length <= MAX_NAME_COUNT) return false
+  if (names.length > MAX_NAMES_WITH_REPEATS) return true
+  return new Set(names).size > MAX_NAME_COUNT
 }

@@ -13,6 +13,7 @@ import { READER } from '../../locks/read-write-lock.js'
 import { ACQUIRE_DEFAULTS } from '../../options/acquire.js'
 import { checkName, toStoredName } from '../../options/names.js'
 import { getAbortReason } from '../../util/async/abort.js'
+import { addPending } from '../../util/async/pending-set.js'
 import { waitAtMost } from '../../util/async/timeout.js'
 import { systemClock } from '../../util/time/clock.js'
 import type { Warnings } from '../../warnings.js'
@@ -109,7 +110,7 @@ export function createWebLockManager(
       // Must precede the first await: the caller may modify its options, and requests are granted in call order.
       const request = readRequest(args, manager.warnings)
       validateRequest(request)
-      const acknowledge = trackRequest(unacknowledged)
+      const acknowledge = addPending(unacknowledged)
       try {
         return (await runRequest(manager, request, acknowledge)) as never
       } finally {
@@ -128,19 +129,6 @@ export function createWebLockManager(
 function toWebLockInfo({ name, mode, clientId, metadata }: LockInfo): WebLockInfo {
   const fullName = metadata?.name
   return { name: fullName !== undefined && toStoredName(fullName) === name ? fullName : name, mode, clientId }
-}
-
-/** Adds a promise to the set. The returned function resolves and removes it. */
-function trackRequest(unacknowledged: Set<Promise<void>>): () => void {
-  let resolve = () => {}
-  const promise = new Promise<void>((settle) => {
-    resolve = settle
-  })
-  unacknowledged.add(promise)
-  return () => {
-    unacknowledged.delete(promise)
-    resolve()
-  }
 }
 
 /** Converts the arguments in the order and manner that Web IDL specifies. @throws TypeError if one is invalid */
