@@ -338,6 +338,8 @@ export class AcquireCoordinator {
     switch (result.kind) {
       case 'granted': {
         const { sharedGrant, fencingToken, grantedAtMs, hasCapacity } = result
+        // Earlier claims on a semaphore may have their permits by deferred handoffs. They start first.
+        if (queue !== undefined && slot.request.mode === 'counted') this.throttle.flush()
         this.complete(slot, () => pending.grant(sharedGrant, fencingToken, grantedAtMs), hasCapacity)
         if (queue !== undefined) this.recountWaiters(queue)
         return

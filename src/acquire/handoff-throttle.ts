@@ -38,6 +38,7 @@ export class HandoffThrottle {
     if (staysInTick && this.stepCount === MAX_STEPS_PER_TICK + 1) void Promise.resolve().then(() => nextTick(this.onNextTick))
   }
 
+  /** Runs the deferred steps now. */
   flush(): void {
     const steps = this.deferred
     this.deferred = []

@@ -3,6 +3,7 @@
 import { expect, test, vi } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
 import { createRateLimiter } from '../../../src/rate-limit/index.js'
+import { block } from '../../support/processes/workers/block.mjs'
 import { describeEachStore } from '../../support/stores.js'
 
 const HOUR_MS = 3_600_000
@@ -37,17 +38,30 @@ describeEachStore((store) => {
     }
   }
 
-  test.each([1, 4])('the jobs that wait for a semaphore of 2 start before later ones with a limit of %i', async (limit) => {
-    const locksmith = store.create()
-    const blocker = await store.create().acquire('jobs')
-    const started: number[] = []
-    const limits = [...Array(12).fill(2), ...Array(6).fill(limit)]
-    const jobs = limits.map((limit) => locksmith.semaphore('jobs', limit).using(() => started.push(limit)))
-    await waitForQueue(store.create(), 'jobs')
-    await blocker.release()
-    await Promise.all(jobs)
-    expect(started).toEqual(limits)
-  })
+  // A job that blocks the event loop makes the handoffs after it wait for the next tick.
+  test.each([
+    [1, 0],
+    [4, 0],
+    [4, 2],
+  ])(
+    'the jobs that wait for a semaphore of 2 start before later ones with a limit of %i, if each blocks for %i ms',
+    async (limit, blockMs) => {
+      const locksmith = store.create()
+      const blocker = await store.create().acquire('jobs')
+      const started: number[] = []
+      const limits = [...Array(12).fill(2), ...Array(6).fill(limit)]
+      const jobs = limits.map((limit) =>
+        locksmith.semaphore('jobs', limit).using(() => {
+          started.push(limit)
+          block(blockMs)
+        }),
+      )
+      await waitForQueue(store.create(), 'jobs')
+      await blocker.release()
+      await Promise.all(jobs)
+      expect(started).toEqual(limits)
+    },
+  )
 
   test('the calls that wait for a limiter start before later ones with a higher limit', async () => {
     await expectRounds('api:calls', callWithLimit, [...Array(8).fill(2), ...Array(8).fill(4)], [2, 4, 6, 10, 14, 16])
