@@ -21,6 +21,7 @@ export class TcpProxy {
   #delayMs = 0
   #openingDelayMs = 0
   #onReply = () => {}
+  #onRequest = (_bytes: Buffer) => {}
   /** Total number of connections accepted. */
   acceptedCount = 0
   /** How many times the server has started to reply to a client, on all connections. */
@@ -93,6 +94,13 @@ export class TcpProxy {
     const lastRoundTrip = this.roundTripCount + count
     return new Promise((resolve) => {
       this.#onReply = () => void (this.roundTripCount === lastRoundTrip && resolve(this.blackHole()))
+    })
+  }
+
+  /** Resolves when a client next sends this text. */
+  waitForRequest(text: string): Promise<void> {
+    return new Promise((resolve) => {
+      this.#onRequest = (bytes) => bytes.includes(text) && resolve()
     })
   }
 
@@ -171,6 +179,7 @@ export class TcpProxy {
       measure(bytes, !awaitsReply)
       awaitsReply = true
       toServer.push(bytes)
+      this.#onRequest(bytes)
     })
     server.on('data', (bytes) => {
       measure(bytes, awaitsReply)

@@ -1,11 +1,12 @@
 import { expect, test } from 'vitest'
 import { abortedBefore, getServerExpiryMs } from '../../../support/faults/event-log.js'
 import { useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
-import type { LockWorker } from '../../../support/processes/lock-worker.js'
+import { spawnLockWorker } from '../../../support/processes/lock-worker.js'
 import { stopPolling } from '../../../support/processes/polling.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
-import { Contenders, spawnLockWorkers } from '../../../support/servers/postgres-locks.js'
+import { Contenders } from '../../../support/servers/postgres-locks.js'
+import { TcpProxy } from '../../../support/servers/tcp-proxy.js'
 import { parseSeed, Random } from '../../../support/util/random.mjs'
 import { settles } from '../../../support/util/settles.js'
 
@@ -39,7 +40,9 @@ test('preserves mutual exclusion across crashes, and resumes after each restart'
 test('keeps held locks and queue positions across a restart', async () => {
   const database = await postgres.createDatabase()
   const locksmith = createLocksmith({ url: database.url(), ...LONG_LEASE })
-  const [first, second] = (await spawnLockWorkers(database.url(), 2)) as [LockWorker, LockWorker]
+  const proxy = await TcpProxy.start(postgres.port)
+  const spawn = (url: string) => spawnLockWorker({ locksmith: { url } })
+  const [first, second] = await Promise.all([spawn(database.url()), spawn(database.url({ port: proxy.port }))])
   const lock = await locksmith.acquire('k')
   const waiting = [first.acquire({ name: 'k', handle: 'mine' })]
   await waitForWaiters(locksmith, 'k', 1)
@@ -48,12 +51,15 @@ test('keeps held locks and queue positions across a restart', async () => {
 
   await postgres.server.stop()
   lock.assertHeld()
+  const resubscribing = proxy.waitForRequest('LISTEN')
   await postgres.server.start()
 
   expect(await settles(lock.release())).toEqual({ released: true })
   const next = await settles(waiting[0] as (typeof waiting)[0])
   expect(next.fencingToken).toBeGreaterThan(lock.fencingToken)
   expect((await locksmith.query({ name: 'k' })).pending).toHaveLength(1)
+  // After a long outage, the next attempt to subscribe has a timer as long as that of a poll, which would be suspended too.
+  await settles(resubscribing)
   await stopPolling(second)
   await first.release('mine')
   await settles(waiting[1] as (typeof waiting)[0])
