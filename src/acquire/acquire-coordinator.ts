@@ -156,9 +156,9 @@ export class AcquireCoordinator {
     return this.requester.gate.whenFlushed(name)
   }
 
-  /** Returns the current claim info for a request id, or undefined if the id is not one of this locksmith's waiters. */
-  getWaiterInfo(id: string): string | undefined {
-    return this.slotsById.get(id)?.pending.currentInfo
+  /** Returns the claim that a request id stands for, or undefined if the id is not one of this locksmith's waiters. */
+  getWaiter(id: string): PendingClaim | undefined {
+    return this.slotsById.get(id)?.pending
   }
 
   /** Sends a request for a pending claim, even if other local claims are ahead of it. */

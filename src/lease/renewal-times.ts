@@ -1,7 +1,7 @@
 /** Decides when a lease is next due: for a renewal, for a verification, or else for its expiry. */
 
 import type { Clock } from '../util/time/clock.js'
-import { renewalDueMs, retryDelayMs } from '../util/time/lease-timing.js'
+import { MAX_HANDOFF_AGE_MS, renewalDueMs, retryDelayMs } from '../util/time/lease-timing.js'
 import type { Lease } from './lease.js'
 
 /** A lease that {@link Lease.needsConfirmation} is renewed after this time. Shorter critical sections save that request. */
@@ -21,7 +21,7 @@ export function getFirstDueMs(lease: Lease, clock: Clock): number {
   const { ttlMs } = lease.terms
   const sinceMs = lease.sharedGrant.isUnconfirmed ? lease.sharedGrant.receivedAtMs : lease.grantedAtMs
   if (lease.needsConfirmation) return Math.max(clock.now(), sinceMs + Math.min(CONFIRM_AFTER_MS, ttlMs / 4))
-  return lease.willRenew ? renewalDueMs(lease.deadlineMs, ttlMs) : lease.deadlineMs
+  return lease.willRenew ? Math.min(renewalDueMs(lease.deadlineMs, ttlMs), getReportDueMs(lease)) : lease.deadlineMs
 }
 
 export function getNextDueMs(lease: Lease, clock: Clock): number {
@@ -43,7 +43,13 @@ export function getNextDueMs(lease: Lease, clock: Clock): number {
   // must gain more.
   const gainMs = grantedAtMs + maxHoldMs - deadlineMs
   const minGainMs = dueMs > clock.now() ? MIN_GAIN_MS : ttlMs / 3
-  return gainMs > minGainMs ? dueMs : deadlineMs
+  return Math.min(gainMs > minGainMs ? dueMs : deadlineMs, getReportDueMs(lease))
+}
+
+/** When handoffs have ended, a renewal reports the last holder. From then on, its token identifies it for a forced release. */
+function getReportDueMs({ holderUpdate, sharedGrant }: Lease): number {
+  const isUnreported = holderUpdate !== undefined && sharedGrant.wasHandedOff
+  return isUnreported ? sharedGrant.receivedAtMs + MAX_HANDOFF_AGE_MS : Number.POSITIVE_INFINITY
 }
 
 /** Returns when to repeat a failed renewal. An owner's lock is polled anyway, so its delays double, up to an eighth of the remaining time. */

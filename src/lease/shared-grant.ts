@@ -6,17 +6,11 @@
 import type { HandoffLimits } from '../options/locksmith.js'
 import type { ReleaseCountdown } from '../store/release-countdown.js'
 import { type ClaimRequest, type Grant, HANDOFF_TOKENS, SPARE_TOKENS, VERIFY_TTL_MS } from '../store/store.js'
-import { deadlineMs, minStartingLeaseMs } from '../util/time/lease-timing.js'
+import { deadlineMs, MAX_HANDOFF_AGE_MS, minStartingLeaseMs } from '../util/time/lease-timing.js'
 import { TokenRange } from './token-ranges.js'
 
 /** The minimum number of microseconds that the store's clock advances per local millisecond. `lease-timing.ts` explains the 1% drift. */
 const TOKENS_PER_MS = 990
-
-/**
- * The store does not see a handoff, so other processes report the age of the grant as its holder's `heldMs`. Operators release a lock by
- * that age. An older grant therefore goes back to the store, or a backlog of short jobs would look like one stuck holder.
- */
-const MAX_HANDOFF_AGE_MS = 5_000
 
 /** Whether other processes wait for a lock: `unknown`, `none`, or the time at which they started waiting. */
 export type Contention = 'unknown' | 'none' | number
@@ -48,6 +42,7 @@ export class SharedGrant {
   isTokenUnconfirmed = false
   /** The grant comes from `restore()`. Its token may be that of a handoff, which the store has not seen. */
   isRestored = false
+  wasHandedOff = false
   readonly firstToken: number
   /** The largest token used so far. */
   lastToken: number
@@ -185,6 +180,7 @@ export class SharedGrant {
     if (token === undefined) return undefined
     this.lastToken = token
     this.priority = priority
+    this.wasHandedOff = true
     return token
   }
 

@@ -36,6 +36,8 @@ export interface LimiterSummary {
   readonly pausedMs: number
   /** An estimate of when the quota has room for another call, behind those that wait for it. 0 if it has room now. */
   readonly retryAfterMs: number
+  /** An estimate of when the quota has room for the first call that waits, or for a new one if none does. */
+  readonly nextStartMs: number
 }
 
 /** The options of a limiter, and the weight of the next call. Without them, the entries supply the limits and an estimate of the window. */
@@ -75,10 +77,10 @@ export function summarizeLimiter(entries: LimiterEntries, known?: KnownLimits): 
   const meanWeight = waitingWeight / countRequests(weight.pending) || 1
   const callsDemand = 1 + queued + countRequests(calls.pending) + (calls.held.length > 0 ? countRequests(weight.pending) : 0)
   const weightDemand = known?.weight === 0 ? 0 : (known?.weight ?? 1) + waitingWeight + queued * meanWeight
-  const waitsMs = [
-    estimateWaitMs(calls, callsDemand, maxCalls, windowMs, pausedMs),
-    estimateWaitMs(weight, weightDemand, maxWeight, windowMs, pausedMs),
-  ]
+  const estimateMs = (callCount: number, totalWeight: number) => {
+    const callsMs = estimateWaitMs(calls, callCount, maxCalls, windowMs, pausedMs)
+    return Math.ceil(Math.max(pausedMs, callsMs, estimateWaitMs(weight, totalWeight, maxWeight, windowMs, pausedMs)))
+  }
   return {
     calls: maxCalls === undefined ? 0 : sumPermits(calls.held.filter((info) => !isPause(info))),
     weight: maxWeight === undefined ? 0 : sumPermits(weight.held.filter((info) => !isPause(info))),
@@ -88,7 +90,8 @@ export function summarizeLimiter(entries: LimiterEntries, known?: KnownLimits): 
     concurrency: getLimit(slots),
     waiting: countRequests(entries.pending),
     pausedMs: Math.ceil(pausedMs),
-    retryAfterMs: Math.ceil(Math.max(pausedMs, ...waitsMs)),
+    retryAfterMs: estimateMs(callsDemand, weightDemand),
+    nextStartMs: estimateMs(1, weight.pending[0]?.permits ?? 1),
   }
 }
 

@@ -41,7 +41,7 @@ export function explainGracePeriod(period: GracePeriod): string {
 }
 
 /**
- * Returns undefined if the queue is moving, or if the entries already show the reason: an owner, used quota or a pause.
+ * Returns undefined if the queue is moving, or if the entries already show the reason: an owner, a leader, used quota or a pause.
  *
  * @param canGuard whether the store supports `guard()`
  */
@@ -60,10 +60,9 @@ export function getWaitReason(group: LockGroup, canGuard: boolean): WaitReason |
   }
 
   const hasRoomFor = createRoomCheck(held)
-  if (hasRoomFor(first) || !held.every(isOld)) return undefined
+  if (hasRoomFor(first) || !held.every(isOld) || held.every(isLongHoldExpected)) return undefined
   if (held.every(isReader)) return 'readers'
-  if (pending.some(hasRoomFor)) return 'order'
-  return held.some(({ owner }) => owner === undefined) ? 'holder' : undefined
+  return pending.some(hasRoomFor) ? 'order' : 'holder'
 }
 
 /** Returns the lines that explain the result of {@link getWaitReason}, if any. */
@@ -98,4 +97,5 @@ function createRoomCheck(held: readonly LockInfo[]): (request: LockInfo) => bool
 
 const getSlots = (group: LockGroup): LockInfo[] => group.held.filter(({ name }) => name === toSlotsName(group.name))
 const isOld = ({ heldMs = 0 }: LockInfo): boolean => heldMs >= MIN_STALLED_MS
+const isLongHoldExpected = ({ owner, isLeader }: LockInfo): boolean => owner !== undefined || isLeader === true
 const isReader = ({ mode, limit }: LockInfo): boolean => mode === 'shared' && limit === null

@@ -27,16 +27,16 @@ export async function queryLocks(
   const localOnly = filter.holdersOnly === true ? [] : coordinator.getLocalOnlyClaims(filter.name)
   // The store has one waiter for several local claims. They are listed individually here, so each shows its own info.
   const waiters = await mapYielding(pending, (record) => {
-    const info = coordinator.getWaiterInfo(record.id)
-    return info === undefined ? record : { ...record, info }
+    const waiter = coordinator.getWaiter(record.id)
+    return waiter === undefined ? record : { ...record, info: waiter.currentInfo, ageMs: Math.floor(nowMs - waiter.startedAtMs) }
   })
   return {
     held: await mapYielding(held, (record) => {
       const lease = leaseManager.get(record.id)
       if (lease === undefined || lease.belongsTo === 'owner') return record
-      if (lease.fencingToken === record.fencingToken) return record
+      if (lease.fencingToken === record.fencingToken && !lease.sharedGrant.wasHandedOff) return record
 
-      // After a handoff, the store still lists an earlier local holder.
+      // After a handoff, the store has the age of an earlier local holder, and for a time its token.
       const ageMs = Math.max(0, Math.floor(nowMs - lease.grantedAtMs))
       return { ...record, fencingToken: lease.fencingToken, info: lease.terms.info, ageMs }
     }),

@@ -43,7 +43,7 @@ test('Reading and resetting the quota: reports the usage, and ends a pause', asy
   const waiting = model.using({ weight: 100 }, send)
   await clock.advance(1_000)
   await run('Reading and resetting the quota', '', { model })
-  expect(log.mock.calls).toEqual([['2 calls, 1500 tokens, 1 waiting, next in 599000 ms']])
+  expect(log.mock.calls).toEqual([['2 calls, 1500 tokens, 1 waiting, room in 599000 ms']])
   await clock.advance(0)
   expect(send).toHaveBeenCalledOnce()
   await waiting

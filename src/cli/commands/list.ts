@@ -112,11 +112,11 @@ function formatLimiterRow({ name, limiter }: LimiterGroup, offset: number, { col
 
 /** Returns the usage, such as `20 of 20 calls`, and then any delay, such as `12 waiting, next in 44s`. */
 export function describeLimiter(limiter: LimiterSummary): string[] {
-  const { pausedMs, waiting, retryAfterMs } = limiter
+  const { pausedMs, waiting, nextStartMs } = limiter
   const delays = [
     waiting > 0 && `${formatCount(waiting)} waiting`,
     pausedMs > 0 && `paused for ${formatDuration(pausedMs)}`,
-    retryAfterMs > pausedMs && `next in ${formatDuration(retryAfterMs)}`,
+    nextStartMs > pausedMs && `next in ${formatDuration(nextStartMs)}`,
   ]
   return [getLimiterUsageLabel(limiter), delays.filter(Boolean).join(', ')].filter(Boolean)
 }

@@ -9,6 +9,11 @@
 export const DRIFT = 0.01
 const BASE_MARGIN_MS = 10
 const MAX_MARGIN_MS = 1_000
+/**
+ * The store does not see a handoff, so other processes report the age of the grant as its holder's `heldMs`. Operators release a lock by
+ * that age. An older grant therefore goes back to the store, or a backlog of short jobs would look like one stuck holder.
+ */
+export const MAX_HANDOFF_AGE_MS = 5_000
 /** Local handoffs add up to five seconds to a holder's age, so a shorter time would not show that the queue has stopped. */
 export const MIN_STALLED_MS = 10_000
 

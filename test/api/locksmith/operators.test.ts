@@ -46,7 +46,7 @@ describeEachStore((store) => {
       const { held } = await locksmith.query({ name: 'job' })
       const other = locksmith.acquire('job')
       const pending = await waitForWaiters(locksmith, 'job')
-      for (const holder of ['job', null, {}, pending[0], { ...held[0], name: 'other' }]) {
+      for (const holder of ['job', null, {}, pending[0], { ...held[0], name: 'other' }, [held[0], pending[0]]]) {
         await expect(locksmith.forceRelease('job', holder as LockInfo)).rejects.toMatchObject({ code: 'LOCK_OPTION' })
       }
       expect((await locksmith.query({ name: 'job' })).held).toHaveLength(1)

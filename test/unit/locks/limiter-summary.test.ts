@@ -21,7 +21,7 @@ describe('summarizeLimiter', () => {
     ['room', [used('calls', 9, 10_000)], [], { calls: 9, maxCalls: 10, maxWeight: undefined, retryAfterMs: 0 }],
     ['a used-up quota', FULL, [], { calls: 10, waiting: 0, retryAfterMs: 10_000 }],
     ['waiters that take the first free permits', FULL, [marked('calls', { claims: 4 })], { waiting: 4, retryAfterMs: 40_000 }],
-    ['waiters for more than a window', FULL, [marked('calls', { claims: 10 })], { retryAfterMs: WINDOW_MS + 10_000 }],
+    ['waiters for more than a window', FULL, [marked('calls', { claims: 10 })], { retryAfterMs: WINDOW_MS + 10_000, nextStartMs: 10_000 }],
     ['calls that wait for their turn', FULL, [marked('queue', { claims: 4 })], { waiting: 4, retryAfterMs: 40_000 }],
     ['overlapping pauses', [used('calls', 2, 500), pause(3_000), pause(7_000)], [], { calls: 2, pausedMs: 7_000, retryAfterMs: 7_000 }],
     ['a pause that ends before there is room', [...FULL, pause(3_000)], [], { pausedMs: 3_000, retryAfterMs: 10_000 }],

@@ -2,7 +2,12 @@ import { expect, test } from 'vitest'
 import { formatDetails, formatLockTable } from '../../../../src/cli/commands/list.js'
 
 const limits = { calls: 20, maxCalls: 20, weight: 4_000, maxWeight: 90_000, slots: 0, concurrency: undefined }
-const group = { name: 'llm', held: [], pending: [], limiter: { ...limits, waiting: 12, pausedMs: 0, retryAfterMs: 44_000 } }
+const group = {
+  name: 'llm',
+  held: [],
+  pending: [],
+  limiter: { ...limits, waiting: 12, pausedMs: 0, retryAfterMs: 90_000, nextStartMs: 44_000 },
+}
 
 test.each([
   [80, ['llm   20 of 20 calls, 4,000 of 90,000 weight, 12 waiting, next in 44s']],

@@ -5,16 +5,18 @@
 local function remove_holders(state, only_id)
   local removed, permits = 0, 0
   local pool_id, slot = string.match(only_id or '', '^(pool%.%d+)%.(%a)$')
-  local fields = redis.call('HGETALL', state.key)
+  -- Reading all holders for each of many would take quadratic time.
+  local only_field = pool_id or only_id
+  local fields = only_field and { only_field, redis.call('HMGET', state.key, only_field)[1] } or redis.call('HGETALL', state.key)
   for i = 1, #fields, 2 do
     local id = fields[i]
-    if string.find(id, '.', 1, true) then
+    if fields[i + 1] and string.find(id, '.', 1, true) then
       local holder = parse_holder(state, fields[i + 1])
       if id == pool_id then
         bypass_oom(state.key)
         permits = -change_share(state.key, id, holder, slot, nil, '')
         removed = permits > 0 and holder.expires > now and 1 or 0
-      elseif holder.mode ~= 'w' and (not only_id or id == only_id) then
+      elseif holder.mode ~= 'w' then
         revoke(state, id, holder)
         permits = permits + holder.permits
         if holder.expires > now and string.find(id, '^pool%.') then
