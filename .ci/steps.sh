@@ -7,7 +7,7 @@ export CI=true
 exec </dev/null
 
 # Packages of Debian.
-readonly CI_PACKAGES=(redis-server redis-tools postgresql mariadb-server pgbouncer pgpool2 nutcracker prometheus tmux zsh fish acl gcc libc6-dev iproute2 unzip)
+readonly CI_PACKAGES=(redis-server redis-tools postgresql mariadb-server pgbouncer pgpool2 nutcracker prometheus tmux zsh fish acl gcc libc6-dev iproute2 unzip chromium)
 
 # Packages of conda-forge.
 readonly NEWEST_NODE=nodejs=26.10.0

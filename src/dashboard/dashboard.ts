@@ -5,6 +5,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isLockError, type Locksmith } from '../api.js'
 import { getStoreLabel, supportsGuard } from '../labels.js'
 import { queryLimiter, resetLimiter } from '../locks/limiter-summary.js'
+import { releaseShown } from '../locks/release-shown.js'
 import { setImmediate } from '../util/time/native-timers.js'
 import { hasToken, passesCsrfCheck, TOKEN_HEADER } from './auth.js'
 import { getHostRejection } from './host-names.js'
@@ -12,7 +13,7 @@ import { checkLocksmith, type DashboardOptions, type DashboardSettings, resolveD
 import { PAGE } from './page.generated.js'
 import { QueryCache } from './query-cache.js'
 import type { ListReply, NameReply } from './reply.js'
-import { getLockDetails, getNewestToken, searchLocks } from './summaries.js'
+import { getHoldersTag, getLockDetails, searchLocks } from './summaries.js'
 
 /** An HTTP request listener that serves the dashboard. It does not read request bodies, so it works behind any body parser. */
 export type DashboardHandler = (request: IncomingMessage, response: ServerResponse) => void
@@ -104,14 +105,13 @@ class Dashboard {
   private async handleLocks(request: IncomingMessage, query: URLSearchParams): Promise<HttpReply> {
     if (!hasToken(request, this.settings.token)) return unauthorized(request)
     await this.cache.refresh()
-    const { summaries, lastError, nextInMs } = this.cache
+    const { summaries, problem, ageMs, nextInMs, gracePeriod } = this.cache
     const store = getStoreLabel(this.locksmith)
     // An empty list would wrongly suggest that no locks are held.
-    if (summaries === undefined) return json(503, { error: lastError, store })
+    if (summaries === undefined) return json(503, { error: problem, store })
     const listed = summaries.rows
-    const gracePeriod = this.cache.getGracePeriod()
     const isPaused = gracePeriod !== undefined
-    const common = { allowRelease: this.settings.allowRelease, store, names: listed.length, problem: lastError, nextInMs, gracePeriod }
+    const common = { allowRelease: this.settings.allowRelease, store, names: listed.length, problem, ageMs, nextInMs, gracePeriod }
     const canGuard = supportsGuard(this.locksmith)
     const name = query.get('name')
     if (name !== null) return json(200, { ...common, ...getLockDetails(summaries, name, canGuard, isPaused) } satisfies NameReply)
@@ -131,14 +131,13 @@ class Dashboard {
     return json(400, { error: 'The "name" query parameter is required' })
   }
 
+  /** The query names one holder by its token, or all by their tag. */
   private async releaseLock(name: string, query: URLSearchParams): Promise<HttpReply> {
-    const { held } = await this.locksmith.query({ name })
-    const holderToken = query.get('holder')
-    const holder = held.find(({ fencingToken }) => String(fencingToken) === holderToken)
-    // The lock may have been granted to another holder since the page was rendered. That holder must not lose it.
-    const holderChanged = holderToken === null ? String(getNewestToken(held)) !== query.get('newestToken') : holder === undefined
-    if (holderChanged) return json(409, { error: 'The holder has changed since the lock was displayed' })
-    return json(200, { released: await this.locksmith.forceRelease(name, holder) })
+    const [token, tag] = [query.get('holder'), query.get('holders')]
+    const released = await releaseShown(this.locksmith, name, {
+      select: (held) => (getHoldersTag(held) === tag ? held : held.filter(({ fencingToken }) => String(fencingToken) === token)),
+    })
+    return released === undefined ? json(409, { error: 'The holder has changed since the lock was displayed' }) : json(200, { released })
   }
 
   /** Needs no token of the displayed state: the holders of a quota change with every call, and protect no work. */
@@ -147,7 +146,7 @@ class Dashboard {
     return json(200, { released: limiter === undefined ? 0 : await resetLimiter(this.locksmith, limiter) })
   }
 
-  /** Runs a change of the store, after which the cache is out of date. */
+  /** Runs a change of the store, after which the cache is out of date. With status 503, it is unknown whether it was made. */
   private async change(run: () => Promise<HttpReply>): Promise<HttpReply> {
     try {
       return await run()

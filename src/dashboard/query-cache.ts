@@ -1,7 +1,9 @@
 /** Caches the result of `query()` for the dashboard: the store is queried on demand, and at most once per second for all open pages. */
 
-import type { GracePeriod, Locksmith } from '../api.js'
+import type { Locksmith } from '../api.js'
 import { explainGracePeriod } from '../locks/wait-reason.js'
+import { waitAtMost } from '../util/async/timeout.js'
+import { systemClock } from '../util/time/clock.js'
 import { monotonicMs } from '../util/time/native-timers.js'
 import type { BaseReply, HistoryPoint } from './reply.js'
 import { type LockSummary, type Summaries, summarizeLocks } from './summaries.js'
@@ -10,6 +12,8 @@ const MIN_INTERVAL_MS = 1_000
 /** The interval is at least this multiple of a query's duration, so that a store with many locks is not kept busy. */
 const INTERVAL_FACTOR = 10
 const MAX_INTERVAL_MS = 10_000
+/** After this time, a request gets the previous result. The page gives up after twice as long. */
+const MAX_WAIT_MS = 3_000
 /** The time span of the chart. */
 const HISTORY_MS = 300_000
 
@@ -24,23 +28,32 @@ const getTotals = (locks: readonly LockSummary[]): Totals => [
 export class QueryCache {
   /** The result of the last successful query, if any. */
   summaries: Summaries | undefined
-  /** The error message of the last query, if it failed. */
-  lastError: string | undefined
+  /** The grace period at the time of that query. */
+  gracePeriod: BaseReply['gracePeriod']
+  private loadedAtMs = 0
+  private lastError: string | undefined
   private readonly samples: { atMs: number; totals: Totals }[] = []
-  private grace: { cause: GracePeriod['cause']; untilMs: number } | undefined
   private inFlight: Promise<void> | undefined
   private nextAtMs = Number.NEGATIVE_INFINITY
   private previousTookMs = 0
 
   constructor(private readonly locksmith: Pick<Locksmith, 'query'>) {}
 
-  /** Resolves when `summaries` is fresh. Never rejects: a failure is stored in `lastError`. */
+  /** Resolves when `summaries` is fresh, or `problem` says why it is not. Never rejects. */
   async refresh(): Promise<void> {
     if (this.inFlight === undefined && monotonicMs() < this.nextAtMs) return
     this.inFlight ??= this.load().finally(() => {
       this.inFlight = undefined
     })
-    await this.inFlight
+    await (this.summaries === undefined ? this.inFlight : waitAtMost(MAX_WAIT_MS, systemClock, this.inFlight))
+  }
+
+  get problem(): string | undefined {
+    return this.lastError ?? (this.inFlight === undefined ? undefined : 'The store has not answered the last query yet')
+  }
+
+  get ageMs(): number {
+    return Math.round(monotonicMs() - this.loadedAtMs)
   }
 
   /** Makes the next `refresh()` query the store. */
@@ -53,26 +66,20 @@ export class QueryCache {
     return Math.max(0, Math.ceil(this.nextAtMs - monotonicMs()))
   }
 
-  /** The grace period of the last successful query, if it is still running. */
-  getGracePeriod(): BaseReply['gracePeriod'] {
-    if (this.grace === undefined) return undefined
-    const period = { cause: this.grace.cause, remainingMs: Math.ceil(this.grace.untilMs - monotonicMs()) }
-    return period.remainingMs > 0 ? { ...period, message: explainGracePeriod(period) } : undefined
-  }
-
   getHistory(): HistoryPoint[] {
-    const nowMs = monotonicMs()
-    return this.samples.map(({ atMs, totals }) => [Math.round(nowMs - atMs), ...totals])
+    return this.samples.map(({ atMs, totals }) => [Math.round(this.loadedAtMs - atMs), ...totals])
   }
 
   private async load(): Promise<void> {
     const startedMs = monotonicMs()
     try {
       const snapshot = await this.locksmith.query()
-      const { gracePeriod } = snapshot
-      this.grace = gracePeriod && { cause: gracePeriod.cause, untilMs: monotonicMs() + gracePeriod.remainingMs }
+      const loadedAtMs = monotonicMs()
       const summaries = await summarizeLocks(snapshot)
+      const { gracePeriod } = snapshot
       this.summaries = summaries
+      this.gracePeriod = gracePeriod && { ...gracePeriod, message: explainGracePeriod(gracePeriod) }
+      this.loadedAtMs = loadedAtMs
       this.lastError = undefined
       this.addSample(summaries)
       const tookMs = monotonicMs() - startedMs
@@ -87,7 +94,7 @@ export class QueryCache {
   }
 
   private addSample({ rows }: Summaries): void {
-    const atMs = monotonicMs()
+    const atMs = this.loadedAtMs
     this.samples.push({ atMs, totals: getTotals(rows) })
     while ((this.samples[0]?.atMs ?? atMs) < atMs - HISTORY_MS) this.samples.shift()
   }

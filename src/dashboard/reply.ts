@@ -1,4 +1,4 @@
-/** The response bodies of `locks.json`. Field names must not change: during a deploy, a page of 3.5.3 may still be polling. */
+/** The response bodies of `locks.json`. During a deploy, the page may be of another version than the server. */
 
 import type { GracePeriod, LockInfo } from '../api.js'
 import type { Turn } from '../labels.js'
@@ -10,8 +10,10 @@ export interface BaseReply {
   readonly store: string
   /** The total number of lock names. */
   readonly names: number
-  /** The error message of the last query, if it failed. The data then comes from an earlier query. */
+  /** Why the data comes from an earlier query than the last one, if it does. */
   readonly problem: string | undefined
+  /** The time since the store returned the data. All other times in the reply, except `nextInMs`, count from that moment. */
+  readonly ageMs: number
   /** The time until the cached data expires and the page should poll again. */
   readonly nextInMs: number
   /** Set while new locks wait. The text can change between versions. */
@@ -57,8 +59,8 @@ export interface NameReply extends BaseReply {
   /** See {@link LockListRow.usage}. */
   readonly usage?: string | undefined
   readonly waiting: number
-  /** The highest fencing token among the holders, or 0. A force release sends it back, so that it cannot affect a newer holder. */
-  readonly newestToken: number
+  /** Identifies the set of holders. A force release of all sends it back, so that it cannot affect another holder. */
+  readonly holdersTag: string
   readonly held: readonly LockInfo[]
   /** The requests that wait in their process follow, without a `position`. */
   readonly pending: readonly LockInfo[]

@@ -1,5 +1,6 @@
 /** Groups, searches and sorts the result of `query()` on the server, so that the browser receives only a few of thousands of locks. */
 
+import { createHash } from 'node:crypto'
 import type { LockInfo } from '../api.js'
 import { getLimiterUsageLabel, getTurn, getUsageLabel } from '../labels.js'
 import {
@@ -14,6 +15,7 @@ import {
   type LockGroup,
   summarizeProcesses,
 } from '../locks/limiter-summary.js'
+import { joinTokens } from '../locks/release-shown.js'
 import { addWaitingRuns, isTurn } from '../locks/run-summary.js'
 import { getWaitHint, getWaitReason, toSlotsName, UNUSED_LOCK_HINT, WAIT_HINTS } from '../locks/wait-reason.js'
 import { forEachYielding, mapYielding } from '../util/async/yielding.js'
@@ -82,12 +84,14 @@ export async function searchLocks(
   canGuard = false,
   isPaused = false,
 ): Promise<Pick<ListReply, 'found' | 'rows'>> {
-  const term = search.trim().toLowerCase()
+  // The page shows invisible characters as escapes.
+  const unescaped = search.trim().replace(/\\u([\da-f]{4})/gi, (_, code: string) => String.fromCharCode(Number.parseInt(code, 16)))
+  const terms = [...new Set([search.trim(), unescaped].map(fold))]
   const compare = COMPARATORS.get(sort) ?? COMPARATORS.get('waiting')
   let matchCount = 0
   let top: LockSummary[] = []
   await forEachYielding(locks, (lock) => {
-    if (term !== '' && !matches(lock, term)) return
+    if (!terms.some((term) => term === '' || matches(lock, term))) return
     matchCount += 1
     top.push(lock)
     // Sorting all locks at once would block the event loop.
@@ -124,13 +128,21 @@ const toRow = (lock: LockSummary, canGuard: boolean, isPaused: boolean): LockLis
   }
 }
 
+/** Removes the differences between texts that a search should ignore: case, and the encoding of accents. */
+const fold = (text: string): string => text.toLowerCase().normalize()
+
+/** Searches each text in the form that the page shows, and a process also in that of the command line. */
 function matches({ name, held, pending }: LockSummary, term: string): boolean {
-  const contains = (text: string) => text.toLowerCase().includes(term)
-  const claimMatches = ({ label = '', host = '', pid, owner = '', metadata = {} }: LockInfo) =>
-    contains(label) ||
-    contains(owner) ||
+  const contains = (text: string) => fold(text).includes(term)
+  const claimMatches = ({ label, host = '', pid, owner, metadata = {} }: LockInfo) =>
+    contains(label ? `${label} (${host}, PID ${pid})` : `${host}, PID ${pid}`) ||
     contains(`${host}:${pid}`) ||
-    Object.entries(metadata).some(([key, value]) => contains(`${key}=${value}`))
+    (owner !== undefined && contains(`owner ${owner}`)) ||
+    contains(
+      Object.entries(metadata)
+        .map(([key, value]) => `${key}=${value}`)
+        .join(' '),
+    )
   return contains(name) || held.some(claimMatches) || pending.some(claimMatches)
 }
 
@@ -151,7 +163,7 @@ export function getLockDetails(
     holders: held.length,
     usage: getUsageLabel(held),
     waiting,
-    newestToken: getNewestToken(held),
+    holdersTag: getHoldersTag(held),
     held: held.slice(0, MAX_CLAIMS),
     pending: pending.slice(0, MAX_CLAIMS),
     rateLimiter: limiter && getLimiterDetails(limiter),
@@ -178,6 +190,5 @@ function getLimiterDetails(group: LimiterGroup): LimiterDetails {
   return { ...group.limiter, locks, processCount: processes.length, processes: processes.slice(0, MAX_CLAIMS) }
 }
 
-/** Returns the highest fencing token among the holders, or 0 if there are none. */
-export const getNewestToken = (held: readonly LockInfo[]): number =>
-  held.reduce((newest, { fencingToken = 0 }) => Math.max(newest, fencingToken), 0)
+/** A hash, because the tokens of many holders would not fit into a URL. */
+export const getHoldersTag = (held: readonly LockInfo[]): string => createHash('sha256').update(joinTokens(held)).digest('base64url')

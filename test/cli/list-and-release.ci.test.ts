@@ -95,4 +95,15 @@ describe('release', () => {
     expect(await releaseHolder(locks[2]!.fencingToken)).toMatchObject({ code: 0 })
     await expect.poll(states).toEqual([true, false, true])
   })
+
+  test('with a token, spares the request that has got the lock by a local handoff', async () => {
+    const worker = makeLocksmith({ ttlMs: 600_000 })
+    const first = await worker.acquire('x')
+    const second = worker.acquire('x')
+    await first.release()
+    const { fencingToken } = await second
+    const result = await call('release', '--yes', '--holder', String(first.fencingToken), 'x')
+    expect(result).toMatchObject({ code: 1, err: expect.stringContaining('nothing was released') })
+    expect((await makeLocksmith().query({ name: 'x' })).held).toMatchObject([{ fencingToken }])
+  })
 })

@@ -120,6 +120,20 @@ describe('release', () => {
       expect(await screen.shows(/^code \d/m)).toContain(message)
     }
   })
+
+  test('prompts again if the lock has passed to another request of the same process', async () => {
+    const worker = createTestLocksmith({ ttlMs: 600_000 })
+    const first = await worker.acquire('x')
+    const second = worker.acquire('x')
+    const screen = openTerminal(200, 24)
+    screen.type('halocksmith release x', 'Enter')
+    expect(await screen.shows(/\[y\/N\]/)).toContain(String(first.fencingToken))
+    await first.release()
+    const successor = await second
+    screen.type('y', 'Enter')
+    await screen.shows(new RegExp(`the holder has changed.*${successor.fencingToken}.*\\[y/N\\]`, 's'))
+    successor.assertHeld()
+  })
 })
 
 test('the prompt of release names the holder in a terminal that reports no size', async () => {

@@ -14,7 +14,7 @@ const HEADERS = ['host', 'origin', 'forwarded', 'x-forwarded-host', 'authorizati
 
 const anyHeader = anyTextOf([...':[]@,;"%. ', 'localhost', '::1', '99999', 'http://', 'host=', 'Bearer '], 5)
 const anyWord = anyTextOf([...'/?&%(\\k', '..', '%00', '%ff', '__proto__', 'constructor'], 2)
-const anyParameter = fc.tuple(fc.constantFrom('name', 'search', 'sort', 'holder', 'newestToken', 'rateLimiter'), anyWord)
+const anyParameter = fc.tuple(fc.constantFrom('name', 'search', 'sort', 'holder', 'holders', 'rateLimiter'), anyWord)
 const anyRequest = fc.record({
   route: fc.oneof(
     fc.constant('GET /locks.json'),

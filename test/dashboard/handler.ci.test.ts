@@ -20,6 +20,8 @@ const createMemoryLocksmith = () => makeLocksmith({ store: new MemoryStore() })
 
 const TOKEN = 'a-token-for-the-tests'
 const FROM_PAGE = { 'x-halocksmith': 'release' }
+/** The release of an owner's lock does not wait for the end of handoffs. */
+const OWNED = { owner: 'run-1', ttlMs: 600_000 }
 
 describe('the page', () => {
   test.each(['', '/locks', '/a/b/locks'])('is served under %j, with its assets', async (base) => {
@@ -90,7 +92,7 @@ describe('the page', () => {
 
   test('works in Express and NestJS, behind their body parsers', async () => {
     const locksmith = createMemoryLocksmith()
-    await locksmith.acquire('a')
+    await locksmith.acquire('a', OWNED)
     @Module({})
     class AppModule {}
     const app = await NestFactory.create(AppModule, { logger: false })
@@ -100,9 +102,9 @@ describe('the page', () => {
       const url = `http://127.0.0.1:${app.getHttpServer().address().port}/admin/locks`
       expect((await send(url)).headers.location).toBe('./locks/')
       expect((await send(`${url}/`)).text).toContain('<title>Locks</title>')
-      const { newestToken } = (await send(`${url}/locks.json?name=a`)).body
+      const { holdersTag } = (await send(`${url}/locks.json?name=a`)).body
       const headers = { ...FROM_PAGE, 'content-type': 'application/json' }
-      const reply = await send(`${url}/release.json?name=a&newestToken=${newestToken}`, headers, 'POST')
+      const reply = await send(`${url}/release.json?name=a&holders=${holdersTag}`, headers, 'POST')
       expect(reply).toMatchObject({ status: 200, body: { released: 1 } })
     } finally {
       await app.close()
@@ -148,10 +150,10 @@ describe('authentication', () => {
 describe('force release', () => {
   async function serveHeld(options = {}): Promise<{ locksmith: Locksmith; url: string; release: string }> {
     const locksmith = makeLocksmith()
-    await locksmith.acquire('a b&c')
+    await locksmith.acquire('a b&c', OWNED)
     const url = await serve(mount(createDashboard(locksmith, { allowRelease: true, ...options })))
     const { held } = await locksmith.query()
-    return { locksmith, url, release: `${url}/release.json?name=a+b%26c&newestToken=${held[0]?.fencingToken}` }
+    return { locksmith, url, release: `${url}/release.json?name=a+b%26c&holder=${held[0]?.fencingToken}` }
   }
   const countHolders = async (locksmith: Locksmith) => (await locksmith.query()).held.length
 

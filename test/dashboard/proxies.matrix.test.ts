@@ -147,7 +147,7 @@ test('a cross-origin page can neither read nor release locks', async () => {
   const page = await openPage(foreign.replace('127.0.0.1', 'other.test'))
   const fetchFromPage = (path: string, options: object) =>
     page.evaluate(`fetch(${JSON.stringify(url + path)}, ${JSON.stringify(options)}).then((reply) => reply.text(), () => 'refused')`)
-  const query = `name=job&newestToken=${held.fencingToken}`
+  const query = `name=job&holder=${held.fencingToken}`
   expect(await fetchFromPage('/locks.json', {})).toBe('refused')
   for (const headers of [{}, { 'x-halocksmith': 'release' }, { 'x-halocksmith': 'release', 'x-halocksmith-token': '' }]) {
     expect(await fetchFromPage(`/release.json?${query}`, { method: 'POST', headers })).toBe('refused')

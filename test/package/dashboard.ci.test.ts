@@ -41,9 +41,9 @@ async function check(port) {
   assert.match(page.headers.get('content-security-policy'), /^default-src 'none'/)
   assert.equal((await fetch(url + 'main.mjs')).status, 200)
   for (const path of ['', 'locks.json', '']) assert.equal((await fetch(url + path, { method: 'HEAD' })).status, 200)
-  const { newestToken } = await (await fetch(url + 'locks.json?name=a')).json()
+  const { holdersTag } = await (await fetch(url + 'locks.json?name=a')).json()
   const headers = { 'x-halocksmith': 'release' }
-  const reply = await fetch(url + 'release.json?name=a&newestToken=' + newestToken, { method: 'POST', headers })
+  const reply = await fetch(url + 'release.json?name=a&holders=' + holdersTag, { method: 'POST', headers })
   assert.deepEqual(await reply.json(), { released: 1 })
   console.log('done')
   process.exit()

@@ -72,6 +72,7 @@ const SHARED_INTERNALS = [
   'events.ts',
   'limiter-contract.ts',
   'locks/limiter-summary.ts',
+  'locks/release-shown.ts',
   'locks/run-summary.ts',
   'locks/wait-reason.ts',
   'version.generated.ts',

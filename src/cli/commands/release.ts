@@ -5,6 +5,7 @@ import { supportsGuard } from '../../labels.js'
 import { PAUSE_OWNER } from '../../limiter-contract.js'
 import { hasFreeQuota, isQuota, type LockGroup, queryLimiter, resetLimiter } from '../../locks/limiter-summary.js'
 import type { LockInfo } from '../../locks/lock-info.js'
+import { joinTokens, releaseShown } from '../../locks/release-shown.js'
 import { withWaitingRuns } from '../../locks/run-summary.js'
 import { getWaitReason, hasStalledSlots, UNUSED_LOCK_HINT, WAIT_HINTS } from '../../locks/wait-reason.js'
 import type { Locksmith } from '../../locksmith/locksmith.js'
@@ -16,7 +17,7 @@ import { requireNonEmptyName, requireSingleName, UsageError } from '../args/usag
 import { formatCommand } from '../output/advice.js'
 import { type CliResult, EXIT } from '../output/cli-result.js'
 import { hidePasswords } from '../output/passwords.js'
-import { getTerminalInfo, isTerminal } from '../output/terminal.js'
+import { getTerminalInfo, isTerminal, printMessage } from '../output/terminal.js'
 import {
   adviseFreeingSlots,
   describeLimiter,
@@ -71,23 +72,34 @@ export async function releaseCommand(
     const selectedHolder = selector === undefined ? undefined : held[0]
     if (held.every(isQuota)) return releaseQuota(locksmith, selected, selectedHolder, values.yes === true, options)
 
-    if (!values.yes) {
-      if (!(await confirm(selected, getReleaseQuestion(selected)))) return { code: EXIT.busy, message: 'nothing was released' }
-      // The confirmation applies to the holders that were shown. If they have changed, prompt again.
-      const latest = await query()
-      if (joinTokens(latest) !== joinTokens(snapshot)) {
-        snapshot = latest
-        continue
-      }
+    if (!values.yes && !(await confirm(selected, getReleaseQuestion(selected)))) return { code: EXIT.busy, message: 'nothing was released' }
+
+    // A prompt or a token names particular grants. Otherwise, the user means whoever has the lock.
+    const isExact = !values.yes || selector === String(held[0]?.fencingToken)
+    const count = await (isExact ? releaseExactly(locksmith, selected, selector) : locksmith.forceRelease(name, selectedHolder))
+    if (count === undefined) {
+      printMessage('the holder has changed')
+      snapshot = await query()
+      continue
     }
 
-    const count = await locksmith.forceRelease(name, selectedHolder)
     const lines = [
       `released ${escapeControls(name)} from ${describeReleased(held, count)}`,
       ...(await describeRemainingBlock(locksmith, name)),
     ]
     return { code: EXIT.success, output: lines.join('\n') }
   }
+}
+
+/** Resolves to undefined if the selected holders are no longer those of `shown`. */
+function releaseExactly(locksmith: Locksmith, shown: LockGroup, selector: string | undefined): Promise<number | undefined> {
+  return releaseShown(locksmith, shown.name, {
+    select(current) {
+      const { held } = selectHolders({ ...shown, held: current }, selector)
+      return joinTokens(held) === joinTokens(shown.held) ? held : []
+    },
+    onWait: (waitMs) => printMessage(`the lock was granted recently. Waiting ${Math.ceil(waitMs / 1_000)}s to confirm its holder`),
+  })
 }
 
 /** Keeps the holders that match `--holder`, or all of them without that option. */
@@ -185,8 +197,6 @@ export async function resetCommand(
     output: `reset rate limiter "${escapeControls(name)}" (before: ${describeLimiter(group.limiter).join(', ')})${slotsNote}`,
   }
 }
-
-const joinTokens = ({ held }: LockGroup): string => held.map(({ fencingToken }) => fencingToken).join()
 
 /** Returns the values of `--holder` that match a holder. Only the fencing token is guaranteed to be unique. */
 function getSelectors(holder: LockInfo): string[] {

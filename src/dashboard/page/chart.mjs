@@ -1,6 +1,6 @@
 /** Draws the number of holders and waiters over the last few minutes. */
 
-import { byId, element } from './text.mjs'
+import { byId, element, formatTime } from './text.mjs'
 
 const MAX_SPAN_MS = 300_000
 const MIN_SPAN_MS = 60_000
@@ -10,8 +10,11 @@ const WIDTH = 600
 const HEIGHT = 72
 const SVG_NS = 'http://www.w3.org/2000/svg'
 
-/** @param {readonly import('../reply.js').HistoryPoint[]} history */
-export function drawChart(history) {
+/**
+ * @param {readonly import('../reply.js').HistoryPoint[]} history
+ * @param {number} atMs the time of its last point
+ */
+export function drawChart(history, atMs) {
   const max = Math.max(1, ...history.map(([, held, waiting]) => Math.max(held, waiting)))
   // Round the time span up to whole minutes.
   const spanMs = Math.min(MAX_SPAN_MS, Math.max(1, Math.ceil((history[0]?.[0] ?? 0) / MIN_SPAN_MS)) * MIN_SPAN_MS)
@@ -28,7 +31,7 @@ export function drawChart(history) {
     path.setAttribute('d', toPathData(history, column, max, spanMs))
     svg.append(path)
   }
-  const caption = element('figcaption', '', element('span', '', `${spanMs / 60_000} min ago`), element('span', '', 'now'))
+  const caption = element('figcaption', '', ...[atMs - spanMs, atMs].map((timeMs) => element('span', '', formatTime(timeMs))))
   byId('chart').replaceChildren(element('span', 'max', max.toLocaleString('en')), svg, caption)
 }
 

@@ -1,15 +1,27 @@
 /** Renders the details of a rate limiter: its usage, and the processes that use it. */
 
-import { byId, createLink, element, field, formatDuration, formatProcess, pluralize, sanitize, setText, updateChildren } from './text.mjs'
+import {
+  byId,
+  createLink,
+  element,
+  field,
+  formatDuration,
+  formatProcess,
+  pluralize,
+  sanitize,
+  setText,
+  updateChildren,
+  withKey,
+} from './text.mjs'
 
 /**
  * Describes when the next call can start, or returns '' if the quota has room.
  *
  * @param {import('../../locks/limiter-summary.js').LimiterSummary} limiter
  */
-export function formatLimiterState({ pausedMs, retryAfterMs }) {
+export function formatLimiterState({ pausedMs, nextStartMs }) {
   if (pausedMs > 0) return `paused for ${formatRest(pausedMs)}`
-  return retryAfterMs > 0 ? `next in ${formatRest(retryAfterMs)}` : ''
+  return nextStartMs > 0 ? `next in ${formatRest(nextStartMs)}` : ''
 }
 
 /** @param {import('../reply.js').LimiterDetails} limiter */
@@ -29,7 +41,7 @@ export function showLimiter(limiter) {
   )
   updateChildren(
     byId('limiter-locks'),
-    locks.map((name) => element('li', '', createLink(name))),
+    locks.map((name) => withKey(name, element('li', '', createLink(name)))),
   )
 }
 

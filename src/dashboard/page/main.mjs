@@ -1,154 +1,172 @@
-/** The page's entry point. Polls the handler while the page is visible, and renders either the list of locks or one lock's details. */
+/** The page's entry point. Polls the handler while the page is visible, and renders the view of the address from the last snapshot. */
 
-import { hasToken, request, saveToken } from './ask.mjs'
+import { getView, replaceView, takeToken, toHref } from './address.mjs'
+import { getDataTimeMs, hasToken, readLocks, saveToken } from './ask.mjs'
 import { focusLock, showList } from './list.mjs'
-import { onReleaseHolder, showDetails } from './name.mjs'
+import { showDetails } from './name.mjs'
 import { release, releaseSlots, reset } from './release.mjs'
-import { byId, sanitize, setText } from './text.mjs'
+import { byId, formatDuration, formatTime, sanitize, setText } from './text.mjs'
 
 const RETRY_MS = 2000
+/** Data stops counting as live when its successor is overdue by this time. */
+const OVERDUE_MS = 3000
 
 const search = /** @type {HTMLInputElement} */ (byId('search'))
 const sort = /** @type {HTMLSelectElement} */ (byId('sort'))
 const token = /** @type {HTMLInputElement} */ (byId('token'))
 
-/** @type {string | null} the lock whose details are open */
-let name = null
+/**
+ * The last data from the server, the view that it was requested for, when it was true, and when newer data is due.
+ *
+ * @type {{ reply: any, view: import('./address.mjs').View, atMs: number, dueMs: number } | undefined}
+ */
+let snapshot
+/** Why the last request has brought no fresh data, or ''. */
+let problem = ''
+let needsLogin = false
 let isFrozen = false
 /** @type {ReturnType<typeof setTimeout> | undefined} */
 let timer
 /** Numbers the requests, so that only the latest response is rendered. */
 let lastRequestId = 0
-/** @type {import('../reply.js').NameReply | undefined} */
-let details
 
 async function refresh() {
   clearTimeout(timer)
   lastRequestId += 1
   const requestId = lastRequestId
-  /** @type {Record<string, string>} */
-  const query = name === null ? { search: search.value, sort: sort.value } : { name }
-  // During a deploy, the request may reach a server of 3.5.3, which gives this answer only with `runs`.
-  const result = await request('locks.json', { ...query, runs: 'true' })
-    .then(async (response) => ({ status: response.status, body: await response.json() }))
-    .catch(() => undefined)
+  const view = getView()
+  const response = await readLocks(view.name === null ? { search: view.search, sort: view.sort } : { name: view.name })
   if (requestId !== lastRequestId) return
-  const nextInMs = render(result?.status, result?.body)
-  if (nextInMs === undefined || isFrozen || document.hidden) return
-  timer = setTimeout(refresh, nextInMs)
+
+  const reply = response?.body
+  const hasData = response?.status === 200
+  needsLogin = response?.status === 401 || reply?.needsToken === true
+  if (hasData) snapshot = { reply, view, atMs: getDataTimeMs(reply), dueMs: Date.now() + reply.nextInMs }
+  if (needsLogin) snapshot = undefined
+  problem = describeProblem(reply, hasData)
+  if (reply !== undefined) setText(byId('store'), sanitize(reply.store ?? ''))
+  render()
+  if (needsLogin) token.focus()
+  else if (!isFrozen && !document.hidden) timer = setTimeout(refresh, hasData ? reply.nextInMs + 20 : RETRY_MS)
 }
 
 /**
- * @param {number | undefined} status undefined if the request failed or the response is not JSON
  * @param {any} reply
- * @returns {number | undefined} the delay until the next poll, or undefined to stop polling
+ * @param {boolean} hasData
  */
-function render(status, reply) {
-  const needsLogin = status === 401 || reply?.needsToken === true
+function describeProblem(reply, hasData) {
+  if (needsLogin) return hasToken() ? 'Invalid access token.' : ''
+  if (hasData) return reply.problem === undefined ? '' : `The data is out of date. ${sanitize(reply.problem)}`
+  return reply?.error === undefined ? 'Cannot reach the dashboard server.' : `Cannot load the locks. ${sanitize(reply.error)}`
+}
+
+function render() {
   byId('login').hidden = !needsLogin
-  if (reply !== undefined) setText(byId('store'), sanitize(reply.store ?? ''))
-  if (needsLogin) {
-    byId('content').hidden = true
-    showError(hasToken() ? 'Invalid access token.' : '')
-    token.focus()
-    return undefined
-  }
-  if (status !== 200) {
-    showError(reply?.error === undefined ? 'Cannot reach the dashboard server.' : `Cannot load the locks. ${sanitize(reply.error)}`)
-    return RETRY_MS
-  }
-  byId('content').hidden = false
-  showError(reply.problem === undefined ? '' : `The data may be out of date. ${sanitize(reply.problem)}`)
+  byId('error').hidden = problem === ''
+  setText(byId('error'), problem)
+  byId('content').hidden = snapshot === undefined
+  showState()
+  if (snapshot === undefined) return
+
+  const { reply, view, atMs } = snapshot
   byId('grace-period').hidden = reply.gracePeriod === undefined
   setText(byId('grace-period'), reply.gracePeriod?.message ?? '')
-  byId('list').hidden = name !== null
-  byId('details').hidden = name === null
-  details = name === null ? undefined : reply
-  if (name === null) showList(reply, search.value.trim())
-  else showDetails(reply)
-  return reply.nextInMs + 20
+  byId('list').hidden = view.name !== null
+  byId('details').hidden = view.name === null
+  byId('back').setAttribute('href', toHref({ name: null, type: null }))
+  if (view.name === null) showList(reply, atMs, view.search.trim())
+  else showDetails(reply, atMs, view.type === 'limiter')
 }
 
-/** @param {string} message */
-function showError(message) {
-  byId('error').hidden = message === ''
-  setText(byId('error'), message)
-  showState()
-}
-
+/** The age of old data is the only figure that advances without a reply. */
 function showState() {
-  const needsLogin = !byId('login').hidden
+  const isLive = !isFrozen && problem === '' && snapshot !== undefined && Date.now() < snapshot.dueMs + OVERDUE_MS
+  const state = getStateName(isLive)
+  const age = snapshot === undefined || isLive ? '' : `, ${formatDuration(Date.now() - snapshot.atMs)} old`
+  setText(byId('state'), state)
+  setText(byId('data-time'), snapshot === undefined ? '' : `data of ${formatTime(snapshot.atMs)}${age}`)
+  byId('state').className = `state ${state}`
+  byId('content').className = isLive || isFrozen ? '' : 'stale'
   byId('state').hidden = needsLogin
   byId('freeze').hidden = needsLogin
-  const { text, className } = describeState()
-  setText(byId('state'), text)
-  byId('state').className = className
 }
 
-function describeState() {
-  if (isFrozen) return { text: 'frozen', className: 'state' }
-
-  const isStale = !byId('error').hidden
-  if (isStale) return { text: 'disconnected', className: 'state stale' }
-  return { text: 'live', className: 'state live' }
+/** @param {boolean} isLive */
+function getStateName(isLive) {
+  if (isLive) return 'live'
+  if (isFrozen) return 'frozen'
+  return problem === '' ? 'loading' : 'disconnected'
 }
 
-/** Routes by the URL fragment, which holds the name of the lock to show, or the access token of a shared link. */
+/** Shows the view of the address. */
 async function route() {
-  const params = new URLSearchParams(location.hash.slice(1))
-  const linkToken = params.get('token')
-  if (linkToken !== null) {
-    saveToken(linkToken)
-    history.replaceState(null, '', location.pathname + location.search)
-  }
-  const previousName = name
-  name = params.get('name')
-  document.title = name === null ? 'Locks' : `${sanitize(name)} · Locks`
-  setText(byId('status'), '')
+  const linkToken = takeToken()
+  if (linkToken !== undefined) saveToken(linkToken)
+  const view = getView()
+  const shownName = snapshot?.view.name ?? null
+  if (view.name !== shownName) snapshot = undefined
+  document.title = view.name === null ? 'Locks' : `${sanitize(view.name)} · Locks`
+  search.value = view.search
+  sort.value = view.sort
+  if (sort.value === '') sort.selectedIndex = 0
+  render()
   await refresh()
-  if (name !== null) byId('name').focus()
-  else if (previousName !== null) focusLock(previousName)
+  if (view.name === shownName) return
+  if (view.name === null) focusLock(shownName ?? '')
+  else byId('name').focus()
+}
+
+function updateList() {
+  replaceView({ search: search.value, sort: sort.value })
+  void refresh()
 }
 
 /** Resumes polling, or stops it while the page is frozen or hidden. */
 function updatePolling() {
+  showState()
   if (isFrozen || document.hidden) clearTimeout(timer)
   else void refresh()
 }
 
-addEventListener('hashchange', route)
+addEventListener('hashchange', () => {
+  setText(byId('status'), '')
+  void route()
+})
 document.addEventListener('visibilitychange', updatePolling)
-search.addEventListener('input', refresh)
-sort.addEventListener('change', refresh)
+search.addEventListener('input', updateList)
+sort.addEventListener('change', updateList)
 byId('freeze').addEventListener('click', () => {
   isFrozen = !isFrozen
   setText(byId('freeze'), isFrozen ? 'Unfreeze' : 'Freeze view')
-  showState()
   updatePolling()
 })
 byId('login').addEventListener('submit', (event) => {
   event.preventDefault()
-  saveToken(token.value.trim())
+  saveToken(token.value)
   void refresh()
 })
-/** @param {(details: import('../reply.js').NameReply) => Promise<string | undefined>} action resolves to a status message */
+
+/** @param {(reply: import('../reply.js').NameReply, atMs: number) => Promise<string | undefined>} action resolves to a status message */
 async function runAction(action) {
-  if (details === undefined) return
-  const message = await action(details).catch(() => 'No response from the server. Check whether the change was made.')
+  const message = snapshot && (await action(snapshot.reply, snapshot.atMs))
   if (message === undefined) return
   setText(byId('status'), message)
-  await refresh()
+  await route()
 }
 byId('release').addEventListener('click', () => runAction(release))
 byId('release-slots').addEventListener('click', () => runAction(releaseSlots))
-byId('reset').addEventListener('click', () => runAction((reply) => reset(reply.isQuota ? (reply.partOf ?? '') : reply.name)))
-onReleaseHolder((index) => runAction((reply) => release(reply, reply.held[index])))
+byId('reset').addEventListener('click', () => runAction(reset))
+byId('holding').addEventListener('click', ({ target }) => {
+  const holderToken = target instanceof HTMLButtonElement ? target.closest('li')?.dataset.key : undefined
+  if (holderToken !== undefined) void runAction((reply, atMs) => release(reply, atMs, holderToken))
+})
 document.addEventListener('keydown', (event) => {
   if (event.target !== document.body && !(event.target instanceof HTMLAnchorElement)) return
-  if (event.key === '/' && name === null) {
+  if (event.key === '/' && getView().name === null) {
     event.preventDefault()
     search.focus()
   }
 })
 
+setInterval(showState, 1000)
 void route()

@@ -1,39 +1,34 @@
 /** Renders the details of one name: the holders and the queue of its lock, and its rate limiter. */
 
+import { createCard, createLocalCard } from './claim.mjs'
 import { showLimiter } from './limiter.mjs'
-import {
-  byId,
-  createLink,
-  element,
-  field,
-  formatDuration,
-  formatHolder,
-  formatLabeledProcess,
-  formatTime,
-  pluralize,
-  sanitize,
-  setText,
-  updateChildren,
-} from './text.mjs'
+import { byId, createLink, element, pluralize, sanitize, setText, updateChildren } from './text.mjs'
 
 /** The dashboard serves its own copy of this section, because it may have no access to the internet. */
 const MANUAL_SECTION = 'docs/errors.md#an-open-transaction'
 
-/** @param {import('../reply.js').NameReply} reply */
-export function showDetails(reply) {
+/**
+ * @param {import('../reply.js').NameReply} reply
+ * @param {number} atMs the time of the data
+ * @param {boolean} isLimiter the name is that of a rate limiter, even if the store has no entry of it
+ */
+export function showDetails(reply, atMs, isLimiter) {
   const { name, holders, usage, waiting, held, pending, allowRelease, rateLimiter, partOf, isQuota, turn, hint, stalledSlots } = reply
   setText(byId('name'), sanitize(name) || '(empty name)')
-  byId('wait-hint').hidden = hint === undefined
+  const isIdleLimiter = isLimiter && rateLimiter === undefined
+  const isUnused = holders + waiting === 0
+  byId('wait-hint').hidden = hint === undefined || (isIdleLimiter && isUnused)
   updateChildren(byId('wait-hint'), [createHint(hint ?? '', stalledSlots)])
 
   byId('limiter').hidden = rateLimiter === undefined
+  byId('idle-limiter').hidden = !isIdleLimiter
   if (rateLimiter !== undefined) showLimiter(rateLimiter)
-  const isOnlyLimiter = rateLimiter !== undefined && holders + waiting === 0
-  byId('lock').hidden = isOnlyLimiter
-  byId('same-name').hidden = rateLimiter === undefined
+  const hasLimiter = isLimiter || rateLimiter !== undefined
+  byId('lock').hidden = hasLimiter && isUnused
+  byId('same-name').hidden = !hasLimiter
 
   byId('part-of').hidden = partOf === undefined
-  updateChildren(byId('parent'), partOf === undefined ? [] : [createLink(partOf)])
+  updateChildren(byId('parent'), partOf === undefined ? [] : [createLink(partOf, 'limiter')])
 
   byId('turn').hidden = turn === undefined
   setText(byId('turn-owner'), sanitize(turn?.owner ?? ''))
@@ -54,11 +49,11 @@ export function showDetails(reply) {
   setText(byId('waiters'), waiting === 0 ? 'No waiters' : pluralize(waiting, 'waiter', 'waiters'))
   updateChildren(
     byId('holding'),
-    held.map((claim) => createCard(claim, canRelease && holders > 1)),
+    held.map((claim) => createCard(claim, atMs, canRelease && holders > 1)),
   )
   updateChildren(
     byId('queue'),
-    pending.map((claim) => (claim.position === undefined ? createLocalCard(claim) : createCard(claim, false))),
+    pending.map((claim) => (claim.position === undefined ? createLocalCard(claim, atMs) : createCard(claim, atMs))),
   )
 }
 
@@ -73,91 +68,11 @@ function createHint(hint, lockName) {
   if (!hint.endsWith(`${target}.`)) return element('span', '', sanitize(hint))
 
   const link = lockName === undefined ? createManualLink() : createLink(lockName)
-  return element('span', '', sanitize(hint.slice(0, -`${target}.`.length)), link, '.')
+  return element('span', '', sanitize(hint.slice(0, -` ${target}.`.length)), ' ', link, '.')
 }
 
 function createManualLink() {
   const link = element('a', '', MANUAL_SECTION)
   link.setAttribute('href', 'open-transaction.html')
   return link
-}
-
-/**
- * Calls `listener` with a holder's index when that holder's release button is clicked.
- *
- * @param {(index: number) => void} listener
- */
-export function onReleaseHolder(listener) {
-  const list = byId('holding')
-  list.addEventListener('click', ({ target }) => {
-    const card = target instanceof HTMLButtonElement ? target.closest('li') : null
-    if (card !== null) listener([...list.children].indexOf(card))
-  })
-}
-
-/**
- * @param {import('../../index.js').LockInfo} claim
- * @param {boolean} canRelease
- */
-function createCard(claim, canRelease) {
-  const {
-    label,
-    host,
-    pid,
-    position,
-    claims = 1,
-    heldMs = 0,
-    waitingMs = 0,
-    expiresInMs,
-    fencingToken,
-    priority = 0,
-    owner,
-    metadata = {},
-  } = claim
-  const isWaiter = position !== undefined
-  const head = element('p', 'head', element('bdi', 'who', formatHolder(claim)))
-  if (isWaiter) head.prepend(element('span', 'position', String(position)))
-  head.append(isWaiter ? createAge('waiting', waitingMs) : createAge('held', heldMs))
-  if (canRelease) head.append(element('button', 'danger', 'Release'))
-  const fields = element('dl', 'fields')
-  if (owner !== undefined) fields.append(field(isWaiter ? 'requested by' : 'acquired by', formatLabeledProcess(claim)))
-  else if (label && host !== undefined) fields.append(field('host', sanitize(host)), field('PID', String(pid ?? 'unknown')))
-  fields.append(field('mode', formatMode(claim)))
-  if (!isWaiter) fields.append(field('fencing token', String(fencingToken ?? 'none')), field('lease', formatLease(expiresInMs)))
-  if (claims > 1) fields.append(field('lock requests', claims.toLocaleString('en')))
-  if (priority !== 0) fields.append(field('priority', String(priority)))
-  for (const [key, value] of Object.entries(metadata)) fields.append(field(sanitize(key), sanitize(value)))
-  return element('li', 'card', head, fields)
-}
-
-/**
- * Describes requests that wait in their process: one run, or the number of those whose owners are unknown.
- *
- * @param {import('../../index.js').LockInfo} claim
- */
-function createLocalCard(claim) {
-  const { owner, claims = 1, waitingMs } = claim
-  const title = owner === undefined ? pluralize(claims, 'more request', 'more requests') : formatHolder(claim)
-  const head = element('p', 'head', element('bdi', 'who', title))
-  if (waitingMs !== undefined) head.append(createAge('waiting', waitingMs))
-  return element('li', 'card', head, element('dl', 'fields', field('requested by', formatLabeledProcess(claim))))
-}
-
-/**
- * @param {string} state
- * @param {number} ageMs
- */
-const createAge = (state, ageMs) => element('span', 'time', `${state} for ${formatDuration(ageMs)}, since ${formatTime(ageMs)}`)
-
-/**
- * In the SQLite store, a lock has no expiry and is held until its process exits.
- *
- * @param {number | undefined} expiresInMs
- */
-const formatLease = (expiresInMs) => (expiresInMs === undefined ? 'until the process exits' : `${formatDuration(expiresInMs)} left`)
-
-/** @param {import('../../index.js').LockInfo} claim */
-function formatMode({ mode, permits, limit }) {
-  if (mode === 'exclusive') return 'exclusive'
-  return limit === null ? 'shared' : `${permits} of ${pluralize(limit, 'permit', 'permits')}`
 }

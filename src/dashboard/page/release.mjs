@@ -1,30 +1,43 @@
-/** Force-releases a lock, or resets a rate limiter, after the user confirms. */
+/** Force-releases a lock, or resets a rate limiter, after the user confirms. Each action resolves to a status message, unless canceled. */
 
-import { request } from './ask.mjs'
-import { byId, formatDuration, formatLabeledProcess, pluralize, sanitize, setText } from './text.mjs'
+import { getView, replaceView } from './address.mjs'
+import { changeLock, getDataTimeMs, readLocks } from './ask.mjs'
+import { createCard } from './claim.mjs'
+import { byId, pluralize, sanitize, setText } from './text.mjs'
 
 const OWNER_RISK = "An owner's lock is meant to outlive its process. The workflow may still be running."
+const RELEASE_RISK = 'Work in progress is not stopped, and the next waiter may acquire the lock immediately.'
+const GUARD_RISK = 'An open transaction that called guard() still blocks the lock until it ends.'
+const RESET_RISK =
+  "This frees its used quota and ends any pause. Waiting calls start at once, and may exceed the provider's limit. Running calls keep their concurrency slots."
 
 const dialog = /** @type {HTMLDialogElement} */ (byId('confirm'))
 /** @type {(confirmed: boolean) => void} resolves the promise of the open dialog */
 let resolveDialog = () => {}
 
 /**
- * Prompts for confirmation and releases the lock. Resolves to a status message, or to undefined if the user cancels.
- *
  * @param {import('../reply.js').NameReply} reply the rendered state. Nothing is released if the holders have changed since.
- * @param {import('../../index.js').LockInfo} [selected] the only holder to release
+ * @param {number} atMs the time of that state
+ * @param {string} [token] the fencing token of the only holder to release
  */
-export async function release({ name, held, holders, newestToken, canGuard = false, partOf }, selected) {
-  if (held.length === 0) return undefined
-  const affected = selected === undefined ? held : [selected]
-  const mayBeGuarded = canGuard && partOf === undefined
-  if (!(await confirmRelease(name, affected, holders, selected !== undefined, mayBeGuarded))) return undefined
-  /** @type {Record<string, string>} */
-  const query = selected === undefined ? { name, newestToken: String(newestToken) } : { name, holder: String(selected.fencingToken) }
-  const response = await post(query)
-  const { released, error } = await response.json()
-  return response.ok ? `Released ${pluralize(released, 'holder', 'holders')}.` : `The lock was not released. ${error}`
+export async function release({ name, held, holders, holdersTag, canGuard, partOf }, atMs, token) {
+  const affected = held.filter(({ fencingToken }) => token === undefined || String(fencingToken) === token)
+  const scope = token === undefined && holders > 1 ? ` from all ${holders.toLocaleString('en')} holders` : ''
+  const warnings = [
+    token !== undefined && `${pluralize(holders - 1, 'other holder keeps', 'other holders keep')} the lock.`,
+    affected.some(({ owner }) => owner !== undefined) && OWNER_RISK,
+    RELEASE_RISK,
+    canGuard && partOf === undefined && GUARD_RISK,
+  ]
+  const cards = affected.map((holder) => createCard(holder, atMs))
+  const label = sanitize(name)
+  if (!(await confirm(`Force-release ${label}${scope}?`, warnings.filter(Boolean).join(' '), 'Release', cards))) return undefined
+
+  setText(byId('status'), `Releasing ${label}. Confirming the holder of a recent grant takes up to seven seconds.`)
+  const response = await changeLock(token === undefined ? { name, holders: holdersTag } : { name, holder: token })
+  if (response?.status !== 200) return describeFailure(response, `the lock ${label}`, 'released')
+  const { released } = response.body
+  return released === 0 ? `The holder no longer has ${label}.` : `Released ${pluralize(released, 'holder', 'holders')} of ${label}.`
 }
 
 /**
@@ -32,63 +45,47 @@ export async function release({ name, held, holders, newestToken, canGuard = fal
  *
  * @param {import('../reply.js').NameReply} reply
  */
-export async function releaseSlots({ stalledSlots }) {
-  if (stalledSlots === undefined) return undefined
-  const response = await request('locks.json', { name: stalledSlots })
-  const slots = await response.json()
-  if (!response.ok) return `The slots were not released. ${slots.error}`
-  return slots.holders === 0 ? 'No call has a slot any more.' : release(slots)
+export async function releaseSlots({ stalledSlots = '' }) {
+  const { status, body } = (await readLocks({ name: stalledSlots })) ?? {}
+  if (status !== 200) return `The slots were not released. ${sanitize(body?.error ?? 'No response from the server')}`
+  return body.holders === 0 ? 'No call has a slot any more.' : release(body, getDataTimeMs(body))
+}
+
+/** @param {import('../reply.js').NameReply} reply of a rate limiter, or of the lock of its quota */
+export async function reset({ name: shownName, isQuota, partOf = '' }) {
+  const name = isQuota ? partOf : shownName
+  const subject = `the rate limiter ${sanitize(name)}`
+  if (!(await confirm(`Reset ${subject}?`, RESET_RISK, 'Reset'))) return undefined
+
+  setText(byId('status'), `Resetting ${subject}.`)
+  const response = await changeLock({ rateLimiter: name })
+  if (getView().name === shownName) replaceView({ name, type: 'limiter' })
+  return response?.status === 200 ? `Reset ${subject}.` : describeFailure(response, subject, 'reset')
 }
 
 /**
- * Prompts for confirmation and resets a rate limiter. Resolves to a status message, or to undefined if the user cancels.
+ * Only a rejection by the handler shows that nothing has changed.
  *
- * @param {string} name
+ * @param {{ status: number, body: any } | undefined} response
+ * @param {string} subject
+ * @param {string} verb
  */
-export async function reset(name) {
-  const warning =
-    "This frees its used quota and ends any pause. Waiting calls start at once, and may exceed the provider's limit. Running calls keep their concurrency slots."
-  if (!(await confirm(`Reset the rate limiter ${sanitize(name)}?`, warning, 'Reset'))) return undefined
-  const response = await post({ rateLimiter: name })
-  const { error } = await response.json()
-  return response.ok ? 'The rate limiter was reset.' : `The rate limiter was not reset. ${error}`
-}
-
-/** @param {Record<string, string>} query */
-const post = (query) => request('release.json', query, { method: 'POST', headers: { 'x-halocksmith': 'release' } })
-
-/**
- * @param {string} name
- * @param {readonly import('../../index.js').LockInfo[]} affected the holders to release, oldest first
- * @param {number} holders
- * @param {boolean} isSingle whether other holders keep the lock
- * @param {boolean} mayBeGuarded whether a holder can have a transaction that called `guard()`
- */
-function confirmRelease(name, affected, holders, isSingle, mayBeGuarded) {
-  const holder = /** @type {import('../../index.js').LockInfo} */ (affected[0])
-  const releasesAll = holders > 1 && !isSingle
-  const scope = releasesAll ? ` from all ${holders.toLocaleString('en')} holders` : ''
-  const holderName =
-    holder.owner === undefined ? formatLabeledProcess(holder) : `${releasesAll ? 'owner' : 'Owner'} ${sanitize(holder.owner)}`
-  const heldFor = formatDuration(holder.heldMs ?? 0)
-  const others = holders > 1 ? ` ${pluralize(holders - 1, 'other holder keeps', 'other holders keep')} the lock.` : ''
-  const summary = releasesAll
-    ? `The oldest holder, ${holderName}, has held the lock for ${heldFor}.`
-    : `${holderName} has held the lock for ${heldFor}.${others}`
-  const risk = affected.some(({ owner }) => owner !== undefined) ? ` ${OWNER_RISK}` : ''
-  const transaction = mayBeGuarded ? ' An open transaction that called guard() still blocks the lock until it ends.' : ''
-  const warning = `${summary}${risk} Work in progress is not stopped, and the next waiter may acquire the lock immediately.${transaction}`
-  return confirm(`Force-release ${sanitize(name)}${scope}?`, warning, 'Release')
+function describeFailure(response, subject, verb) {
+  const reason = sanitize(response?.body?.error ?? 'No response from the server')
+  const isRejected = response !== undefined && response.status < 500
+  return isRejected ? `Nothing was ${verb}. ${reason}.` : `The outcome is unknown, so check ${subject}. ${reason}.`
 }
 
 /**
  * @param {string} title
  * @param {string} warning
  * @param {string} action the label of the button that confirms
+ * @param {Element[]} cards of the affected holders
  * @returns {Promise<boolean>}
  */
-function confirm(title, warning, action) {
+function confirm(title, warning, action, cards = []) {
   setText(byId('confirm-title'), title)
+  byId('affected').replaceChildren(...cards)
   setText(byId('warning'), warning)
   setText(byId('confirm-release'), action)
   dialog.showModal()

@@ -1,15 +1,21 @@
 /** Formatting and DOM helpers. Strings from the store are untrusted, and are never parsed as HTML. */
 
+import { toHref } from './address.mjs'
+
+/** A joiner between emoji or the letters of a script that needs one, and the tags of a regional flag. */
+const VISIBLE =
+  /(?<=[\p{scx=Arab}\p{M}\p{ExtPict}\p{EMod}])[\u200c\u200d](?=[^\P{L}\p{sc=Latn}]|\p{ExtPict})|\u{1f3f4}[\u{e0061}-\u{e007a}]{5}\u{e007f}/u
+/** Control characters, and spaces other than a single ordinary one inside the text. */
+const INVISIBLE = /(?<= )[ ]|^ | $|(?! )[\p{Cc}\p{Cf}\p{Z}]/u
+const ESCAPED = new RegExp(`(${VISIBLE.source})|${INVISIBLE.source}`, 'gu')
+
 /**
  * Escapes invisible and bidirectional control characters, so that one name cannot pass for another.
  *
  * @param {string} text
  */
-export function sanitize(text) {
-  return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (character) => {
-    return `\\u${(character.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`
-  })
-}
+export const sanitize = (text) =>
+  text.replace(ESCAPED, (character, visible) => visible ?? `\\u${(character.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`)
 
 /**
  * Formats a duration with at most two units: `1 h 5 min`, `12 s`.
@@ -32,13 +38,13 @@ export function formatDuration(ms) {
 }
 
 /**
- * Formats the time `agoMs` ago in 24-hour notation, as logs do, with the date unless it is today.
+ * Formats a time in 24-hour notation, as logs do, with the date unless it is today.
  *
- * @param {number} agoMs
+ * @param {number} atMs
  * @param {Intl.DateTimeFormatOptions} [seconds]
  */
-export function formatTime(agoMs, seconds = { second: '2-digit' }) {
-  const date = new Date(Date.now() - agoMs)
+export function formatTime(atMs, seconds = { second: '2-digit' }) {
+  const date = new Date(atMs)
   const time = date.toLocaleTimeString('en', { hour: '2-digit', minute: '2-digit', hourCycle: 'h23', ...seconds })
   const isToday = date.toDateString() === new Date().toDateString()
   return isToday ? time : `${date.toLocaleDateString('en', { day: 'numeric', month: 'short' })}, ${time}`
@@ -55,10 +61,11 @@ export const pluralize = (count, singular, plural) => `${count.toLocaleString('e
  * Returns a link to the details of a lock or a rate limiter.
  *
  * @param {string} name
+ * @param {'limiter' | null} type
  */
-export function createLink(name) {
+export function createLink(name, type = null) {
   const link = element('a', '', element('bdi', '', sanitize(name) || '(empty name)'))
-  link.setAttribute('href', `#${new URLSearchParams({ name })}`)
+  link.setAttribute('href', toHref({ name, type }))
   return link
 }
 
@@ -123,14 +130,34 @@ export function setText(target, text) {
 }
 
 /**
- * Updates the children of `parent` in place.
+ * Gives an element an identity for {@link updateChildren}.
+ *
+ * @param {string} key
+ * @param {HTMLElement} node
+ */
+export function withKey(key, node) {
+  node.dataset.key = key
+  return node
+}
+
+/**
+ * Updates the children of `parent` in place. A child is reused for the one with the same key, or without keys, the same position.
  *
  * @param {Element} parent
  * @param {readonly Element[]} children
  */
 export function updateChildren(parent, children) {
-  while (parent.children.length > children.length) parent.lastElementChild?.remove()
-  for (const [i, next] of children.entries()) patch(parent.children[i] ?? parent.appendChild(next), next)
+  const focused = document.activeElement
+  const byKey = (/** @type {readonly Element[]} */ nodes) => new Map(nodes.map((node, i) => [node.getAttribute('data-key') ?? i, node]))
+  const [existing, wanted] = [byKey([...parent.children]), byKey(children)]
+  for (const [key, node] of existing) if (!wanted.has(key)) node.remove()
+  for (const [i, [key, next]] of [...wanted].entries()) {
+    const current = existing.get(key) ?? next
+    if (parent.children[i] !== current) parent.insertBefore(current, parent.children[i] ?? null)
+    patch(current, next)
+  }
+  // Moving an element removes its focus.
+  if (focused instanceof HTMLElement && focused !== document.activeElement && focused.isConnected) focused.focus({ preventScroll: true })
 }
 
 /**
@@ -139,7 +166,7 @@ export function updateChildren(parent, children) {
  * @param {Node} current
  * @param {Node} next
  */
-export function patch(current, next) {
+function patch(current, next) {
   if (current.isEqualNode(next)) return
   if (current instanceof Text && next instanceof Text) {
     current.data = next.data

@@ -1790,6 +1790,31 @@ export const FAULTS = {
       foundBy: { file: 'test/dashboard/handler.ci.test.ts', title: 'requires allowRelease' },
     },
   ],
+  'A release hits the holders that the operator saw, or none': [
+    {
+      name: 'a release does not wait for the end of handoffs',
+      file: 'src/locks/release-shown.ts',
+      code: 'if (waitMs > 0) {',
+      replacement: 'if (waitMs < 0) {',
+      foundBy: { file: 'test/api/locksmith/dashboard.ci.test.ts', title: 'after a local handoff' },
+    },
+    {
+      name: 'the last handoff is not reported',
+      file: 'src/lease/shared-grant.ts',
+      code: 'this.wasHandedOff = true',
+      replacement: '',
+      foundBy: { file: 'test/api/locksmith/dashboard.ci.test.ts', title: 'after a local handoff' },
+    },
+  ],
+  'The dashboard never shows old data as live': [
+    {
+      name: 'old data is reported as new',
+      file: 'src/dashboard/query-cache.ts',
+      code: 'Math.round(monotonicMs() - this.loadedAtMs)',
+      replacement: '0',
+      foundBy: { file: 'test/dashboard/page-figures.ci.test.ts', title: 'the store refuses connections' },
+    },
+  ],
   'The dashboard refuses an unset token, and foreign hosts without a token': [
     {
       name: 'an undefined token opens the dashboard',

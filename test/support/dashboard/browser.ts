@@ -2,7 +2,7 @@
 
 import { accessSync, constants } from 'node:fs'
 import { delimiter, join } from 'node:path'
-import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core'
+import { type Browser, type BrowserContextOptions, chromium, type Locator, type Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, beforeEach, expect } from 'vitest'
 
 function findChromium(): string | undefined {
@@ -50,6 +50,22 @@ export function useBrowser(): (url: string, options?: BrowserContextOptions) => 
     await page.goto(url)
     return page
   }
+}
+
+export const getRow = (page: Page, name: string) => page.getByRole('row').filter({ has: page.getByRole('link', { name, exact: true }) })
+
+/** Resolves when the text is visible. The page polls once a second, or less often on a busy machine. */
+export const waitForText = (page: Page, text: string | RegExp) =>
+  page.getByText(text).filter({ visible: true }).first().waitFor({ timeout: 30_000 })
+
+export const linkTo = (name: string) => `#${new URLSearchParams({ name })}`
+
+export const PHONE = { viewport: { width: 360, height: 740 } }
+
+/** Whether a user sees all of an element without scrolling. */
+export async function isInViewport(locator: Locator): Promise<boolean> {
+  const box = await locator.boundingBox()
+  return box !== null && box.y >= 0 && box.y + box.height <= (locator.page().viewportSize()?.height ?? 0)
 }
 
 /** Returns the visible text whose contrast ratio is below the WCAG minimum of 4.5. */

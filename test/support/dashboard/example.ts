@@ -17,7 +17,8 @@ const LIMITER = {
   concurrency: undefined,
   waiting: 12,
   pausedMs: 0,
-  retryAfterMs: 44 * SECOND_MS,
+  retryAfterMs: 52 * SECOND_MS,
+  nextStartMs: 44 * SECOND_MS,
 }
 
 /** Invented values in the real format. */
@@ -32,10 +33,10 @@ const ROWS: readonly LockListRow[] = [
     { customer: '1042', step: 'pdf' },
     { waiting: 9, waitedMs: 31 * SECOND_MS, isStalled: true },
   ),
-  withOwner('run-42', row('cart:7', 'checkout', 'worker-1', 640, 12, undefined, { waiting: 3, waitedMs: 9 * SECOND_MS })),
+  withHolder({ owner: 'run-42' }, row('cart:7', 'checkout', 'worker-1', 640, 12, undefined, { waiting: 3, waitedMs: 9 * SECOND_MS })),
   row('encoders', 'media', 'worker-2', 977, 216, undefined, { holders: 5, usage: '5 of 5 permits', waiting: 2, waitedMs: 22 * SECOND_MS }),
   row('cron:nightly-report', 'cron', 'worker-2', 350, 420, { date: '2026-05-04' }),
-  row('leader:scheduler', 'scheduler', 'worker-1', 212, 1_100),
+  withHolder({ isLeader: true }, row('leader:scheduler', 'scheduler', 'worker-1', 212, 1_100)),
   row('import:prices', 'catalogue', 'worker-4', 1288, 64, { file: 'prices-0504.csv' }),
   ...Array.from({ length: 10 }, (_, i) => row(`customer:${1042 + i}`, 'web', `web-${(i % 3) + 1}`, 4100 + i, 2 + i)),
 ]
@@ -53,8 +54,8 @@ function row(
   return { name, holder, holders: 1, waiting: 0, waitedMs: 0, ...overrides }
 }
 
-function withOwner(owner: string, entry: LockListRow): LockListRow {
-  return { ...entry, holder: { ...(entry.holder as LockInfo), owner } }
+function withHolder(fields: Partial<LockInfo>, entry: LockListRow): LockListRow {
+  return { ...entry, holder: { ...(entry.holder as LockInfo), ...fields } }
 }
 
 const sumField = (field: 'holders' | 'waiting'): number => ROWS.reduce((sum, entry) => sum + entry[field], 0)
@@ -66,6 +67,12 @@ export function exampleReply(): ListReply {
     const past = Math.sin((i / POLL_COUNT) * Math.PI)
     return [MINUTE_MS - i * SECOND_MS, held - Math.round(5 * past + (i % 3 === 1 ? 1 : 0)), waiting - Math.round(9 * past ** 2)]
   })
-  const common = { allowRelease: false, store: 'Redis redis.internal:6379, prefix "lock:"', problem: undefined, nextInMs: SECOND_MS }
+  const common = {
+    allowRelease: false,
+    store: 'Redis redis.internal:6379, prefix "lock:"',
+    problem: undefined,
+    ageMs: 0,
+    nextInMs: SECOND_MS,
+  }
   return { ...common, names: ROWS.length, found: ROWS.length, rows: ROWS, history }
 }

@@ -1,13 +1,10 @@
-// Needs Chromium.
-
 import pg from 'pg'
-import type { Page } from 'playwright-core'
 import { describe, expect, test } from 'vitest'
 import { createDashboard } from '../../src/dashboard/index.js'
 import { guard } from '../../src/fence/index.js'
 import { createLocksmith, type Locksmith } from '../../src/index.js'
 import { createRateLimiter } from '../../src/rate-limit/index.js'
-import { findLowContrastText, useBrowser } from '../support/dashboard/browser.js'
+import { findLowContrastText, getRow, linkTo, useBrowser, waitForText } from '../support/dashboard/browser.js'
 import { exampleReply } from '../support/dashboard/example.js'
 import { proxyTo, useHttpServer } from '../support/dashboard/http.js'
 import { beginGracePeriod } from '../support/faults/grace-period.js'
@@ -24,12 +21,6 @@ const makeLocksmith = useLocksmiths(redis)
 const serve = useHttpServer()
 const open = useBrowser()
 
-const row = (page: Page, name: string) => page.getByRole('row').filter({ has: page.getByRole('link', { name, exact: true }) })
-/** Resolves when the text is visible. The page polls once a second, or less often on a busy machine. */
-const waitForText = (page: Page, text: string | RegExp) =>
-  page.getByText(text).filter({ visible: true }).first().waitFor({ timeout: 30_000 })
-const linkTo = (name: string) => `#${new URLSearchParams({ name })}`
-
 async function serveLocks(options = {}): Promise<{ locksmith: Locksmith; url: string }> {
   const locksmith = makeLocksmith({ name: 'dashboard' })
   return { locksmith, url: `${await serve(createDashboard(locksmith, options))}/` }
@@ -41,10 +32,10 @@ test('updates as a lock is acquired, a waiter joins and the holder releases', as
   await waitForText(page, 'No locks are held')
   const [first, second] = [makeLocksmith({ name: 'first' }), makeLocksmith({ name: 'second' })]
   const held = await first.acquire('invoice:42', { metadata: { order: '8841' } })
-  await row(page, 'invoice:42').getByText('first').waitFor()
-  expect(await row(page, 'invoice:42').innerText()).toMatch(new RegExp(`PID ${process.pid}\\s+order=8841`))
+  await getRow(page, 'invoice:42').getByText('first').waitFor()
+  expect(await getRow(page, 'invoice:42').innerText()).toMatch(new RegExp(`PID ${process.pid}\\s+order=8841`))
   const next = second.acquire('invoice:42')
-  await row(page, 'invoice:42').getByText('1', { exact: true }).waitFor()
+  await getRow(page, 'invoice:42').getByText('1', { exact: true }).waitFor()
   await page.getByRole('link', { name: 'invoice:42' }).click()
   await waitForText(page, '1 waiter')
   await waitForText(page, String(held.fencingToken))
@@ -68,7 +59,7 @@ test('explains a grace period on both pages, until it ends', async () => {
   const page = await open(url)
   const reason = /New locks wait, because the server was restarted .* ends in \d+ s/
   await waitForText(page, reason)
-  await row(page, 'invoice:42').waitFor()
+  await getRow(page, 'invoice:42').waitFor()
   expect(await findLowContrastText(page)).toEqual([])
   await page.getByRole('link', { name: 'invoice:42' }).click()
   await waitForText(page, 'No waiters')
@@ -83,7 +74,7 @@ test('shows the store, and how much of a semaphore is in use', async () => {
   const encoders = locksmith.semaphore('encoders', 5)
   const locks = [await encoders.acquire({ permits: 3 }), await encoders.acquire({ permits: 2 })]
   const page = await open(url)
-  await row(page, 'encoders').getByText('5 of 5 permits in use').waitFor()
+  await getRow(page, 'encoders').getByText('5 of 5 permits in use').waitFor()
   expect(await page.locator('#store').innerText()).toContain(`Redis 127.0.0.1:${redis.port}`)
   await page.getByRole('link', { name: 'encoders' }).click()
   await waitForText(page, '2 holders, 5 of 5 permits in use')
@@ -99,7 +90,7 @@ test('names the owner of a lock before its process, and lists waiting runs inste
   const [turn] = (await api.query({ prefix: 'idempotent:' })).held
   const last = api.acquire('cart:7', { owner: 'run-44', ttlMs, waitMs: ttlMs, idempotent: true })
   const page = await open(url)
-  expect(await row(page, 'cart:7').innerText()).toMatch(/owner run-42\s+acquired by api \(/)
+  expect(await getRow(page, 'cart:7').innerText()).toMatch(/owner run-42\s+acquired by api \(/)
   expect(await page.locator('#rows').innerText()).not.toContain('idempotent:')
   expect(await page.locator('#held').innerText()).toBe('1')
   await page.goto(url + linkTo(turn!.name))
@@ -110,7 +101,7 @@ test('names the owner of a lock before its process, and lists waiting runs inste
   expect(await page.locator('#holding').innerText()).toMatch(/^owner run-42.*acquired by\s+api \(/s)
   expect(await page.locator('#queue').innerText()).toMatch(/owner run-43.*requested by\s+api \(/s)
   await page.getByRole('button', { name: 'Force release' }).click()
-  expect(await page.locator('#warning').innerText()).toMatch(/^Owner run-42 has held the lock for .* meant to outlive its process/)
+  expect(await page.getByRole('dialog').innerText()).toMatch(/owner run-42\s+held for .* meant to outlive its process/s)
   await page.locator('#confirm-release').click()
   await (await waiting).release()
   await (await last).release()
@@ -139,7 +130,7 @@ describe('on a store with guard()', () => {
     expect(await findLowContrastText(page)).toEqual([])
     await page.getByRole('link', { name: 'All locks' }).click()
     await waitForText(page, 'an open transaction may block it')
-    expect(await row(page, 'stock').innerText()).toContain('not moving')
+    expect(await getRow(page, 'stock').innerText()).toContain('not moving')
     expect(await findLowContrastText(page)).toEqual([])
     await page.getByRole('link', { name: 'stock' }).click()
     await page.getByRole('link', { name: 'docs/errors.md#an-open-transaction' }).click()
@@ -193,7 +184,7 @@ describe('a rate limiter', () => {
     const lock = await locksmith.acquire('llm')
     const { waiting } = await exhaust(locksmith)
     const page = await open(url)
-    const limiterRow = row(page, 'llm').filter({ hasText: 'rate limiter' })
+    const limiterRow = getRow(page, 'llm').filter({ hasText: 'rate limiter' })
     expect(await limiterRow.innerText()).toMatch(/5 of 5 calls\s+next in \d+ min.*\s+1\s+for /)
     expect(await page.locator('#rows tr').count()).toBe(2)
     expect(await page.locator('#held').innerText()).toBe('1')
@@ -218,7 +209,7 @@ describe('a rate limiter', () => {
     const { locksmith, url } = await serveLocks()
     await createRateLimiter(locksmith, 'llm', { windowMs: 60_000, maxCalls: 5 }).pause(600_000)
     const page = await open(url, { colorScheme: 'dark' })
-    expect(await row(page, 'llm').innerText()).toMatch(/0 of 5 calls\s+paused for \d+ min/)
+    expect(await getRow(page, 'llm').innerText()).toMatch(/0 of 5 calls\s+paused for \d+ min/)
     expect(await findLowContrastText(page)).toEqual([])
     await page.getByRole('link', { name: 'llm' }).click()
     await waitForText(page, 'its pause ends in')
@@ -255,7 +246,7 @@ test('the chart has one line for holders and one for waiters, as in the picture 
   const reply = exampleReply()
   await page.route('**/locks.json?*', (route) => route.fulfill({ json: reply }))
   await page.goto(url)
-  await row(page, 'invoice:8841').waitFor()
+  await getRow(page, 'invoice:8841').waitFor()
   const lines = await page.locator('#chart path').evaluateAll((paths) => paths.map((path) => path.getAttribute('d') ?? ''))
   expect(lines.map((line) => line.match(/[\d.]+[ ,][\d.]+/g)?.length)).toEqual([reply.history.length, reply.history.length])
   // See `npm run docs:dashboard`.
@@ -272,12 +263,12 @@ describe('force release', () => {
     const page = await open(url + linkTo('job'))
     const button = page.getByRole('button', { name: 'Force release' })
     await button.click()
-    expect(await page.getByRole('dialog').innerText()).toMatch(/Force-release job\?[\s\S]*hung \(.*\) has held the lock for/)
+    expect(await page.getByRole('dialog').innerText()).toMatch(/Force-release job\?\s+hung\s+held for .*PID/s)
     await page.getByRole('button', { name: 'Cancel' }).click()
     held.assertHeld()
     await button.click()
     await page.getByRole('button', { name: 'Release', exact: true }).click()
-    await waitForText(page, 'Released 1 holder.')
+    await waitForText(page, 'Released 1 holder of')
     await next
     await eventually(async () => expect(held.state).toBe('lost'))
   })
@@ -290,9 +281,9 @@ describe('force release', () => {
     await page.getByRole('button', { name: 'Force release all 3' }).waitFor()
     // Holders are listed oldest first.
     await page.getByRole('listitem').getByRole('button', { name: 'Release' }).nth(1).click()
-    expect(await page.getByRole('dialog').innerText()).toMatch(/has held the lock for .*\. 2 other holders keep the lock\./)
+    expect(await page.getByRole('dialog').innerText()).toMatch(/held for .*2 other holders keep the lock\./s)
     await page.getByRole('dialog').getByRole('button', { name: 'Release' }).click()
-    await waitForText(page, 'Released 1 holder.')
+    await waitForText(page, 'Released 1 holder of')
     await eventually(async () => expect(held.map(({ state }) => state)).toEqual(['held', 'lost', 'held']))
   })
 
@@ -309,10 +300,10 @@ test('shows an alert during a server outage and recovers afterwards', async () =
   const { locksmith, url } = await serveLocks()
   await locksmith.acquire('a')
   const page = await open(url)
-  await row(page, 'a').waitFor()
+  await getRow(page, 'a').waitFor()
   await redis.server.kill()
-  await page.getByRole('alert').getByText('may be out of date').waitFor({ timeout: 30_000 })
-  expect(await row(page, 'a').count()).toBe(1)
+  await page.getByRole('alert').getByText('is out of date').waitFor({ timeout: 30_000 })
+  expect(await getRow(page, 'a').count()).toBe(1)
   await redis.server.start()
   await page.getByRole('alert').waitFor({ state: 'hidden', timeout: 30_000 })
   await waitForText(page, 'live')
@@ -367,11 +358,11 @@ test('can be operated with the keyboard alone', async () => {
   await locksmith.acquire('alpha')
   await locksmith.acquire('omega')
   const page = await open(url)
-  await row(page, 'omega').waitFor()
+  await getRow(page, 'omega').waitFor()
   const focused = () => page.evaluate<string>('document.activeElement.textContent')
   await page.keyboard.press('/')
   await page.keyboard.type('omega')
-  await row(page, 'alpha').waitFor({ state: 'detached' })
+  await getRow(page, 'alpha').waitFor({ state: 'detached' })
   for (const expected of [/Most waiters/, /^omega$/]) {
     await page.keyboard.press('Tab')
     expect(await focused()).toMatch(expected)
@@ -430,11 +421,11 @@ test('prompts for the token, or reads it from the URL and removes it there', asy
   await waitForText(page, 'Invalid access token.')
   await page.getByLabel('Access token').fill(token)
   await page.keyboard.press('Enter')
-  await row(page, 'a').waitFor()
+  await getRow(page, 'a').waitFor()
   await page.reload()
-  await row(page, 'a').waitFor()
+  await getRow(page, 'a').waitFor()
   const other = await open(`${url}#token=${token}`)
-  await row(other, 'a').waitFor()
+  await getRow(other, 'a').waitFor()
   expect(other.url()).toBe(url)
 })
 
@@ -452,14 +443,14 @@ test('explains the fix behind a proxy that hides the host name', async () => {
   const page = await open(`${byName(forwardingProxy, 'locks.test')}/${linkTo('a')}`)
   await page.getByRole('button', { name: 'Release' }).first().click()
   await page.getByRole('dialog').getByRole('button', { name: 'Release' }).click()
-  await waitForText(page, 'Released 1 holder.')
+  await waitForText(page, 'Released 1 holder of')
 })
 
 test('stops polling while the view is frozen', async () => {
   const { locksmith, url } = await serveLocks()
   await locksmith.acquire('a')
   const page = await open(url)
-  await row(page, 'a').waitFor()
+  await getRow(page, 'a').waitFor()
   let requests = 0
   page.on('request', () => {
     requests += 1
