@@ -1,6 +1,8 @@
-// Runs the recipes of docs/single-flight.md for a write that arrives during a run. Each instance has its own connection to Redis.
+// Runs the recipes of docs/single-flight.md for a write that arrives during a run, and for an early refresh.
 
-import { expect, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
+import { createLocksmith } from '../../src/index.js'
+import { FakeClock, TestStore } from '../../src/testing/index.js'
 import { getGuideExample } from '../support/guides.js'
 import { useLocksmiths, waitForWaiters } from '../support/locksmiths.js'
 import { useRedis } from '../support/servers/redis.js'
@@ -8,13 +10,10 @@ import { until } from '../support/util/until.js'
 
 const makeLocksmith = useLocksmiths(useRedis())
 
-/** Returns a new instance's locksmith, and the functions that `code` declares. */
-function createInstance(code: string, scope: object) {
+/** Returns an instance's locksmith, by default with its own connection to Redis, and the functions that `code` declares. */
+function createInstance(code: string, scope: object, locksmith = makeLocksmith()) {
   const names = code.match(/(?<=function )\w+/g)
-  return new Function('locksmith', ...Object.keys(scope), `${code}\nreturn { locksmith, ${names} }`)(
-    makeLocksmith(),
-    ...Object.values(scope),
-  )
+  return new Function('locksmith', ...Object.keys(scope), `${code}\nreturn { locksmith, ${names} }`)(locksmith, ...Object.values(scope))
 }
 
 /** Returns a value, and a job that reads it. The job's first run lasts until `finishFirstRun()`. */
@@ -84,4 +83,58 @@ test.for([
   source.finishFirstRun()
   const [outcome] = await Promise.allSettled([hung])
   expect(Object(outcome).reason?.code).toBe(errorCode)
+})
+
+describe('refreshing early', () => {
+  const MINUTE_MS = 60_000
+  const createToken = (id: string) => ({ access_token: id, expires_in: 3_600 })
+
+  /** Returns two instances that have received the token `first`, which lasts for an hour. */
+  async function createFleet() {
+    const clock = new FakeClock()
+    const store = new TestStore({ clock })
+    const requestToken = vi.fn(async () => createToken('second')).mockResolvedValueOnce(createToken('first'))
+    const log = vi.fn()
+    const scope = { requestToken, Date: { now: () => clock.now() }, console: { error: log } }
+    const code = getGuideExample('single-flight', 'Refreshing early')
+    const instances = [1, 2].map(() => createInstance(code, scope, createLocksmith({ store })))
+    onTestFinished(async () => {
+      await Promise.all([...instances.map(({ locksmith }) => locksmith.close()), clock.advance(10_000)])
+    })
+    const getTokens = () => Promise.all(instances.map(async ({ getToken }) => (await getToken()).access_token))
+    expect(await getTokens()).toEqual(['first', 'first'])
+    return { clock, requestToken, log, getTokens }
+  }
+
+  test('callers get the old token while one instance requests the next', async () => {
+    const { clock, requestToken, getTokens } = await createFleet()
+    let hasResponded = false
+    requestToken.mockImplementationOnce(async () => {
+      await until(() => hasResponded)
+      return createToken('second')
+    })
+    await clock.advance(56 * MINUTE_MS)
+    expect(await getTokens()).toEqual(['first', 'first'])
+    await clock.advance(1_000)
+    expect(await getTokens()).toEqual(['first', 'first'])
+    hasResponded = true
+    await until(async () => (await getTokens()).every((token) => token === 'second'))
+    expect(requestToken).toHaveBeenCalledTimes(2)
+  })
+
+  test('a failed refresh is logged, and a later call repeats it', async () => {
+    const { clock, requestToken, log, getTokens } = await createFleet()
+    requestToken.mockRejectedValueOnce(new Error('not now'))
+    await clock.advance(56 * MINUTE_MS)
+    expect(await getTokens()).toEqual(['first', 'first'])
+    await until(() => log.mock.calls.length)
+    await until(async () => (await getTokens()).every((token) => token === 'second'))
+  })
+
+  test('callers wait instead of getting a token that is about to expire', async () => {
+    const { clock, requestToken, getTokens } = await createFleet()
+    await clock.advance(59.5 * MINUTE_MS)
+    expect(await getTokens()).toEqual(['second', 'second'])
+    expect(requestToken).toHaveBeenCalledTimes(2)
+  })
 })

@@ -1,6 +1,7 @@
 // Runs the examples of the task pages on locks, and checks the results and failures that those pages state.
 
 import { execFile } from 'node:child_process'
+import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -133,4 +134,29 @@ describe('the failures', () => {
     await store.disconnect()
     await expect(locksmith.tryUsing('report:7', () => {})).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   })
+})
+
+test.for([
+  ['returns', 'at once'],
+  ['aborts the signal option', 'when the callback has stopped'],
+  ['releases its lock', 'at once'],
+] as const)('a leader that %s is replaced %s', async ([step, time]) => {
+  const { clock, locksmith, other } = createProcesses()
+  const controller = new AbortController()
+  const work = new AbortController()
+  const leading = locksmith.lead('leader', { signal: controller.signal }, async (lock) => {
+    if (step === 'returns') return
+    if (step === 'releases its lock') await lock.release()
+    else controller.abort()
+    expect(lock.signal.aborted).toBe(true)
+    await once(work.signal, 'abort')
+  })
+  await clock.advance(1_000)
+  expect((await other.tryUsing('leader', () => {})).ran).toBe(time === 'at once')
+  work.abort()
+  await leading
+
+  let hasLedAgain = false
+  await locksmith.lead('leader', () => void (hasLedAgain = true))
+  expect(hasLedAgain).toBe(true)
 })
