@@ -105,13 +105,13 @@ class Dashboard {
   private async handleLocks(request: IncomingMessage, query: URLSearchParams): Promise<HttpReply> {
     if (!hasToken(request, this.settings.token)) return unauthorized(request)
     await this.cache.refresh()
-    const { summaries, problem, ageMs, nextInMs, gracePeriod } = this.cache
+    const { summaries, freshness, nextInMs, gracePeriod } = this.cache
     const store = getStoreLabel(this.locksmith)
     // An empty list would wrongly suggest that no locks are held.
-    if (summaries === undefined) return json(503, { error: problem, store })
+    if (summaries === undefined) return json(503, { error: freshness.problem, store })
     const listed = summaries.rows
     const isPaused = gracePeriod !== undefined
-    const common = { allowRelease: this.settings.allowRelease, store, names: listed.length, problem, ageMs, nextInMs, gracePeriod }
+    const common = { allowRelease: this.settings.allowRelease, store, names: listed.length, ...freshness, nextInMs, gracePeriod }
     const canGuard = supportsGuard(this.locksmith)
     const name = query.get('name')
     if (name !== null) return json(200, { ...common, ...getLockDetails(summaries, name, canGuard, isPaused) } satisfies NameReply)

@@ -39,7 +39,7 @@ export class QueryCache {
 
   constructor(private readonly locksmith: Pick<Locksmith, 'query'>) {}
 
-  /** Resolves when `summaries` is fresh, or `problem` says why it is not. Never rejects. */
+  /** Resolves when `summaries` is fresh, or `freshness` says why it is not. Never rejects. */
   async refresh(): Promise<void> {
     if (this.inFlight === undefined && monotonicMs() < this.nextAtMs) return
     this.inFlight ??= this.load().finally(() => {
@@ -48,12 +48,9 @@ export class QueryCache {
     await (this.summaries === undefined ? this.inFlight : waitAtMost(MAX_WAIT_MS, systemClock, this.inFlight))
   }
 
-  get problem(): string | undefined {
-    return this.lastError ?? (this.inFlight === undefined ? undefined : 'The store has not answered the last query yet')
-  }
-
-  get ageMs(): number {
-    return Math.round(monotonicMs() - this.loadedAtMs)
+  get freshness(): Pick<BaseReply, 'problem' | 'isLoading' | 'snapshotId' | 'ageMs'> {
+    const { lastError, inFlight, loadedAtMs } = this
+    return { problem: lastError, isLoading: inFlight !== undefined, snapshotId: loadedAtMs, ageMs: Math.round(monotonicMs() - loadedAtMs) }
   }
 
   /** Makes the next `refresh()` query the store. */

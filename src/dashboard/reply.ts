@@ -10,8 +10,12 @@ export interface BaseReply {
   readonly store: string
   /** The total number of lock names. */
   readonly names: number
-  /** Why the data comes from an earlier query than the last one, if it does. */
+  /** The error message of the last query, if it failed. The data then comes from an earlier query. */
   readonly problem: string | undefined
+  /** The store has not answered the last query yet, so the data comes from an earlier one. */
+  readonly isLoading: boolean
+  /** The same in all replies with the data of one query. */
+  readonly snapshotId: number
   /** The time since the store returned the data. All other times in the reply, except `nextInMs`, count from that moment. */
   readonly ageMs: number
   /** The time until the cached data expires and the page should poll again. */

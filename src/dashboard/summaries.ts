@@ -17,7 +17,7 @@ import {
 } from '../locks/limiter-summary.js'
 import { joinTokens } from '../locks/release-shown.js'
 import { addWaitingRuns, isTurn } from '../locks/run-summary.js'
-import { getWaitHint, getWaitReason, toSlotsName, UNUSED_LOCK_HINT, WAIT_HINTS } from '../locks/wait-reason.js'
+import { getWaitHint, getWaitReason, isLongHoldExpected, toSlotsName, UNUSED_LOCK_HINT, WAIT_HINTS } from '../locks/wait-reason.js'
 import { forEachYielding, mapYielding } from '../util/async/yielding.js'
 import type { BaseReply, LimiterDetails, ListReply, LockListRow, NameReply } from './reply.js'
 
@@ -59,7 +59,8 @@ function summarize({ name, held, pending, limiter }: LockGroup): LockSummary {
   const waitedMs = pending.reduce((longest, info) => Math.max(longest, info.waitingMs ?? 0), 0)
   // The age of used quota is not a hold time.
   if (limiter !== undefined) return { name, held, pending, heldMs: 0, waiting, waitedMs, limiter }
-  const oldestFirst = held.length > 1 ? held.toSorted((a, b) => (b.heldMs ?? 0) - (a.heldMs ?? 0)) : held
+  const oldestFirst =
+    held.length > 1 ? held.toSorted((a, b) => (b.heldMs ?? 0) - (a.heldMs ?? 0) || (a.fencingToken ?? 0) - (b.fencingToken ?? 0)) : held
   return { name, held: oldestFirst, pending, heldMs: oldestFirst[0]?.heldMs ?? 0, waiting, waitedMs }
 }
 
@@ -104,7 +105,8 @@ export async function searchLocks(
 const toRow = (lock: LockSummary, canGuard: boolean, isPaused: boolean): LockListRow => {
   const { name, held, waiting, waitedMs, limiter } = lock
   const reason = isPaused ? undefined : getWaitReason(lock, canGuard)
-  const stall = waiting > 0 && reason !== undefined && { isStalled: true }
+  const isMeantToLast = held.length > 0 && held.every(isLongHoldExpected)
+  const stall = waiting > 0 && reason !== undefined && !isMeantToLast && { isStalled: true }
   if (limiter !== undefined)
     return {
       name,

@@ -52,6 +52,11 @@ function getReportDueMs({ holderUpdate, sharedGrant }: Lease): number {
   return isUnreported ? sharedGrant.receivedAtMs + MAX_HANDOFF_AGE_MS : Number.POSITIVE_INFINITY
 }
 
+/** Whether a lease is due only for that report, which leaves its expiry as it is. */
+export function isDueForReport(lease: Lease): boolean {
+  return lease.dueMs === getReportDueMs(lease) && lease.state === 'held' && !lease.needsConfirmation
+}
+
 /** Returns when to repeat a failed renewal. An owner's lock is polled anyway, so its delays double, up to an eighth of the remaining time. */
 export function getRetryDueMs(lease: Lease, nowMs: number): number {
   const remainingMs = lease.deadlineMs - nowMs

@@ -7,9 +7,9 @@ import type { LockInfo } from './lock-info.js'
 
 /**
  * From this age on, the token of a grant is that of its holder: local handoffs have ended, and the last one has been reported. The margin
- * is for the delivery of the grant and of that report.
+ * is for a grant that its process has found only by polling, and for the delivery of that report.
  */
-const SETTLED_AGE_MS = MAX_HANDOFF_AGE_MS + 2_000
+const SETTLED_AGE_MS = MAX_HANDOFF_AGE_MS + 3_000
 
 interface Operator {
   query(filter: { name: string }): Promise<{ held: readonly LockInfo[] }>

@@ -60,9 +60,10 @@ export function getWaitReason(group: LockGroup, canGuard: boolean): WaitReason |
   }
 
   const hasRoomFor = createRoomCheck(held)
-  if (hasRoomFor(first) || !held.every(isOld) || held.every(isLongHoldExpected)) return undefined
+  if (hasRoomFor(first) || !held.every(isOld)) return undefined
   if (held.every(isReader)) return 'readers'
-  return pending.some(hasRoomFor) ? 'order' : 'holder'
+  if (pending.some(hasRoomFor)) return 'order'
+  return held.every(isLongHoldExpected) ? undefined : 'holder'
 }
 
 /** Returns the lines that explain the result of {@link getWaitReason}, if any. */
@@ -97,5 +98,5 @@ function createRoomCheck(held: readonly LockInfo[]): (request: LockInfo) => bool
 
 const getSlots = (group: LockGroup): LockInfo[] => group.held.filter(({ name }) => name === toSlotsName(group.name))
 const isOld = ({ heldMs = 0 }: LockInfo): boolean => heldMs >= MIN_STALLED_MS
-const isLongHoldExpected = ({ owner, isLeader }: LockInfo): boolean => owner !== undefined || isLeader === true
+export const isLongHoldExpected = ({ owner, isLeader }: LockInfo): boolean => owner !== undefined || isLeader === true
 const isReader = ({ mode, limit }: LockInfo): boolean => mode === 'shared' && limit === null

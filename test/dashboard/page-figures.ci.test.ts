@@ -33,7 +33,10 @@ describe('in an outage', () => {
     proxy.resetConnections()
   }
 
-  const getAgeSeconds = async (page: Page) => Number(/, (\d+) s old$/.exec(await page.locator('#data-time').innerText())?.[1])
+  const getAgeSeconds = async (page: Page) => {
+    const [, minutes = 0, seconds = 0] = /, (?:(\d+) min )?(?:(\d+) s )?old$/.exec(await page.locator('#data-time').innerText()) ?? []
+    return 60 * Number(minutes) + Number(seconds)
+  }
 
   test.each([
     ['the store refuses connections', 'store', cut],
@@ -49,21 +52,23 @@ describe('in an outage', () => {
     fail(proxies[part])
     await waitForText(page, 'disconnected')
 
-    const readFigures = async () => {
-      const text = await page.locator('#holding').innerText()
-      const [, hours = 0, minutes = 0, seconds = 0] = (/since .*(\d\d):(\d\d):(\d\d)/.exec(text) ?? []).map(Number)
-      return { durations: text.replaceAll(/since .*/g, ''), sinceSeconds: hours * 3_600 + minutes * 60 + seconds }
-    }
+    // After midnight, the times get a date.
+    const readFigures = async () => (await page.locator('#holding').innerText()).replaceAll(/since \w+ \d+,/g, 'since')
     const [before, ageSeconds] = [await readFigures(), await getAgeSeconds(page)]
     await expect.poll(() => getAgeSeconds(page), { timeout: 30_000 }).toBeGreaterThan(ageSeconds + 3)
     expect(await readFigures()).toEqual(before)
     for (const selector of ['#data-time', '#error']) expect(await isInViewport(page.locator(selector))).toBe(true)
     expect(await findLowContrastText(page)).toEqual([])
+    if (part === 'store') {
+      await page.reload()
+      await waitForText(page, '12 holders')
+      expect(await getAgeSeconds(page)).toBeGreaterThan(ageSeconds + 2)
+    }
 
     proxies[part].heal()
     if (fail === cut) await proxies[part].accept()
     await waitForText(page, /^live$/)
-    expect(await page.locator('#data-time').innerText()).toMatch(/^data of [^,]+$/)
+    expect(await page.locator('#data-time').innerText()).not.toContain('old')
   })
 
   test("does not show one lock under another's address", async () => {

@@ -34,10 +34,7 @@ test('a focused Release button stays with its holder when an earlier one leaves'
   const locks = await holdJobs()
   const page = await open((await serveLocks()) + linkTo('jobs'))
   await getCard(page, 'job-2').getByRole('button').focus()
-  // Holders of the same millisecond are listed in any order.
-  const [firstJob = ''] = /job-(?!2\b)\d+/.exec(await page.locator('#holding').innerText()) ?? []
-  const finished = locks[Number(firstJob.slice('job-'.length))]!
-  await finished.release()
+  await locks[0]!.release()
   await waitForText(page, '11 holders')
   await page.keyboard.press('Enter')
 

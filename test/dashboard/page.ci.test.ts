@@ -279,8 +279,11 @@ describe('force release', () => {
     const held = [await slots.acquire(), await slots.acquire(), await slots.acquire()]
     const page = await open(url + linkTo('encode'))
     await page.getByRole('button', { name: 'Force release all 3' }).waitFor()
-    // Holders are listed oldest first.
-    await page.getByRole('listitem').getByRole('button', { name: 'Release' }).nth(1).click()
+    await page
+      .getByRole('listitem')
+      .filter({ hasText: String(held[1]?.fencingToken) })
+      .getByRole('button', { name: 'Release' })
+      .click()
     expect(await page.getByRole('dialog').innerText()).toMatch(/held for .*2 other holders keep the lock\./s)
     await page.getByRole('dialog').getByRole('button', { name: 'Release' }).click()
     await waitForText(page, 'Released 1 holder of')

@@ -35,7 +35,7 @@ async function request(path, query, timeoutMs, options = {}) {
 
 /** The handler waits for a slow store for half of this time. */
 const READ_TIMEOUT_MS = 6000
-/** The handler may first wait seven seconds to confirm the holder. */
+/** The handler may first wait eight seconds to confirm the holder. */
 const CHANGE_TIMEOUT_MS = 20_000
 
 /**

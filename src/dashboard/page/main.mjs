@@ -16,9 +16,9 @@ const sort = /** @type {HTMLSelectElement} */ (byId('sort'))
 const token = /** @type {HTMLInputElement} */ (byId('token'))
 
 /**
- * The last data from the server, the view that it was requested for, when it was true, and when newer data is due.
+ * The last data from the server, the view that it was requested for, when it was true, and until when it counts as live.
  *
- * @type {{ reply: any, view: import('./address.mjs').View, atMs: number, dueMs: number } | undefined}
+ * @type {{ reply: any, view: import('./address.mjs').View, atMs: number, liveUntilMs: number } | undefined}
  */
 let snapshot
 /** Why the last request has brought no fresh data, or ''. */
@@ -41,13 +41,24 @@ async function refresh() {
   const reply = response?.body
   const hasData = response?.status === 200
   needsLogin = response?.status === 401 || reply?.needsToken === true
-  if (hasData) snapshot = { reply, view, atMs: getDataTimeMs(reply), dueMs: Date.now() + reply.nextInMs }
+  if (hasData) snapshot = createSnapshot(reply, view)
   if (needsLogin) snapshot = undefined
   problem = describeProblem(reply, hasData)
   if (reply !== undefined) setText(byId('store'), sanitize(reply.store ?? ''))
   render()
   if (needsLogin) token.focus()
   else if (!isFrozen && !document.hidden) timer = setTimeout(refresh, hasData ? reply.nextInMs + 20 : RETRY_MS)
+}
+
+/**
+ * @param {import('../reply.js').BaseReply} reply
+ * @param {import('./address.mjs').View} view
+ */
+function createSnapshot(reply, view) {
+  // The delay of each reply would otherwise move the times of the same data.
+  const previous = reply.snapshotId !== undefined && reply.snapshotId === snapshot?.reply.snapshotId ? snapshot : undefined
+  const liveUntilMs = reply.isLoading ? 0 : Date.now() + reply.nextInMs + OVERDUE_MS
+  return { reply, view, atMs: previous?.atMs ?? getDataTimeMs(reply), liveUntilMs }
 }
 
 /**
@@ -80,7 +91,7 @@ function render() {
 
 /** The age of old data is the only figure that advances without a reply. */
 function showState() {
-  const isLive = !isFrozen && problem === '' && snapshot !== undefined && Date.now() < snapshot.dueMs + OVERDUE_MS
+  const isLive = !isFrozen && problem === '' && snapshot !== undefined && Date.now() < snapshot.liveUntilMs
   const state = getStateName(isLive)
   const age = snapshot === undefined || isLive ? '' : `, ${formatDuration(Date.now() - snapshot.atMs)} old`
   setText(byId('state'), state)

@@ -33,7 +33,7 @@ export async function release({ name, held, holders, holdersTag, canGuard, partO
   const label = sanitize(name)
   if (!(await confirm(`Force-release ${label}${scope}?`, warnings.filter(Boolean).join(' '), 'Release', cards))) return undefined
 
-  setText(byId('status'), `Releasing ${label}. Confirming the holder of a recent grant takes up to seven seconds.`)
+  setText(byId('status'), `Releasing ${label}. Confirming the holder of a recent grant takes up to eight seconds.`)
   const response = await changeLock(token === undefined ? { name, holders: holdersTag } : { name, holder: token })
   if (response?.status !== 200) return describeFailure(response, `the lock ${label}`, 'released')
   const { released } = response.body

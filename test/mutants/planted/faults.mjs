@@ -1810,7 +1810,7 @@ export const FAULTS = {
     {
       name: 'old data is reported as new',
       file: 'src/dashboard/query-cache.ts',
-      code: 'Math.round(monotonicMs() - this.loadedAtMs)',
+      code: 'Math.round(monotonicMs() - loadedAtMs)',
       replacement: '0',
       foundBy: { file: 'test/dashboard/page-figures.ci.test.ts', title: 'the store refuses connections' },
     },

@@ -71,6 +71,8 @@ export function exampleReply(): ListReply {
     allowRelease: false,
     store: 'Redis redis.internal:6379, prefix "lock:"',
     problem: undefined,
+    isLoading: false,
+    snapshotId: 1,
     ageMs: 0,
     nextInMs: SECOND_MS,
   }

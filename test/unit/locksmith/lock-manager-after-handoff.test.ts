@@ -1,7 +1,9 @@
 import { describe, expect, test, vi } from 'vitest'
 import type { HeldLock } from '../../../src/locks/held-lock.js'
 import { EXCLUSIVE } from '../../../src/locks/mutex.js'
+import { VERIFY_TTL_MS } from '../../../src/store/store.js'
 import { toPublicId } from '../../../src/util/claim-id.js'
+import { MAX_HANDOFF_AGE_MS } from '../../../src/util/time/lease-timing.js'
 import {
   acquireAndHandOff,
   acquireLock,
@@ -54,7 +56,7 @@ describe('a lock received by handoff', () => {
     expect(entry.lock?.state).toBe('held')
   })
 
-  test('is renewed with the token of the current holder', async () => {
+  test('is reported with the token of the current holder when handoffs end', async () => {
     const first = await acquireLock()
     const entry = startAcquire()
     await flushPromises()
@@ -63,15 +65,17 @@ describe('a lock received by handoff', () => {
     void first.release()
     await flushPromises()
     await store.take('release').reply({ status: 'released' })
-    await clock.advance(TTL_MS / 3)
+    await clock.advance(MAX_HANDOFF_AGE_MS - 100)
+    expect(store.pending).toEqual([])
+    await clock.advance(100)
     const renewal = store.take('renew')
     const holder = { fencingToken: FIRST_TOKEN + 1, info: '["h",1]' }
-    expect(renewal.args).toEqual(['a', sharedGrantId(), TTL_MS, holder, 0])
+    expect(renewal.args).toEqual(['a', sharedGrantId(), VERIFY_TTL_MS, holder, 0])
     // The holder update is resent until the store acknowledges it.
     await renewal.fail(unreachableFailure())
     await clock.advance(1_000)
     const retry = store.take('renew')
-    expect(retry.args[3]).toEqual(holder)
+    expect(retry.args.slice(2, 4)).toEqual([TTL_MS, holder])
     await retry.reply(heldReply())
     await clock.advance(TTL_MS / 3)
     expect(store.take('renew').args[3]).toBeUndefined()
@@ -201,11 +205,12 @@ describe('query()', () => {
     expect(holders).toEqual([{ ...local, fencingToken: second.fencingToken, info: '["h",1]', ageMs: 20 }, remote])
   })
 
-  test('returns the record from the store once the store has been updated', async () => {
+  test('keeps the age of the current local holder once the store has been updated', async () => {
     const { second } = await acquireAndHandOff()
-    const local = { ...record, id: sharedGrantId(), info: 'i', fencingToken: second.fencingToken, expiresInMs: 500 }
+    const local = { ...record, id: sharedGrantId(), info: '["h",1]', fencingToken: second.fencingToken, expiresInMs: 500 }
     vi.spyOn(store, 'query').mockResolvedValue({ held: [local], pending: [] })
-    expect((await lockManager.query({})).held).toEqual([local])
+    await clock.advance(2)
+    expect((await lockManager.query({})).held).toEqual([{ ...local, ageMs: 2 }])
   })
 
   test('lists local-only waiters after the waiters in the store', async () => {

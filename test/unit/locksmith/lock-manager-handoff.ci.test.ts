@@ -127,7 +127,7 @@ describe('release()', () => {
   test('by a previous holder does not affect the current holder', async () => {
     const { first, second } = await acquireAndHandOff()
     await expect(first.release()).resolves.toEqual({ released: false, reason: 'already released' })
-    await clock.advance(TTL_MS / 4)
+    await clock.advance(TTL_MS / 8)
     await first[Symbol.asyncDispose]()
     expect(store.pending).toEqual([])
     expect(second.state).toBe('held')
