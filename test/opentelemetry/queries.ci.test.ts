@@ -111,9 +111,17 @@ test('the documented table lists every metric with its type, unit and attributes
     const labels = new Set(samples.flatMap(([, metricLabels]) => [...metricLabels]).filter((label) => /^(halocksmith_|error_)/.test(label)))
     return [metric.replace(/_total$/, ''), types[metric], unit, [...labels].sort().join()].join(' ')
   })
+  const [, exception = '', ofAll = '', ofLocks = ''] =
+    /^All metrics except `(.+?)\*` have the attribute `(.+?)`\. Those of locks also have \[`(.+?)`/m.exec(page) ?? []
+  const getSharedAttributes = (metric: string): string[] => {
+    if (metric.startsWith(exception)) return []
+    return metric.startsWith('halocksmith.rate_limit.') ? [ofAll] : [ofAll, ofLocks]
+  }
   const documented = [...page.matchAll(/^\| `(halocksmith\.[\w.]+)` \| (\w+) \| `(.+?)` \| (.*?) ?\| /gm)].map(
-    ([, metric, type, unit, attributes = '']) =>
-      [metric, type, unit, (attributes.match(/[\w.]+/g) ?? []).sort().join()].join(' ').replaceAll('.', '_'),
+    ([, metric = '', type, unit, others = '']) => {
+      const attributes = [...getSharedAttributes(metric), ...(others.match(/[\w.]+/g) ?? [])]
+      return [metric, type, unit, attributes.sort().join()].join(' ').replaceAll('.', '_')
+    },
   )
   expect(documented.sort()).toEqual(exported.sort())
   expect(documented).toHaveLength(11)
