@@ -40,22 +40,10 @@ const TRANSCRIPTS = {
     }
     return terminal.text.replace(/\n\$$/, '')
   },
-  async top() {
-    await startBackgroundClaims(
-      'halocksmith run migration -- sleep 60',
-      'halocksmith run --slots 2 encode -- sleep 60',
-      'halocksmith run --slots 2 encode -- sleep 60',
-      'sleep 2; halocksmith run migration -- sleep 60',
-      'sleep 2; halocksmith run migration -- sleep 60',
-    )
-    const terminal = openTerminal(9)
-    terminal.type('halocksmith top', 'Enter')
-    return `$ halocksmith top\n${await terminal.shows(/quit/)}`
-  },
 }
 
-function openTerminal(rows = 24) {
-  const terminal = new Terminal({ HALOCKSMITH_URL: `file:${dir}` }, 80, rows)
+function openTerminal() {
+  const terminal = new Terminal({ HALOCKSMITH_URL: `file:${dir}` }, 80, 24)
   terminals.push(terminal)
   return terminal
 }

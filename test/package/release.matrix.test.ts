@@ -263,7 +263,7 @@ describe('the override of proper-lockfile', () => {
     const project = await install('npm', dependencies)
     writeManifest(project, { dependencies, ...overrides })
     await expect(runManager('npm', project, 'update', 'proper-lockfile')).rejects.toThrow('EOVERRIDE')
-    writeManifest(project, { dependencies: { ...DEPENDENCIES, 'halocksmith-lockfile': '^3' }, ...overrides })
+    writeManifest(project, { dependencies: { ...DEPENDENCIES, 'halocksmith-lockfile': '^4' }, ...overrides })
     await runManager('npm', project, 'update', 'proper-lockfile')
     expect(await runProgram('npm', project, PROGRAM)).toBe(AFTER)
   })

@@ -78,7 +78,7 @@ describe('on a Cluster', () => {
     )
   })
 
-  // GLIDE does not report that it has reconnected to a node: see docs/redis-clients.md.
+  // GLIDE does not report that it has reconnected to a node: see docs/internals/edge-cases.md.
   test.for(libraries.filter(({ clientId }) => clientId !== 'GLIDE'))('$name: a reconnect reveals lost locks', async (library, context) => {
     await expectLossReported(await connect(library, cluster.seeds, context), async (name) => {
       const node = await cluster.getOwner(name)
