@@ -12,6 +12,7 @@ import type { AddressInfo } from 'node:net'
 import { uptime } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { MongoClient } from 'mongodb'
 import pg from 'pg'
 import postgresJs3 from 'postgres-3-4-9'
 import { describe, expect, onTestFinished, test } from 'vitest'
@@ -140,6 +141,7 @@ async function expectSameLocksInCommand(flags: string, env: Env, changed: string
 describe('the store', () => {
   testRow('Call `createLocksmith()` without a store', async (url) => {
     expect(() => after.open({})).toThrow(url)
+    expect(() => after.open({ redis: { port: redis.port } })).toThrow(onTestPort(url))
     const options = { url: undefined, redis: { port: redis.port } }
     await expectSameLocks(options, { ...options, ...toOptions(onTestPort(url)) })
   })
@@ -298,6 +300,14 @@ describe('callbacks', () => {
     const locksmith = after.open({ url: redis.url })
     await expect(lose(locksmith)).rejects.toMatchObject({ code: 'LOCK_LOST' })
     expect(await lose(locksmith, toOptions(option))).toBe(1)
+
+    const outlastClose = (version: Version, options = {}) => {
+      const closing = version.open({ url: redis.url })
+      return closing.using('other', options, () => closing.close())
+    }
+    await outlastClose(before)
+    await expect(outlastClose(after)).rejects.toMatchObject({ code: 'LOCK_LOST' })
+    await outlastClose(after, toOptions(option))
 
     const restored = await locksmith.restore((await locksmith.acquire('job')).serialize())
     await locksmith.forceRelease('job')
@@ -575,6 +585,29 @@ describe('databases', () => {
     expect(() => after.open({ client })).toThrow(option)
   })
 
+  testRow('Pass a MongoDB client', async () => {
+    const client = await new MongoClient(mongodb.url, { monitorCommands: true }).connect()
+    onTestFinished(() => client.close())
+    const db = client.db()
+    const imitation = { databaseName: db.databaseName, command: db.command.bind(db), listCollections: db.listCollections.bind(db) }
+    const commands: unknown[] = []
+    client.on('commandStarted', (command) => commands.push(command))
+
+    const options = { prefix: 'client:', onWarning() {} }
+    await after.open({ ...options, client }).using('job', () => {})
+    expect(commands).toEqual([])
+    await expectSameLocks({ ...options, client: imitation }, { ...options, client })
+    expect(commands).not.toEqual([])
+  })
+
+  testRow('Lock a name that ends with', async () => {
+    const url = await createDatabaseUrl()
+    const lock = (version: Version, name: string) => version.open({ url }).using(name, () => 'ran')
+    expect(await lock(before, 'job\u0001grace')).toBe('ran')
+    await expect(lock(after, 'job\u0001grace')).rejects.toMatchObject(REFUSED)
+    expect(await lock(after, 'job:grace')).toBe('ran')
+  })
+
   testRow('Call `guard()` in a copy', async () => {
     const original = await postgres.createDatabase()
     const first = before.open({ url: original.url() })
@@ -665,6 +698,24 @@ describe('proxies, leaders, limiters and large inputs', () => {
     expect(await request(before, 2 ** 20 + 1)).toBe('ran')
     await expect(request(after, 2 ** 20 + 1)).rejects.toThrow(/1048576|1,048,576|1 MiB/)
     expect(await request(after, 2 ** 20)).toBe('ran')
+  })
+
+  testRow("Close a locksmith while a rate limiter's", async (_, step) => {
+    const startCall = async (version: Version) => {
+      const { FakeClock, TestStore } = version.load('/testing')
+      const clock = new FakeClock()
+      const locksmith: Locksmith = version.load().createLocksmith({ store: new TestStore({ clock }) })
+      const limiter = version.load('/rate-limit').createRateLimiter(locksmith, 'api', { maxCalls: 1, windowMs: 60_000 })
+      await new Promise((onStart) => void limiter.using(() => new Promise(onStart)))
+      return { locksmith, clock }
+    }
+    await (await startCall(before)).locksmith.close()
+
+    const { locksmith, clock } = await startCall(after)
+    const closing = locksmith.close().then(() => 'closed')
+    expect(await Promise.race([closing, clock.advance(1_000).then(() => 'open')])).toBe('open')
+    await new Function('locksmith', 'clock', `return (async () => { ${step} })()`)(locksmith, clock)
+    expect(await closing).toBe('closed')
   })
 
   testRow('Use one name for rate limiters', async () => {
