@@ -502,6 +502,14 @@ describe('the command line', () => {
     await expectSameLocksInCommand(`--sentinels ${sentinelAddresses.join()}`, env, `${assignment} $CLI run`)
   })
 
+  testRow('Rely on `doctor` to fail', async (flag) => {
+    const line = `$CLI doctor --url ${redis.url}`
+    const out = expect.stringContaining('does not sync every write')
+    expect(await before.shell(line).exited).toMatchObject({ code: 1, out })
+    expect(await after.shell(line).exited).toMatchObject({ code: 0, out })
+    expect(await after.shell(`${line} ${flag}`).exited).toMatchObject({ code: 1, out })
+  })
+
   testRow('Rely on the exit code of `run`', async (suffix) => {
     // The holder is not notified of a deleted key.
     const flush = `"${process.execPath}" -e "require('net').connect(${redis.port}).end('FLUSHALL\\r\\n').resume()"`
