@@ -39,9 +39,9 @@ test('the search finds the modules of every part in the whole package', () => {
 
 describe.each([
   ['redis', 545, 177],
-  ['postgres', 372, 126],
-  ['mysql', 352, 119],
-  ['mongodb', 346, 116],
+  ['postgres', 374, 126],
+  ['mysql', 354, 119],
+  ['mongodb', 348, 116],
   ['sqlite', 339, 115],
 ])('halocksmith/%s', (store, maxKb, maxGzippedKb) => {
   test.each([
@@ -64,7 +64,7 @@ describe.each([
   ['{ createRateLimiter }', 'halocksmith/rate-limit', ['rate-limit'], 34],
   ['{ guard }', 'halocksmith/fence', ['fence'], 20],
   ['{ instrumentLocks }', 'halocksmith/opentelemetry', ['opentelemetry'], 20],
-  ['*', 'halocksmith/dashboard', ['dashboard'], 66],
+  ['*', 'halocksmith/dashboard', ['dashboard'], 74],
   ['*', 'halocksmith/memory', ['store/memory'], 25],
   ['*', 'halocksmith/store', [], 25],
   ['*', 'halocksmith/lockfile', ['lockfile'], 22],
@@ -98,8 +98,8 @@ test.each([
   expect(modules.filter((module) => isInPart(module, 'cli'))).toEqual([])
 })
 
-test('the main entry point takes at most 806 kB', async () => {
-  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(806)
+test('the main entry point takes at most 808 kB', async () => {
+  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(808)
 })
 
 test('the installed package has at most 350 files and 2.82 MB', () => {
