@@ -3,8 +3,8 @@
 
 import { parseArgs } from 'node:util'
 import { installPackages } from '../scripts/nested-packages.mjs'
-import { getContenders } from './contenders/index.mjs'
-import { BENCH_DIR, describeMachine } from './harness/packages.mjs'
+import { createBaseline, getContenders } from './contenders/index.mjs'
+import { BASELINE, BENCH_DIR, describeMachine } from './harness/packages.mjs'
 import { isInstalled, STORES, startStore } from './harness/stores.mjs'
 import { formatTable } from './harness/table.mjs'
 import { stopAll, Worker } from './harness/workers.mjs'
@@ -23,6 +23,7 @@ import { stopAll, Worker } from './harness/workers.mjs'
  * @typedef {object} Workload the exports of a file in `workloads/`. Its `createWorker` is called by `harness/worker.mjs`
  * @property {(bench: Bench) => Promise<import('./harness/table.mjs').Table[]>} run
  * @property {readonly string[]} [stores] default: all
+ * @property {'contender' | 'repeat'} [baseline] how the build in `BENCH_BASELINE` is measured: beside the other contenders, or in a second pass
  */
 
 const WORKLOADS = [
@@ -67,15 +68,19 @@ console.log(describeMachine())
 for (const name of options.workloads) {
   /** @type {Workload} */
   const workload = await import(`./workloads/${name}.mjs`)
-  for (const store of options.stores) if (workload.stores?.includes(store) ?? true) await run(name, workload, store)
+  for (const store of options.stores.filter((store) => workload.stores?.includes(store) ?? true)) {
+    await run(name, workload, store)
+    if (workload.baseline === 'repeat' && BASELINE.dir !== undefined) await run(name, workload, store, BASELINE.dir)
+  }
 }
 
 /**
  * @param {string} name
  * @param {Workload} workload
  * @param {string} storeName
+ * @param {string} [packageDir] the build that all processes load instead of the measured one
  */
-async function run(name, workload, storeName) {
+async function run(name, workload, storeName, packageDir) {
   if (!isInstalled(storeName)) return console.log(`\nNot installed: the server for ${name} on ${storeName}.`)
   const store = await startStore(storeName, { fsync: !options['no-fsync'] })
   const profileOptions = options.profile === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${options.profile}`]
@@ -85,16 +90,17 @@ async function run(name, workload, storeName) {
   const started = []
   /** @type {Bench['startWorkers']} */
   const startWorkers = async (setups, workload = name) => {
-    const workers = setups.map(() => new Worker(nodeOptions))
+    const workers = setups.map((setup) => new Worker(nodeOptions, /** @type {{ packageDir?: string }} */ (setup).packageDir ?? packageDir))
     started.push(...workers)
     await Promise.all(workers.map((worker, i) => worker.call('start', { workload, setup: setups[i] })))
     return workers
   }
   try {
-    console.log(`\n## ${name} on ${storeName} (${store.version})`)
+    console.log(`\n## ${name} on ${storeName} (${store.version})${packageDir === undefined ? '' : `, with ${BASELINE.title}`}`)
     const { contenders, missing } = await getContenders(store)
     // A tiny run starts every contender in one workload only.
     if (options.tiny && name !== 'latency') contenders.splice(2)
+    if (workload.baseline === 'contender' && BASELINE.dir !== undefined) contenders.splice(1, 0, await createBaseline(store))
     const scale = options.tiny ? 'tiny' : 'full'
     const tables = await workload.run({ store, contenders, startWorkers, scale, overrides: options.overrides })
     for (const table of tables) console.log(`\n${formatTable(table)}`)

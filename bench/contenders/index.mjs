@@ -1,7 +1,7 @@
 // @ts-check
 /** The lock implementations to measure. Each library is loaded only in the processes that measure it. */
 import { getInstalledVersion } from '../../scripts/nested-packages.mjs'
-import { BENCH_DIR } from '../harness/packages.mjs'
+import { BASELINE, BENCH_DIR } from '../harness/packages.mjs'
 
 /**
  * @typedef {object} LockHandle
@@ -24,6 +24,7 @@ import { BENCH_DIR } from '../harness/packages.mjs'
  * @property {string} module a file in this directory, without its extension
  * @property {string} [factory] the module's export that creates a {@link Locker} from a URL; default: `connect`
  * @property {readonly string[]} [packages] from `bench/package.json`
+ * @property {string | undefined} [packageDir] another build of halocksmith, which its processes load
  * @property {boolean} [cannotWait] `acquire` fails if the lock is held, so only uncontended workloads apply
  */
 
@@ -87,6 +88,17 @@ export async function getContenders(store) {
     else contenders.push({ ...entry, id, url: await store.createUrl(id) })
   }
   return { contenders, missing }
+}
+
+/**
+ * Returns the build in `BENCH_BASELINE` as a contender.
+ *
+ * @param {import('../harness/stores.mjs').Store} store
+ * @returns {Promise<Contender>}
+ */
+export async function createBaseline(store) {
+  const id = 'baseline'
+  return { id, title: BASELINE.title, module: 'halocksmith', packageDir: BASELINE.dir, url: await store.createUrl(id) }
 }
 
 /** @param {import('../main.mjs').Bench} bench */

@@ -15,7 +15,7 @@ const { bin, exports } = readManifest(PACKAGE_ROOT)
 export const BENCH_DIR = fileURLToPath(new URL('bench', ROOT))
 export const CLI = fileURLToPath(new URL(bin.halocksmith, PACKAGE_ROOT))
 
-/** The build that `clients` and `cpu` compare with. By default it is the measured build itself, so the ratios show the noise. */
+/** The build to compare with. By default it is the measured build itself, so that `clients` and `cpu` show the noise. */
 export const BASELINE = describeBuild(BENCH_BASELINE ? pathToFileURL(join(BENCH_BASELINE, '/')) : PACKAGE_ROOT)
 
 /** @param {URL} root */
@@ -27,7 +27,8 @@ function readManifest(root) {
 function describeBuild(root) {
   const manifest = readManifest(root)
   const title = root.href === PACKAGE_ROOT.href ? 'itself' : `halocksmith ${manifest.version}`
-  return { title, entryUrl: new URL(manifest.exports['.'].import.default, root).href }
+  const dir = root.href === PACKAGE_ROOT.href ? undefined : fileURLToPath(root)
+  return { title, dir, entryUrl: new URL(manifest.exports['.'].import.default, root).href }
 }
 
 /**

@@ -18,10 +18,11 @@ export class Worker {
   /** @type {Error | undefined} */
   #exitError
 
-  /** @param {readonly string[]} nodeOptions */
-  constructor(nodeOptions) {
+  /** @param {readonly string[]} nodeOptions @param {string} [packageDir] the build that it loads instead of the measured one */
+  constructor(nodeOptions, packageDir) {
+    const env = { ...process.env, ...(packageDir !== undefined && { BENCH_PACKAGE: packageDir }) }
     // The `advanced` serialization preserves typed arrays.
-    this.#child = fork(WORKER_PATH, { execArgv: [...nodeOptions], serialization: 'advanced' })
+    this.#child = fork(WORKER_PATH, { execArgv: [...nodeOptions], env, serialization: 'advanced' })
     this.#child.on('message', (/** @type {{ call: number, result: any, error?: string }} */ { call, result, error }) => {
       const pending = this.#pending.get(call)
       this.#pending.delete(call)

@@ -5,6 +5,8 @@ import { compareUnderContention } from '../harness/contention-rounds.mjs'
 
 export { createWorker } from '../harness/contention-rounds.mjs'
 
+export const baseline = 'contender'
+
 export const PARAMS = {
   full: { processes: 8, claims: 4, workMs: 1, rounds: 5, roundMs: 1_000, warmUpMs: 500 },
   tiny: { processes: 2, claims: 2, workMs: 1, rounds: 1, roundMs: 100, warmUpMs: 20 },

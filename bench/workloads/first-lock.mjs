@@ -10,6 +10,7 @@ import { callAll, stopAll } from '../harness/workers.mjs'
 /** @typedef {import('../contenders/index.mjs').Contender} Contender */
 
 export const stores = ['sqlite']
+export const baseline = 'contender'
 
 const TIMEOUT_MS = 30_000
 const PARAMS = {

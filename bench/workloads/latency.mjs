@@ -7,6 +7,8 @@ import { stopAll } from '../harness/workers.mjs'
 
 export { createWorker } from '../harness/sequential-cycles.mjs'
 
+export const baseline = 'contender'
+
 export const PARAMS = {
   full: { rounds: 5, cycles: 500, warmUpMs: 1_500 },
   tiny: { rounds: 1, cycles: 10, warmUpMs: 0 },

@@ -11,6 +11,7 @@ import { median } from '../harness/stats.mjs'
 import { callAll, stopAll } from '../harness/workers.mjs'
 
 export const stores = ['sqlite']
+export const baseline = 'contender'
 
 const PARAMS = {
   full: { starts: 21, rounds: 31, cycles: 100, takeovers: 600, processes: 6, burst: 200, crowd: 300 },
@@ -20,16 +21,15 @@ const OPTIONS = { realpath: false, onCompromised() {} }
 const RETRIES = { forever: true, minTimeout: 5, maxTimeout: 100, randomize: true }
 const require = createRequire(import.meta.url)
 
-/** @typedef {{ title: string, path: string, file: string }} Library */
+/** @typedef {{ title: string, module: string, file: string }} Library */
 
 /** @param {import('../main.mjs').Bench} bench */
 export async function run(bench) {
   const { starts, rounds, cycles, takeovers, processes, burst, crowd } = PARAMS[bench.scale]
-  const libraries = bench.contenders.map(({ id, url }) => {
+  const libraries = bench.contenders.map(({ id, url, module, packageDir }) => {
     const dir = url.slice('file:'.length)
     mkdirSync(dir)
-    const path = id === 'halocksmith' ? fileURLToPath(entryPoint('./lockfile', 'require')) : require.resolve(id)
-    return { title: id, path, file: join(dir, 'data') }
+    return { title: id, module, packageDir, file: join(dir, 'data') }
   })
   const firstMs = await interleave(starts, libraries, async (library) => {
     const started = await bench.startWorkers([library])
@@ -80,7 +80,8 @@ async function countFailedTakeovers(bench, library) {
 }
 
 /** @param {Library} library */
-export function createWorker({ path, file }) {
+export function createWorker({ module, file }) {
+  const path = module === 'halocksmith' ? fileURLToPath(entryPoint('./lockfile', 'require')) : require.resolve(module)
   /** @type {(() => Promise<void>) | undefined} */
   let release
   return {

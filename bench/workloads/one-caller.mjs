@@ -4,6 +4,8 @@ import { compareUnderContention } from '../harness/contention-rounds.mjs'
 
 export { createWorker } from '../harness/contention-rounds.mjs'
 
+export const baseline = 'contender'
+
 /** With a constant duration of work, a waiter that polls could predict each release. */
 const LOAD = { claims: 1, workMs: 5, maxWorkMs: 20 }
 export const PARAMS = {

@@ -10,6 +10,8 @@ import { countSqliteTransactions, createWorkerMeter } from '../harness/sqlite-tr
 import { metered } from '../harness/stores.mjs'
 import { callAll, stopAll } from '../harness/workers.mjs'
 
+export const baseline = 'repeat'
+
 const PARAMS = {
   full: { jobCounts: [2_000, 20_000], roundTripMs: 100, limitMs: 600_000 },
   tiny: { jobCounts: [2, 20], roundTripMs: 20, limitMs: 60_000 },

@@ -6,6 +6,8 @@ import { median } from '../harness/stats.mjs'
 
 export { createWorker } from '../harness/queue-cycles.mjs'
 
+export const baseline = 'repeat'
+
 const TIMEOUT_MS = 30_000
 const PARAMS = {
   full: { processes: 4, short: 100, long: 1_000, warmUpMs: 700, rounds: 3, roundMs: 700 },

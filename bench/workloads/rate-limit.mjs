@@ -9,6 +9,8 @@ import { BENCH_DIR, entryPoint } from '../harness/packages.mjs'
 import { metered } from '../harness/stores.mjs'
 import { callAll, stopAll } from '../harness/workers.mjs'
 
+export const baseline = 'repeat'
+
 const PARAMS = {
   full: { processes: 3, callers: 10, maxCalls: 100, windowMs: 2_000, windows: 10 },
   tiny: { processes: 2, callers: 2, maxCalls: 4, windowMs: 1_000, windows: 2 },

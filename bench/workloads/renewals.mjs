@@ -6,6 +6,8 @@ import { getLockName } from '../harness/bulk-locks.mjs'
 import { startDelayProxy } from '../harness/delay-proxy.mjs'
 import { stopAll } from '../harness/workers.mjs'
 
+export const baseline = 'repeat'
+
 const PARAMS = {
   full: { locks: 10_000, roundTripsMs: [10, 100] },
   tiny: { locks: 10, roundTripsMs: [2] },

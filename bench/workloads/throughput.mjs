@@ -6,6 +6,8 @@ import { compare, interleave } from '../harness/rounds.mjs'
 import { percentile } from '../harness/stats.mjs'
 import { metered } from '../harness/stores.mjs'
 
+export const baseline = 'contender'
+
 export const IN_FLIGHT = 256
 /** A process is slow right after being idle, so each round starts with `rewarmMs` of unmeasured cycles. */
 const PARAMS = {
