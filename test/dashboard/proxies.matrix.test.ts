@@ -43,7 +43,8 @@ async function release(page: Page): Promise<void> {
   await page.getByRole('dialog').getByRole('button', { name: 'Release' }).click()
 }
 
-const expectLost = (held: HeldLock) => eventually(() => expect(held.state).toBe('lost'))
+/** A release first waits until the grant is eight seconds old. */
+const expectLost = (held: HeldLock) => eventually(() => expect(held.state).toBe('lost'), { timeoutMs: 30_000 })
 
 describe('nginx with its default configuration', () => {
   test.each<[string, string]>([
