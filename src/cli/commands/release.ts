@@ -74,7 +74,7 @@ export async function releaseCommand(
 
     if (!values.yes && !(await confirm(selected, getReleaseQuestion(selected)))) return { code: EXIT.busy, message: 'nothing was released' }
 
-    // A prompt or a token names particular grants. Otherwise, the user means whoever has the lock.
+    // A prompt or a token names particular grants. Otherwise, the release applies to the current holders.
     const isExact = !values.yes || selector === String(held[0]?.fencingToken)
     const count = await (isExact ? releaseExactly(locksmith, selected, selector) : locksmith.forceRelease(name, selectedHolder))
     if (count === undefined) {
