@@ -22,6 +22,11 @@ const MAX_CONFIRMATIONS = 5
 /** What decides whether a request is exempt from a pause. */
 type GatedClaim = Pick<ClaimRequest, 'name' | 'ttlMs' | 'minReplicas'>
 
+/** The sender of a request. Once it is closed, it has canceled the request, and would not release a grant that a later one obtains. */
+interface Sender {
+  readonly isClosed: boolean
+}
+
 type OnReply = (reply: ClaimReply) => void
 type OnFailure = (error: unknown) => void
 
@@ -58,7 +63,7 @@ export class GraceGate {
    * Like `LockStore.acquire()`, but fails with a {@link GraceFailure} during a grace period. It takes callbacks, because a promise of its own
    * would add 3% to the CPU time of a cycle.
    */
-  acquire(request: ClaimRequest, role: Role | undefined, onReply: OnReply, onFailure: OnFailure): void {
+  acquire(request: ClaimRequest, role: Role | undefined, sender: Sender, onReply: OnReply, onFailure: OnFailure): void {
     if (this.monitor === undefined) return void this.store.acquire(request).then(onReply, onFailure)
 
     const watch = this.watch(request.name)
@@ -66,9 +71,9 @@ export class GraceGate {
     const needsReply = request.acceptCachedResult === true || request.ticket > 0
     const pause = needsReply ? undefined : getBlockingPause(watch, request, role)
     // After a flush, the wait is usually too short to be worth another round trip.
-    if (watch === undefined || pause === undefined || pause.cause === 'flush') return this.send(request, role, onReply, onFailure)
+    if (watch === undefined || pause === undefined || pause.cause === 'flush') return this.send(request, role, sender, onReply, onFailure)
     this.whenOpen(watch, request, role)
-      .then(() => this.send(request, role, onReply, onFailure))
+      .then(() => this.send(request, role, sender, onReply, onFailure))
       .catch(onFailure)
   }
 
@@ -132,7 +137,8 @@ export class GraceGate {
     for (const watch of this.watches.values()) watch.close()
   }
 
-  private send(request: ClaimRequest, role: Role | undefined, onReply: OnReply, onFailure: OnFailure): void {
+  private send(request: ClaimRequest, role: Role | undefined, sender: Sender, onReply: OnReply, onFailure: OnFailure): void {
+    if (sender.isClosed) return onFailure(createCanceledFailure())
     const { doubtCount } = this
     this.store.acquire(request).then((reply) => {
       if (reply.status === 'waiting') this.reportIfPaused(request, role)
@@ -141,7 +147,7 @@ export class GraceGate {
       const watch = this.watch(request.name)
       if (watch === undefined) return onReply(reply)
       const isUsable = watch.lastDoubt <= doubtCount && watch.refusal === undefined && isOpen(watch, request, role)
-      return isUsable ? onReply(reply) : this.withhold(reply, watch, doubtCount, request, role).then(onReply, onFailure)
+      return isUsable ? onReply(reply) : this.withhold(reply, watch, doubtCount, request, role, sender).then(onReply, onFailure)
     }, onFailure)
   }
 
@@ -157,6 +163,7 @@ export class GraceGate {
     doubtCount: number,
     request: ClaimRequest,
     role: Role | undefined,
+    sender: Sender,
   ): Promise<ClaimReply> {
     let [reply, watch, knownDoubt] = [granted, firstWatch, doubtCount]
     const withheld = this.withheld.get(request.name) ?? { count: 0, sinceMs: this.clock.now() }
@@ -172,11 +179,12 @@ export class GraceGate {
 
         this.reportRefusal(watch)
         if (watch.lastDoubt <= knownDoubt) return reply
+        if (sender.isClosed) throw createCanceledFailure()
 
         knownDoubt = this.doubtCount
         const renewed = await renewGrant(this.store, request, reply.fencingToken)
         if (renewed === undefined) {
-          const repeated = await new Promise<ClaimReply>((resolve, reject) => this.acquire(request, role, resolve, reject))
+          const repeated = await new Promise<ClaimReply>((resolve, reject) => this.acquire(request, role, sender, resolve, reject))
           return { ...repeated, isRepeated: true }
         }
         reply = { ...reply, validUntilMs: renewed.validUntilMs }
@@ -253,6 +261,8 @@ export class GraceGate {
     return watch
   }
 }
+
+const createCanceledFailure = () => new StoreFailure('unreachable', 'the request was canceled')
 
 function isOpen(watch: ServerWatch, claim: GatedClaim, role: Role | undefined): boolean {
   return watch.isCurrent && getBlockingPause(watch, claim, role) === undefined

@@ -1,4 +1,5 @@
 import { describe, expect, test, vi } from 'vitest'
+import type { PendingClaim } from '../../../src/acquire/wait-queue.js'
 import {
   acquireGrant,
   clock,
@@ -168,6 +169,22 @@ describe('a parked slot, whose claim was the last waiter and got the lock by han
     await closed
     expectIdle()
   })
+})
+
+test('an early slot is withdrawn before a release, but not while a search for deadlocks reads it', async () => {
+  for (let i = 0; i < 3; i++) startClaim()
+  await store.take('acquire').reply(waitingReply())
+  const pending = coordinator.getLocalOnlyClaims('a').at(-1) as PendingClaim
+  coordinator.sendRequest(pending)
+  await store.take('acquire').reply(waitingReply(2))
+
+  pending.isSlotPinned = true
+  coordinator.prepareRelease('a')
+  expect([coordinator.getWaiter('session.3') === pending, store.pending]).toEqual([true, []])
+
+  pending.isSlotPinned = false
+  coordinator.prepareRelease('a')
+  expect(store.take('release').args).toEqual(['a', 'session.3', { withdraw: true }])
 })
 
 describe('aborting a claim', () => {

@@ -131,3 +131,25 @@ test('two processes with a backlog get equal shares of a limiter', async () => {
   await Promise.all(jobs)
   expect(counts).toEqual([15, 15])
 })
+
+test('another process sees how long the first waiter has waited, and the number of waiters only if there are several', async () => {
+  const holder = await other.acquire('n')
+  const controller = new AbortController()
+  const first = locksmith.acquire('n', { signal: controller.signal }).catch(() => undefined)
+  await clock.advance(5_000)
+  const second = plain(async () => {}, 0)
+  await clock.advance(5_000)
+  expect((await other.query()).pending).toMatchObject([{ waitingMs: 10_000, claims: 2 }])
+
+  // The second waiter takes over the entry of the first.
+  controller.abort()
+  await clock.advance(5_000)
+  const { pending } = await other.query()
+  expect(pending).toMatchObject([{ waitingMs: 10_000 }])
+  expect(pending[0]).not.toHaveProperty('claims')
+
+  const third = plain(async () => {}, 0)
+  await clock.advance(5_000)
+  expect((await other.query()).pending).toMatchObject([{ waitingMs: 15_000, claims: 2 }])
+  await Promise.all([holder.release(), first, second, third, clock.advance(1_000)])
+})

@@ -7,6 +7,7 @@ import type { LossCause, LossCheck, LossListener, LossMonitor } from '../../../s
 import { type ClaimReply, type ClaimRequest, StoreFailure } from '../../../src/store/store.js'
 import { FakeClock } from '../../../src/testing/fake-clock.js'
 import { type LockWarning, Warnings } from '../../../src/warnings.js'
+import { collectEvents } from '../../support/locksmiths.js'
 import { FakeStore } from '../../support/store/fake-store.js'
 import { createContext, HANDOFF_LIMITS } from '../../support/store/lock-manager.js'
 
@@ -24,6 +25,8 @@ const REQUEST: ClaimRequest = {
   queue: true,
   info: '',
 }
+
+const SENDER = { isClosed: false }
 
 /** Each lock is on a server of its own name. Only that of `a` loses data. */
 class FakeMonitor implements LossMonitor {
@@ -96,7 +99,7 @@ function setUp(graceMs = GRACE_MS) {
   const acquire = async (request: Partial<ClaimRequest> = {}, role?: Role) => {
     const call: { outcome?: any } = {}
     const settle = (outcome: unknown) => (call.outcome = outcome)
-    gate.acquire({ ...REQUEST, ...request }, role, settle, settle)
+    gate.acquire({ ...REQUEST, ...request }, role, SENDER, settle, settle)
     await clock.advance(0)
     return call
   }
@@ -151,11 +154,85 @@ describe('without a loss', () => {
     expect([call.outcome?.status, warnings]).toEqual(['granted', []])
   })
 
+  test('a grant outlasts a slow check of a server that has just started', async () => {
+    const { clock, monitor, acquire, warnings } = setUp()
+    monitor.whenAnswering = new Promise((resolve) => void clock.after(MAX_WITHHELD_MS + 1, resolve))
+    monitor.settledAtMs = clock.now() + MAX_WITHHELD_MS + 500
+    const call = await acquire()
+    await clock.advance(MAX_WITHHELD_MS + 500)
+    expect(call.outcome).toMatchObject({ status: 'granted' })
+    expect(warnings).toEqual([])
+  })
+
+  test('a server on which losses cannot be detected grants locks without a warning', async () => {
+    const { monitor, warnings, isGranted } = setUp()
+    vi.spyOn(monitor as LossMonitor, 'check').mockResolvedValue(undefined)
+    expect([await isGranted(), await isGranted(), warnings]).toEqual([true, true, []])
+  })
+
   test('graceMs: 0 makes no check', async () => {
     const { clock, monitor, gate, isGranted } = setUp(0)
     monitor.change('restart')
     expect(await isGranted()).toBe(true)
     expect([monitor.checks, clock.pending, gate.allowsHandoff('a')]).toEqual([[], 0, true])
+  })
+})
+
+describe('a request that is canceled while it waits here', () => {
+  function setUpClaim() {
+    const context = setUp()
+    const { clock, store, gate, sent } = context
+    store.autoReply('release', () => {
+      sent.push('release')
+      return { status: 'released' }
+    })
+    const notifications = { isReady: true, ready: () => undefined }
+    const options = { handoffLimits: HANDOFF_LIMITS, notifications }
+    const coordinator = new AcquireCoordinator({ ...createContext(store, clock), graceGate: gate }, options)
+    const controller = new AbortController()
+    const claim = () => void coordinator.acquire(REQUEST, { waitMs: GRACE_MS, signal: controller.signal }).catch(() => {})
+    const abort = async () => {
+      await clock.advance(0)
+      controller.abort()
+      await clock.advance(0)
+    }
+    return { ...context, claim, abort }
+  }
+
+  test('is neither confirmed nor repeated after the check', async () => {
+    const { clock, monitor, sent, change, claim, abort } = setUpClaim()
+    await change()
+    let answer = () => {}
+    monitor.whenAnswering = new Promise((resolve) => (answer = resolve))
+    claim()
+    monitor.listener?.onDoubt()
+    await abort()
+    expect(sent).toEqual(['acquire', 'release'])
+
+    answer()
+    await clock.advance(MAX_WITHHELD_MS)
+    expect(sent.filter((method) => method !== 'release')).toEqual(['acquire'])
+  })
+
+  test('is not repeated when the confirmation finds its grant released', async () => {
+    const { clock, monitor, store, sent, change, claim, abort } = setUpClaim()
+    await change()
+    const renew = vi.spyOn(store, 'renew').mockImplementation(() => abort().then(() => ({ status: 'lost' })))
+    claim()
+    monitor.listener?.onDoubt()
+    await vi.waitFor(() => expect(renew.mock.settledResults).toMatchObject([{ type: 'fulfilled' }]))
+    await clock.advance(MAX_WITHHELD_MS)
+    expect(sent.filter((method) => method !== 'release')).toEqual(['acquire'])
+  })
+
+  test('is not sent at the end of the pause', async () => {
+    const { clock, sent, change, claim, abort } = setUpClaim()
+    await change('restart')
+    await clock.advance(GRACE_MS - 1_000)
+    claim()
+    await abort()
+    await clock.advance(MAX_WITHHELD_MS)
+    expect(sent).not.toContain('acquire')
   })
 })
 
@@ -262,7 +339,7 @@ describe('after a doubt', () => {
     await acquire()
     const acquireAcrossDoubt = async () => {
       sent.length = 0
-      const reply = new Promise<ClaimReply>((resolve, reject) => gate.acquire(REQUEST, undefined, resolve, reject))
+      const reply = new Promise<ClaimReply>((resolve, reject) => gate.acquire(REQUEST, undefined, SENDER, resolve, reject))
       monitor.listener?.onDoubt()
       await clock.advance(0)
       return reply
@@ -283,6 +360,43 @@ describe('after a doubt', () => {
     }
     monitor.listener?.onDoubt()
     expect(monitor.checks.at(-1)?.refusedMs).toBe(2_000)
+  })
+})
+
+describe('if a routine check finds a new stamp', () => {
+  async function setUpHolder() {
+    const context = setUp()
+    context.host.holdsLocks.mockReturnValue(true)
+    await context.acquire()
+    context.monitor.change()
+    return context
+  }
+
+  test('no grant is used until the held locks have been verified', async () => {
+    const { clock, gate, host, acquire } = await setUpHolder()
+    let finish = (_isVerified: boolean) => {}
+    host.verifyLocks.mockReturnValue(new Promise((resolve) => (finish = resolve)))
+    await clock.advance(CHECK_INTERVAL_MS)
+    const call = await acquire()
+    expect([call.outcome, gate.allowsPushedGrant(REQUEST, undefined)]).toEqual([undefined, false])
+
+    finish(true)
+    await clock.advance(0)
+    expect(call.outcome).toMatchObject({ status: 'granted' })
+  })
+
+  test('a grant that was on its way is confirmed', async () => {
+    const { clock, store, sent, acquire } = await setUpHolder()
+    const send = store.acquire.bind(store)
+    vi.spyOn(store, 'acquire').mockImplementation(async (request) => {
+      const reply = await send(request)
+      await new Promise<void>((resolve) => void clock.after(CHECK_INTERVAL_MS + 100, resolve))
+      return reply
+    })
+    sent.length = 0
+    const call = await acquire()
+    await clock.advance(CHECK_INTERVAL_MS + 100)
+    expect([call.outcome?.status, sent]).toEqual(['granted', ['acquire', 'renew']])
   })
 })
 
@@ -361,6 +475,24 @@ describe('during a pause', () => {
     expect(await isGranted({ queue: false })).toBe(true)
   })
 
+  test.each([
+    [undefined, 'a'],
+    [{ shownName: 'limiter' }, 'limiter'],
+  ])('the warning event has the name that the caller has used (role: %o)', async (role, name) => {
+    const { acquire, change } = setUp()
+    await change('restart')
+    expect(await collectEvents('halocksmith:warning', () => acquire({}, role))).toMatchObject([{ code: 'GRACE_PERIOD', name }])
+  })
+
+  test('a listed holder is usable only if it is clearly older than the pause', async () => {
+    const { clock, gate, host, change } = setUp()
+    host.holdsLocks.mockReturnValue(true)
+    await change('failover')
+    await clock.advance(5_000)
+    await expect(gate.assertUsable(REQUEST, 5_000 + MAX_WITHHELD_MS - 1)).rejects.toBeInstanceOf(GraceFailure)
+    await expect(gate.assertUsable(REQUEST, 5_000 + MAX_WITHHELD_MS)).resolves.toBeUndefined()
+  })
+
   test('a request with enough replicas is exempt', async () => {
     const { isGranted, change } = setUp()
     await change('failover', 2)
@@ -383,6 +515,13 @@ describe('during a pause', () => {
     const { sent, acquire, change } = setUp()
     await change('restart')
     expect((await acquire({ acceptCachedResult: true })).outcome).toBeInstanceOf(GraceFailure)
+    expect(sent).toEqual(['acquire'])
+  })
+
+  test('the poll of a waiter reaches the store, so that it keeps its place, but gets no grant', async () => {
+    const { sent, acquire, change } = setUp()
+    await change('restart')
+    expect((await acquire({ ticket: 5 })).outcome).toBeInstanceOf(GraceFailure)
     expect(sent).toEqual(['acquire'])
   })
 
