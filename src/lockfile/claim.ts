@@ -7,20 +7,25 @@
  */
 
 import fs, { type Stats } from 'node:fs'
-import { dirname, join, sep } from 'node:path'
+import { basename, dirname, join, sep } from 'node:path'
 import { CLAIM_SUFFIX, type ClaimRecord, FORMAT, inspect, OWNER_SUFFIX, toHolder } from './inspect.js'
 import { getIdentity, type Handle, openHandle } from './liveness.js'
 import { createPermissionError, type LockDirectory, readStats } from './lock-directory.js'
 import { call, hasCode, orNull, retryOnce, type Steps } from './steps.js'
 import type { Holder } from './types.js'
 
-/** A round is repeated if another process has both published and withdrawn a claim meanwhile, and after an error. */
-const MAX_ROUNDS = 10
+/**
+ * A round fails at its rename if another process has both published and withdrawn a claim meanwhile, and earlier after an error. Each kind
+ * has this limit, so that one error after many lost races does not count as permanent.
+ */
+const MAX_FAILURES = 10
 
 /** Claims, what an NFS client keeps of a deleted file until its last reader has closed it, and what file managers leave behind. */
 const REMOVABLE = /\.claim(\.open)?$|^\.nfs|^(\.DS_Store|Thumbs\.db|desktop\.ini)$/
 /** NFS reports `ESTALE` if another client removes the file during the call. */
 const MISSING = ['ENOENT', 'ESTALE']
+/** How `open` with `O_NOFOLLOW` fails for a link or a socket. The codes differ between systems. */
+const UNOPENABLE_FILE = ['ELOOP', 'EMLINK', 'ENXIO', 'EOPNOTSUPP', 'ENOTSUP']
 
 export class Claim {
   /** Otherwise, the holder has only the lease of the lock directory. */
@@ -55,18 +60,18 @@ export class Claim {
     // A holder that uses proper-lockfile has a lock directory but no claim. A claim beside that directory would name this process as
     // the holder, so the first inspection is skipped only if both are missing.
     const seemsFree = (yield* isMissing(this.#ownerDir)) && (yield* isMissing(this.#directory.path))
-    for (let round = 1; round <= MAX_ROUNDS; round++) {
-      const isLastRound = round === MAX_ROUNDS
-      const { holder, entries, move } = round === 1 && seemsFree ? {} : yield* retryOnce(() => inspect(this.#directory))
+    for (let errors = 0, renames = 0; errors < MAX_FAILURES && renames < MAX_FAILURES; ) {
+      const { holder, entries, move } = errors + renames === 0 && seemsFree ? {} : yield* retryOnce(() => inspect(this.#directory))
       if (holder) return holder
 
       try {
         if (entries && !(yield* this.#removeAbandoned(entries, move))) break
         if (!this.#dir) yield* this.#writeDraft(metadata)
       } catch (error) {
+        errors += 1
         // The holder is dead, but this user may not remove its claim. Its lock directory belongs to the same user as the claim, so
         // waiting until that is stale would not help.
-        if (isLastRound && move && hasCode(error, 'EPERM')) throw createPermissionError(this.#directory.path)
+        if (errors === MAX_FAILURES && move && hasCode(error, 'EPERM')) throw createPermissionError(this.#directory.path)
         yield* this.withdraw()
         continue
       }
@@ -75,18 +80,9 @@ export class Claim {
       this.isPublished = !error
       if (this.isPublished) return null
 
-      if (hasCode(error, 'ENOENT', 'ENOTDIR', 'ENAMETOOLONG')) {
-        // A clean-up has removed the draft, or something else has the name. The next round writes a new draft.
-        yield* this.withdraw()
-      } else if (isLastRound && (yield* this.#renameDraft(`${this.#dir}-2`)) === undefined) {
-        // The error codes do not tell whether other claims were in the way, or renaming never works here. A rename to an unused name
-        // has just succeeded, so it was other claims.
-        return {}
-      } else if (round > 1 && hasCode(error, 'EPERM', 'EBUSY', 'EACCES')) {
-        // On Windows, a virus scanner may have the draft open, and a deleted claim remains until its last reader has closed it.
-        // Yielding a number sleeps for that many milliseconds.
-        yield Math.random() * 4 * round
-      }
+      renames += 1
+      if (renames < MAX_FAILURES) yield* this.#prepareRetry(error, renames)
+      else if (yield* this.#isContended(error)) return {}
     }
 
     // No claim can be published here, so the caller relies on the lock directory alone.
@@ -146,6 +142,28 @@ export class Claim {
     return names.length === entries.length
   }
 
+  *#prepareRetry(error: unknown, renames: number): Steps<void> {
+    if (hasCode(error, 'ENOENT', 'ENOTDIR')) {
+      // A clean-up may have removed the draft. The next round writes a new one.
+      yield* this.withdraw()
+    } else if (renames > 1 && hasCode(error, 'EPERM', 'EBUSY', 'EACCES')) {
+      // On Windows, a virus scanner may have the draft open, and a deleted claim remains until its last reader has closed it.
+      // Yielding a number sleeps for that many milliseconds.
+      yield Math.random() * 4 * renames
+    }
+  }
+
+  /**
+   * Whether other claims explain this error of a rename, and not a lasting obstacle. The code alone does not tell: it differs between file
+   * systems, and may come from a client's cache. So an obstacle must show itself, as a file at `.owner` or as a failed rename to an unused name.
+   */
+  *#isContended(error: unknown): Steps<boolean> {
+    if (hasCode(error, 'ENAMETOOLONG') || (hasCode(error, 'ENOTDIR') && (yield* isOtherFile(this.#ownerDir)))) return false
+    // No shorter than the real name, because Windows reports one that is too long as missing.
+    const unusedName = `.lock-${this.#id}-2`.padEnd(basename(this.#ownerDir).length, '2')
+    return (yield* this.#renameDraft(join(dirname(this.#ownerDir), unusedName))) === undefined
+  }
+
   *#writeDraft(metadata: unknown): Steps<void> {
     this.#dir = join(dirname(this.#ownerDir), `.lock-${this.#id}`)
     yield* orNull(call('mkdir', this.#dir), 'EEXIST')
@@ -185,6 +203,22 @@ export class Claim {
 /** The path is usually missing, and an error takes longer to create than this call. */
 function* isMissing(path: string): Steps<boolean> {
   return !(yield* orNull(call<Stats | undefined>('lstat', path, { throwIfNoEntry: false })))
+}
+
+/**
+ * Whether something other than a directory has this name. An SMB client can cache a directory that is being removed as a regular file, and
+ * only `open` then asks the server.
+ */
+function* isOtherFile(path: string): Steps<boolean> {
+  try {
+    // Opening a FIFO would otherwise block.
+    const fd = yield* call<number>('open', path, fs.constants.O_RDONLY | fs.constants.O_NOFOLLOW | fs.constants.O_NONBLOCK)
+    const stats = yield* orNull(call<Stats>('fstat', fd))
+    yield* orNull(call('close', fd))
+    return stats !== null && !stats.isDirectory()
+  } catch (error) {
+    return hasCode(error, ...UNOPENABLE_FILE)
+  }
 }
 
 /** Lets all users who may write to the parent directory read the claim and remove it after a crash, whatever the umask. */

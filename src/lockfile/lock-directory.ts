@@ -3,7 +3,7 @@
  * *tag*, a random time that the claim also contains, so that a dead claim can end the lease of no other holder.
  */
 
-import type { Stats, StatsFs } from 'node:fs'
+import fs, { type Stats, type StatsFs } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { createError } from './options.js'
 import { call, hasCode, orNull, retryOnce, type Steps } from './steps.js'
@@ -163,8 +163,11 @@ function getMtimeMs(stats: Stats): number {
   return stats.mtimeMs ?? Number(stats.mtime)
 }
 
-/** An NFS client may answer `stat` from its cache, but asks the server on `open`. That needs read permission and a file descriptor. */
-export function* readStats(path: string, flag: ReadFlag = 'r'): Steps<Stats> {
+/**
+ * An NFS client may answer `stat` from its cache, but asks the server on `open`. That needs read permission and a file descriptor.
+ * Without `O_NONBLOCK`, a FIFO of that name would block the call. Windows and some mocks lack that flag.
+ */
+export function* readStats(path: string, flag: ReadFlag = fs.constants?.O_NONBLOCK ?? 'r'): Steps<Stats> {
   const fd = yield* orNull(call<number>('open', path, flag))
   const stats = fd === null ? null : yield* orNull(call<Stats>('fstat', fd))
   if (fd !== null) yield* orNull(call('close', fd))

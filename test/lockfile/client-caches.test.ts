@@ -17,6 +17,10 @@ beforeEach(() => {
 })
 afterEach(() => void vi.useRealTimers())
 
+function fail(code: string): never {
+  throw Object.assign(new Error(code), { code })
+}
+
 /** An `fs` option that shows, like an SMB client, each mtime a minute old until the parent directory is listed. Without a type, `statfs` fails. */
 function createCachingFs(type: number | undefined) {
   let isListed = false
@@ -48,6 +52,35 @@ test('does not list the parent directory on another file system', () => {
   using _ = lockSync(file, options)
   expect(options.fs.readdirSync).not.toHaveBeenCalledWith(dirname(file))
 })
+
+/** An `fs` option that has cached `.owner` as a regular file, as an SMB client can. Only `open` asks the server. */
+function createMistakenFs(openCode = 'EISDIR') {
+  const owner = `${file}.lock.owner`
+  const refuse = (...paths: unknown[]) => paths.some((path) => `${path}`.startsWith(owner)) && fail('ENOTDIR')
+  const toCached = (path: string) => (path === owner ? file : refuse(path) || path)
+  return {
+    statSync: (path: string) => fs.statSync(toCached(path)),
+    lstatSync: (path: string, options: object) => fs.lstatSync(toCached(path), options),
+    readdirSync: (path: string) => refuse(path) || fs.readdirSync(path),
+    renameSync: (from: string, to: string) => refuse(to) || fs.renameSync(from, to),
+    openSync: (path: string, flag: string) =>
+      path === owner ? fail(fs.existsSync(owner) ? openCode : 'ENOENT') : refuse(path) || fs.openSync(path, flag),
+  }
+}
+
+test('does not go without a claim while its directory, which is missing, is cached as a file', () => {
+  expect(() => lockSync(file, { fs: createMistakenFs() })).toThrow(expect.objectContaining({ code: 'ELOCKED' }))
+  expect(fs.readdirSync(dirname(file))).toEqual(['data'])
+})
+
+test.each(['EISDIR', 'EBUSY', 'EMFILE', 'EIO', 'EACCES'])(
+  'does not replace a blocked holder whose claim is cached as a file: %s',
+  (code) => {
+    using _ = lockSync(file)
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + 60_000 })
+    expect(() => lockSync(file, { fs: createMistakenFs(code) })).toThrow(expect.objectContaining({ code: 'ELOCKED' }))
+  },
+)
 
 test.each([
   ['keeps a lock whose mtime turns out to be rounded to seconds', { atimeShift: 0, mtimeShift: 0 }, false],

@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process'
 import fs from 'node:fs'
 import { hostname, uptime } from 'node:os'
 import { dirname, join } from 'node:path'
@@ -151,6 +152,8 @@ describe.each(['', 'Sync'] as const)('lock%s', (style) => {
     ['rename', 'ENOTSUP'],
     ['rename', 'ENOTEMPTY'],
     ['rename', 'EPERM'],
+    ['rename', 'ENOENT'],
+    ['rename', 'ENOTDIR'],
     ['writeFile', 'ENOSPC'],
   ])('falls back to the lease if %s always fails with %s', async (name, code) => {
     const failing = vi.fn<(path: string) => void>(fail(code))
@@ -169,6 +172,43 @@ describe.each(['', 'Sync'] as const)('lock%s', (style) => {
     }
     await expect(lock({ fs: replace('rename', rename) })).rejects.toMatchObject({ code: 'ELOCKED' })
     expect(list()).toEqual(['data'])
+  })
+
+  test.each(['ENOENT', 'ENOTDIR', 'EACCES'])('does not give up its claim because each race ends in %s', async (code) => {
+    const rename = (from: string, to: string) => (to === `${file}.lock.owner` ? fail(code)() : fs.renameSync(from, to))
+    await expect(lock({ fs: replace('rename', rename) })).rejects.toMatchObject({ code: 'ELOCKED' })
+    expect(list()).toEqual(['data'])
+  })
+
+  test('does not give up its claim because of one error, however many races it has lost before', async () => {
+    const owner = `${file}.lock.owner`
+    fs.mkdirSync(owner)
+    for (let raceCount = 0; raceCount < 12; raceCount++) {
+      let removalCount = 0
+      const rmdir = (path: string) => (path === owner ? removalCount++ === raceCount && fail('EBUSY')() : fs.rmdirSync(path))
+      const rename = (from: string, to: string) => (to === owner ? fail('ENOTEMPTY')() : fs.renameSync(from, to))
+      await expect(lock({ fs: { ...replace('rmdir', rmdir), ...replace('rename', rename) } })).rejects.toMatchObject({ code: 'ELOCKED' })
+    }
+  })
+
+  test('falls back to the lease if the name of its claim is too long, and the error is ENOENT as on Windows', async () => {
+    const path = join(dirname(file), 'x'.repeat(100))
+    const rename = (from: string, to: string) => (to.length > `${path}.lock`.length ? fail('ENOENT')() : fs.renameSync(from, to))
+    const release = await lock({ realpath: false, fs: replace('rename', rename) }, path)
+    expect(list()).toEqual(['data', `${'x'.repeat(100)}.lock`])
+    await release()
+  })
+
+  test('falls back to the lease if a link that leads nowhere has the name of its claim', async () => {
+    fs.symlinkSync(`${file}.missing`, `${file}.lock.owner`)
+    await (await lock())()
+    expect(list()).toEqual(['data', 'data.lock.owner'])
+  })
+
+  test('falls back to the lease if a FIFO has the name of its claim', async () => {
+    execFileSync('mkfifo', [`${file}.lock.owner`])
+    await (await lock())()
+    expect(list()).toEqual(['data', 'data.lock.owner'])
   })
 
   test('does not replace a blocked holder whose claim it fails to read', async () => {

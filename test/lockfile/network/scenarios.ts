@@ -10,7 +10,7 @@ import { type FileSystem, type Locker, Network, TEST_TIMEOUT_MS } from './networ
 const LASTING = { stale: 3_600_000, update: 1_000 }
 /** Shorter than the 30 seconds for which an NFS client caches the times of a directory, and far longer than a renewal on a loaded machine. */
 const EXPIRING = { stale: 20_000, update: 1_000 }
-const WAIT = { timeoutMs: TEST_TIMEOUT_MS / 5, intervalMs: 200 }
+export const WAIT = { timeoutMs: TEST_TIMEOUT_MS / 5, intervalMs: 200 }
 const POLL = { timeout: WAIT.timeoutMs, interval: WAIT.intervalMs }
 /** proper-lockfile rounds the first mtime of a process up to a second. */
 const MTIME_ROUNDING_MS = 1_000
