@@ -29,9 +29,21 @@ function combineSignals(locks: readonly ManagedLock[]): AbortSignal {
   return controller.signal
 }
 
+/** @throws the first failure */
+function combineOutcomes(settled: readonly PromiseSettledResult<ReleaseOutcome>[]): ReleaseOutcome {
+  for (const result of settled) if (result.status === 'rejected') throw result.reason
+  const outcomes = settled.map((result) => (result as PromiseFulfilledResult<ReleaseOutcome>).value)
+  return outcomes.find((outcome) => outcome.reason === 'lost') ?? outcomes.find((outcome) => !outcome.released) ?? { released: true }
+}
+
+function isLoss(result: PromiseSettledResult<ReleaseOutcome> | undefined): boolean {
+  return result?.status === 'fulfilled' && result.value.reason === 'lost'
+}
+
 export class MultiHeldLock extends PrintableLock implements ManagedLock {
   #signal: AbortSignal | undefined
   readonly names: readonly string[]
+  isReleaseUnconfirmed = false
 
   constructor(readonly locks: readonly ManagedLock[]) {
     super()
@@ -101,11 +113,6 @@ export class MultiHeldLock extends PrintableLock implements ManagedLock {
     return this.locks.some((lock) => lock.isRevoked)
   }
 
-  get isReleaseUnconfirmed(): boolean {
-    const lost = this.locks.filter(({ state }) => state === 'lost')
-    return lost.length > 0 && lost.every((lock) => lock.isReleaseUnconfirmed)
-  }
-
   assertHeld(): void {
     for (const lock of this.locks) lock.assertHeld()
   }
@@ -119,19 +126,21 @@ export class MultiHeldLock extends PrintableLock implements ManagedLock {
   }
 
   /** Releases the locks in reverse order. `released` is true only if every one of them was released. */
-  release(): Promise<ReleaseOutcome> {
-    return this.releaseEach((lock) => lock.release())
+  async release(): Promise<ReleaseOutcome> {
+    return combineOutcomes(await Promise.allSettled(this.locks.toReversed().map((lock) => lock.release())))
   }
 
-  releaseUnlessDetached(): Promise<ReleaseOutcome> {
-    return this.releaseEach((lock) => lock.releaseUnlessDetached())
-  }
+  /** The loss of any name is the outcome, because a callback succeeds despite a failed release. Such a failure then becomes a warning. */
+  async releaseUnlessDetached(): Promise<ReleaseOutcome> {
+    const locks = this.locks.toReversed()
+    const settled = await Promise.allSettled(locks.map((lock) => lock.releaseUnlessDetached()))
+    const lost = locks.filter((_, index) => isLoss(settled[index]))
+    this.isReleaseUnconfirmed = lost.length > 0 && lost.every((lock) => lock.isReleaseUnconfirmed)
+    if (lost.length === 0 || this.isReleaseUnconfirmed) return combineOutcomes(settled)
 
-  private async releaseEach(release: (lock: ManagedLock) => Promise<ReleaseOutcome>): Promise<ReleaseOutcome> {
-    const settled = await Promise.allSettled(this.locks.toReversed().map(release))
-    for (const result of settled) if (result.status === 'rejected') throw result.reason
-    const outcomes = settled.map((result) => (result as PromiseFulfilledResult<ReleaseOutcome>).value)
-    return outcomes.find((outcome) => outcome.reason === 'lost') ?? outcomes.find((outcome) => !outcome.released) ?? { released: true }
+    const failure = settled.find((result) => result.status === 'rejected')
+    if (failure !== undefined) this.warnings.publish('LOCK_UNAVAILABLE', (failure.reason as Error).message, this.name)
+    return { released: false, reason: 'lost' }
   }
 
   serialize(): string {

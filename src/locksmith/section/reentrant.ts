@@ -347,8 +347,11 @@ class ReentrantHandle extends PrintableLock implements ManagedLock, NestedHolder
     return this.hold.serialize()
   }
 
-  releaseUnlessDetached(): Promise<ReleaseOutcome> {
-    return this.release()
+  /** The lock counts as lost if the enclosing callback has ended first, and has released it. */
+  async releaseUnlessDetached(): Promise<ReleaseOutcome> {
+    const { isRevoked } = this
+    const outcome = await this.release()
+    return isRevoked ? { released: false, reason: 'lost' } : outcome
   }
 
   releaseUnused(): Promise<ReleaseOutcome> {
@@ -356,9 +359,6 @@ class ReentrantHandle extends PrintableLock implements ManagedLock, NestedHolder
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    // The enclosing callback has ended before this block, and has released the lock.
-    const { isRevoked } = this
-    const outcome = await this.release()
-    reportLossInBlock(this, isRevoked ? { reason: 'lost' } : outcome)
+    reportLossInBlock(this, await this.releaseUnlessDetached())
   }
 }

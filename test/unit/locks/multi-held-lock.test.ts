@@ -144,12 +144,14 @@ test('is revoked when any of its locks is revoked', () => {
   expect(lock.isRevoked).toBe(true)
 })
 
-test('counts as an unconfirmed release only if none of its locks was lost for another reason', () => {
-  expect(lock.isReleaseUnconfirmed).toBe(false)
-  Object.assign(a, { state: 'lost', isReleaseUnconfirmed: true })
-  expect(lock.isReleaseUnconfirmed).toBe(true)
-  b.state = 'lost'
-  expect(lock.isReleaseUnconfirmed).toBe(false)
+test('counts as an unconfirmed release only if none of its locks was lost for another reason', async () => {
+  const isUnconfirmed = () => lock.releaseUnlessDetached().then(() => lock.isReleaseUnconfirmed)
+  const outcome = { released: false, reason: 'lost' }
+  expect(await isUnconfirmed()).toBe(false)
+  Object.assign(a, { outcome, isReleaseUnconfirmed: true })
+  expect(await isUnconfirmed()).toBe(true)
+  Object.assign(b, { outcome })
+  expect(await isUnconfirmed()).toBe(false)
 })
 
 test('extend() extends every lock', async () => {

@@ -86,3 +86,8 @@ test('calls a getter once', () => {
   }
   expect(stringifyBounded(value, 100)).toEqual({ json: '{"count":1}' })
 })
+
+test('reports a value as too large if the stack overflows before the limit is reached', () => {
+  const nested = Array.from({ length: 200_000 }).reduce((child) => [child], 1)
+  expect(stringifyBounded(nested, 150_000)).toBe('too large')
+})

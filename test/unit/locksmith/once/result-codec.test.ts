@@ -1,9 +1,10 @@
 import { EventEmitter } from 'node:events'
 import { Readable } from 'node:stream'
+import { isMainThread } from 'node:worker_threads'
 import fc from 'fast-check'
 import { expect, test } from 'vitest'
 import { createLocksmith } from '../../../../src/index.js'
-import { decodeResult, encodeResult } from '../../../../src/locksmith/once/result-codec.js'
+import { decodeResult, decodeRunStamp, encodeResult, encodeRunStamp } from '../../../../src/locksmith/once/result-codec.js'
 import { MemoryStore } from '../../../../src/memory.js'
 import { getRejection } from '../../../support/locksmiths.js'
 import { anyString, expectNoPollution, fuzzParams, SECRET } from '../../../support/util/fuzz.js'
@@ -132,8 +133,27 @@ test('an instance without any state is shared', () => {
   expect(encodeResult(new (class Empty {})())).toEqual({ encoded: 'r{}' })
 })
 
-test('a value that is too deep for its types is shared only if JSON loses nothing', () => {
+// The mutation tests run in worker threads, whose stack is four times as large.
+test.runIf(isMainThread)('a value that is too deep for its types is shared only if JSON loses nothing', () => {
   const nest = (leaf: unknown) => Array.from({ length: 2_500 }).reduce((child) => ({ child }), leaf)
   expect(decodeResult(encodeResult(nest(1)).encoded)).toHaveProperty('value')
   expect(decodeResult(encodeResult(nest(new Map([[1, 2]]))).encoded)).toEqual({ reason: 'it is nested too deeply' })
+})
+
+test('a result with too many values counts as too large, so that other callers run the callback themselves', () => {
+  const { encoded } = encodeResult(new Map([['rows', new Array(2_000_001)]]))
+  expect(decodeResult(encoded)).toEqual({ isTooLong: true })
+})
+
+test('the stamp of a scheduled run keeps its times in whole milliseconds, differs between runs, and reads as no result', () => {
+  const stamp = { everyMs: 60_000, lifetimeMs: 54_000.5 }
+  const encoded = encodeRunStamp(stamp, 7)
+  expect(decodeRunStamp(encoded)).toEqual({ everyMs: 60_000, lifetimeMs: 54_000 })
+  expect(encodeRunStamp(stamp, 8)).not.toBe(encoded)
+  expect(decodeResult(encoded)).toStrictEqual({ value: undefined })
+})
+
+test('says why it refuses an object with hidden state and no constructor', () => {
+  const methods = Object.assign(Object.create(Object.create(null)), { read() {} })
+  expect(decodeResult(encodeResult(Object.create(methods)).encoded)).toEqual({ reason: 'it has a hidden state in it' })
 })

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { decodeValue, encodeValue } from '../../../../src/locksmith/once/value-codec.js'
+import { decodeValue, encodeValue, isPlainJson } from '../../../../src/locksmith/once/value-codec.js'
 
 /** The serialization of `once()` results that JSON rejects or alters. */
 
@@ -29,4 +29,9 @@ test('gives an error without a name the default name', () => {
 test.each([BigInt64Array, BigUint64Array, DataView, Float64Array])('preserves the view %o', (View) => {
   const view = Reflect.construct(View, [BigInt64Array.of(-5n).buffer])
   expect(roundTrip(view)).toStrictEqual(view)
+})
+
+test('JSON alone does not represent a value whose toJSON() may hide other types', () => {
+  expect(isPlainJson({ rows: [{ id: 1, name: 'a', parent: null }] })).toBe(true)
+  expect(isPlainJson({ rows: [{ toJSON: () => new Map([[1, 2]]) }] })).toBe(false)
 })

@@ -1,7 +1,9 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { once } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
 import { type AcquireOptions, createLocksmith, type HeldLock, type Locksmith } from '../../../../src/index.js'
+import { StoreFailure } from '../../../../src/store/store.js'
 import { FakeClock, TestStore } from '../../../../src/testing/index.js'
 
 /** A lock that is lost inside a callback or block causes an error, or else one process warning. */
@@ -32,6 +34,14 @@ async function runBlock(names: string[], options: AcquireOptions, work: Work): P
   } finally {
     await lock[Symbol.asyncDispose]()
   }
+}
+
+function createGate(): { readonly opened: Promise<void>; open(): void } {
+  let open = () => {}
+  const opened = new Promise<void>((resolve) => {
+    open = resolve
+  })
+  return { opened, open }
 }
 
 const nested = (run: () => Promise<unknown>) => locksmith.using('a', { reentrant: true, throwIfLost: false }, run)
@@ -216,6 +226,73 @@ test.each([undefined, true])('with throwIfLost: %s, only warns if the release go
   })
   await expect(running).resolves.toBe('result')
   await store.reconnect()
+})
+
+describe('a failed release hides no loss', () => {
+  const refuseReleases = () => vi.spyOn(store, 'release').mockRejectedValue(new StoreFailure('refused', 'read-only'))
+  const work = () => lose().finally(refuseReleases)
+
+  test.each([false, true])('of another name, with reentrant: %s', async (reentrant) => {
+    await expect(locksmith.using(['a', 'b'], { reentrant }, work)).rejects.toMatchObject(LOSS_ERROR)
+  })
+
+  test.each([false, true])('of another name in an await using block, with reentrant: %s', async (reentrant) => {
+    await expect(runBlock(['a', 'b'], { reentrant }, work)).rejects.toMatchObject(LOSS_ERROR)
+  })
+
+  test.each([[['a']], [['a', 'b']]])('of %j in a callback that outlasts close()', async (names) => {
+    refuseReleases()
+    const running = locksmith.using(names, () => Promise.all([locksmith.close({ drainMs: 0 }), clock.advance(5_000)]))
+    await expect(running).rejects.toMatchObject({ code: 'LOCK_LOST' })
+  })
+
+  describe.each(['a callback', 'a block'])('of a name that %s shares with an enclosing call', (kind) => {
+    const options = { reentrant: true, throwIfLost: true }
+    const run = (names: string[], work: Work) =>
+      kind === 'a block' ? runBlock(names, options, work) : locksmith.using(names, options, work)
+    const FAULTS = { succeeds: async () => {}, 'is refused': async () => refuseReleases(), 'gets no reply': () => store.disconnect() }
+
+    describe.each(Object.entries(FAULTS))('if the release of the other %s', (_, fail) => {
+      test.each([
+        ['a', 'was lost'],
+        ['z', 'was lost'],
+        ['a', 'was released by that call'],
+        ['z', 'was released by that call'],
+      ])('and "%s" %s', async (shared, cause) => {
+        const [started, resumed, finished] = [createGate(), createGate(), createGate()]
+        let inner: Promise<unknown> | undefined
+        const outer = locksmith.using(shared, { reentrant: true, throwIfLost: false }, () => {
+          inner = run([shared, 'm'], () => Promise.all([started.open(), resumed.opened])).catch((error) => error.code)
+          return finished.opened
+        })
+        await started.opened
+        if (cause === 'was lost') await store.loseLock(shared)
+        else await Promise.all([finished.open(), outer])
+
+        await fail()
+        resumed.open()
+        await clock.advance(6_000)
+        expect(await inner).toBe('LOCK_LOST')
+        await store.reconnect()
+        await Promise.all([finished.open(), outer])
+      })
+    })
+  })
+
+  test.each([undefined, false])('and the loss hides no failed release, with throwIfLost: %s', async (throwIfLost) => {
+    const codes: string[] = []
+    const onWarning = (event: unknown) => void codes.push(Object(event).code)
+    subscribe('halocksmith:warning', onWarning)
+    onTestFinished(() => void unsubscribe('halocksmith:warning', onWarning))
+    await Promise.allSettled([locksmith.using(['a', 'b'], { throwIfLost }, work)])
+    expect(codes).toContain('LOCK_UNAVAILABLE')
+  })
+
+  test('but release() reports the failure, so that its caller can repeat it', async () => {
+    const lock = await locksmith.acquire(['a', 'b'])
+    await work()
+    await expect(lock.release()).rejects.toMatchObject({ code: 'LOCK_UNAVAILABLE' })
+  })
 })
 
 test('locks.request() rejects without a warning', async () => {

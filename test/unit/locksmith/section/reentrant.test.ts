@@ -86,3 +86,21 @@ describe('a nested lock', () => {
     await expect(downgrading).rejects.toThrow('Downgrade the lock of the outermost callback')
   })
 })
+
+test('nested acquire() calls that have waited together do not exceed the limit of their semaphore', async () => {
+  const { clock, locksmith } = createFixture()
+  const semaphore = locksmith.semaphore('a', 2, REENTRANT)
+  await locksmith.using('a', REENTRANT, async () => {
+    const granted: HeldLock[] = []
+    const sibling = locksmith.using('a', REENTRANT, () => new Promise<void>((resolve) => clock.after(100, resolve)))
+    for (let i = 0; i < 3; i++) void semaphore.acquire().then((lock) => granted.push(lock))
+    await clock.advance(1_000)
+    await sibling
+    expect(granted).toHaveLength(2)
+
+    await granted[0]?.release()
+    await clock.advance(0)
+    expect(granted).toHaveLength(3)
+    await Promise.all(granted.slice(1).map((lock) => lock.release()))
+  })
+})
