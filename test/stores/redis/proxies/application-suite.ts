@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto'
 import { describe, expect, test } from 'vitest'
 import { createDashboard } from '../../../../src/dashboard/index.js'
 import { fence } from '../../../../src/fence/index.js'
@@ -107,6 +108,25 @@ function testBursts({ id, kind, shards, plainServer, proxy, connect, connectOthe
       await reconnect(holder, relay)
       await expectExclusiveBursts(holder, 'after')
     })
+
+    // The application's client has opened the first connection.
+    const lostConnections: [string, (connection: { readonly id: number }) => boolean][] = [
+      ["the application's connection", (connection) => connection.id === 1],
+      ["the locksmith's connections", (connection) => connection.id !== 1],
+    ]
+    if (id !== URL_OPTION) {
+      test.each(lostConnections)('the locksmith follows that move after losing only %s', async (_, isLost) => {
+        const { holder, relay } = await connectAndMoveAddress()
+        const name = randomUUID()
+        relay.resetConnections(isLost)
+        const hasReachedShard = async () => {
+          await holder.locksmith.using(name, { waitMs: 2_000 }, () => {})
+          const keys = await Promise.all(shards.map((shard) => shard.keys(`*{${name}}*`)))
+          expect(keys.flat()).not.toEqual([])
+        }
+        await eventually(hasReachedShard, { timeoutMs: 20_000 })
+      })
+    }
   } else {
     test('none is granted after the address has moved from a single server to the proxy', async () => {
       const { holder, relay } = await connectAndMoveAddress()
