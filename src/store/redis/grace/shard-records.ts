@@ -6,12 +6,10 @@
 import type { Clock } from '../../../util/time/clock.js'
 import type { RoutingClient } from '../clients/builtin/cluster.js'
 import { slotOf } from '../clients/shared/cluster/cluster-map.js'
-import { parseClusterSlots, type SlotOwners } from '../clients/shared/cluster/cluster-slots.js'
+import { findKeysByAddress, parseClusterSlots, type SlotOwners } from '../clients/shared/cluster/cluster-slots.js'
 import type { CommandRunner } from '../pipeline/command-runner.js'
 import type { Keyspace } from '../protocol/keys.js'
 
-/** The numbers below this, as hash tags, cover all slots. */
-const TAG_COUNT = 110_000
 /** Only resharding changes which locks share a record. */
 const MAX_MAP_AGE_MS = 10_000
 
@@ -52,15 +50,9 @@ export class ShardRecords {
     const { owners, keyspace } = this
     if (this.cached !== undefined && this.cached.owners === owners) return this.cached.keys
 
-    const shardCount = new Set(owners?.filter((owner) => owner !== undefined)).size
-    const keys = new Map<string, string>()
     // If the prefix has a hash tag, that selects the slot of all keys.
-    const tagCount = /{[^}]+}/.test(keyspace.prefix) ? 1 : TAG_COUNT
-    for (let tag = 0; tag < tagCount && keys.size < shardCount; tag += 1) {
-      const key = keyspace.graceKey(tag)
-      const address = owners?.[slotOf(key)]
-      if (address !== undefined && !keys.has(address)) keys.set(address, key)
-    }
+    const tagCount = /{[^}]+}/.test(keyspace.prefix) ? 1 : undefined
+    const keys = findKeysByAddress(owners, (tag) => keyspace.graceKey(tag), tagCount)
     this.cached = { owners, keys }
     return keys
   }

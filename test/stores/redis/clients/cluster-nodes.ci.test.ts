@@ -1,9 +1,9 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import { startRedis } from '../../../../scripts/servers/redis-server.mjs'
-import { createLocksmith } from '../../../../src/index.js'
+import { createLocksmith, type LocksmithOptions } from '../../../../src/index.js'
 import type { ClientError } from '../../../../src/store/redis/clients/client.js'
 import { slotOf } from '../../../../src/store/redis/clients/shared/cluster/cluster-map.js'
-import { REPRESENTATIVE_CLUSTER_LIBRARIES } from '../../../support/clients/libraries.js'
+import { CLUSTER_LIBRARIES, getLibrary, REPRESENTATIVE_CLUSTER_LIBRARIES } from '../../../support/clients/libraries.js'
 import { useCluster } from '../../../support/servers/cluster.js'
 import { reservePort } from '../../../support/servers/server-setup.js'
 import { until } from '../../../support/util/until.js'
@@ -12,6 +12,16 @@ import { until } from '../../../support/util/until.js'
 
 // No node fails in these tests. The long timeout keeps a busy machine from triggering a failover.
 const cluster = useCluster({ nodeTimeoutMs: 60_000 })
+
+test.each(['redis 6', 'ioredis 6', 'GLIDE'])('query() lists the locks of all shards, with %s', async (name) => {
+  const { raw, dispose } = await getLibrary(CLUSTER_LIBRARIES, name).connect(cluster.seeds)
+  onTestFinished(dispose)
+  const locksmith = createLocksmith({ client: raw } as LocksmithOptions)
+  onTestFinished(() => locksmith.close())
+  const names = Array.from({ length: 30 }, (_, i) => `lock${i}`).sort()
+  await Promise.all(names.map((lockName) => locksmith.acquire(lockName)))
+  expect((await locksmith.query()).held.map((lock) => lock.name).sort()).toEqual(names)
+})
 
 describe.each(REPRESENTATIVE_CLUSTER_LIBRARIES)('$name', (library) => {
   const open = async () => {

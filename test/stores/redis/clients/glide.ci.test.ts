@@ -6,6 +6,7 @@ import { toRedisClient } from '../../../../src/store/redis/clients/detect.js'
 import type { RawClient } from '../../../support/clients/libraries.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { useRedis } from '../../../support/servers/redis.js'
+import { TcpProxy } from '../../../support/servers/tcp-proxy.js'
 import { eventually, until } from '../../../support/util/until.js'
 
 /** Valkey GLIDE specifics: it emits no connection events, logs to the console, and only supports subscriptions given at construction. */
@@ -151,8 +152,10 @@ test('returns flat replies like the other adapters, and tolerates invalid UTF-8'
   expect(await client.command(['SCAN', '0', 'COUNT', '1000'])).toEqual(['0', [expect.stringMatching(/^k/)]])
 })
 
-test('locking prints nothing, and the process exits after the owner closes the client', async () => {
-  const worker = spawnWorker('glide.cjs', {}, { env: { PORT: String(redis.port) } })
+test.each([0, 20])('locking prints nothing, and the process exits after the owner closes the client: delay of %i ms', async (delayMs) => {
+  const proxy = await TcpProxy.start(redis.port)
+  proxy.delay(delayMs)
+  const worker = spawnWorker('glide.cjs', {}, { env: { PORT: String(proxy.port) } })
   expect(await worker.exited).toEqual({ code: 0, signal: null })
   expect(worker.output).toBe('')
 })

@@ -122,6 +122,8 @@ test('a command in flight keeps the process alive until the reply arrives', asyn
     client.keepProcessAlive(true)
     client.connect()
     await up()
+    // This returns at once, but the client then tolerates a minute without replies. Otherwise it would reconnect after 750 ms.
+    await client.command(['WAIT', '0', '60000'])
     const reply = client.command(['BLPOP', 'list', '0'])
     print('sent')
     print(String(await reply))

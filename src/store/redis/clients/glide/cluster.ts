@@ -4,7 +4,7 @@
  */
 
 import type { ChannelListener, ClientError, NodeCommand } from '../client.js'
-import { parseClusterSlots } from '../shared/cluster/cluster-slots.js'
+import { findKeysByAddress, parseClusterSlots } from '../shared/cluster/cluster-slots.js'
 import { createSender, GlideAdapter, type ProbeCommand } from './client.js'
 import { BYTES_DECODER, isResponding } from './library.js'
 
@@ -23,11 +23,10 @@ export class GlideClusterAdapter extends GlideAdapter {
 
   /** Queries the cluster, because GLIDE does not expose its node list. */
   async primaries(): Promise<readonly NodeCommand[]> {
-    const owners = parseClusterSlots(await this.command(['CLUSTER', 'SLOTS']), '') ?? []
-    const addresses = new Set(owners.filter((owner) => owner !== undefined))
-    return Array.from(addresses, (address) => {
-      // By slot, because GLIDE may reach the node at another address than it announces.
-      const options = { decoder: BYTES_DECODER, route: { type: 'primarySlotId', id: owners.indexOf(address) } }
+    const owners = parseClusterSlots(await this.command(['CLUSTER', 'SLOTS']), '')
+    return Array.from(findKeysByAddress(owners, String).values(), (key) => {
+      // By key, because GLIDE may reach the node at another address than it announces, and its route by slot always selects slot 0.
+      const options = { decoder: BYTES_DECODER, route: getRoute(key) }
       return (args) => createSender(this.client, options)(args)
     })
   }

@@ -4,6 +4,8 @@
  * the connection has changed.
  */
 
+import { waitAtMost } from '../../../../util/async/timeout.js'
+import { withProcessAlive } from '../../../../util/process/keep-alive.js'
 import { type Clock, systemClock, type Timer } from '../../../../util/time/clock.js'
 import { type ChannelListener, closedError } from '../client.js'
 import { BYTES_DECODER, duplicateClient, type GlideClient, type GlideCommandOptions, isResponding, translateGlideError } from './library.js'
@@ -13,6 +15,9 @@ const SUBSCRIBE_TIMEOUT_MS = 5_000
 
 /** The interval of the connection check, and the timeout for its reply. */
 const CHECK_INTERVAL_MS = 1_000
+
+/** The longest time by which the replies to a client that is being discarded delay the exit. */
+const LAST_REPLY_TIMEOUT_MS = 1_000
 
 /** The connection id if the server replies but does not report an id. */
 const UNIDENTIFIED = 'unidentified'
@@ -95,8 +100,13 @@ export class GlideSubscriber {
     this.channels.clear()
   }
 
-  /** A closed GLIDE client keeps its connection for a while, so the subscriptions must end first. */
+  /** GLIDE prints an error if the process exits before it has read a reply. */
   private async discardClient(): Promise<void> {
+    await withProcessAlive(() => waitAtMost(LAST_REPLY_TIMEOUT_MS, this.clock, this.closeClient()))
+  }
+
+  /** A closed GLIDE client keeps its connection for a while, so the subscriptions must end first. */
+  private async closeClient(): Promise<void> {
     const channels = [...this.channels.values()]
     for (const channel of channels) channel.connectionId = undefined
     const opening = this.client?.catch(() => undefined)

@@ -1,6 +1,9 @@
 /** Parses the reply to `CLUSTER SLOTS`, which maps the hash slots of a Redis Cluster to primaries. */
 
-import { SLOT_COUNT } from './cluster-map.js'
+import { SLOT_COUNT, slotOf } from './cluster-map.js'
+
+/** The numbers below this, as keys or hash tags, cover all slots. */
+const TAG_COUNT = 110_000
 
 /** The address of each slot's primary. Undefined if the slot is unassigned or the address is not known yet. */
 export type SlotOwners = readonly (string | undefined)[]
@@ -25,6 +28,22 @@ export function parseClusterSlots(reply: unknown, replyingHost: string): SlotOwn
     owners.fill(`${name}:${port}`, from, to + 1)
   }
   return owners
+}
+
+/** Returns a key of each primary, by its address: the first of the numbered keys that is in one of its slots. */
+export function findKeysByAddress(
+  owners: SlotOwners | undefined,
+  toKey: (tag: number) => string,
+  tagCount = TAG_COUNT,
+): Map<string, string> {
+  const primaryCount = new Set(owners?.filter((owner) => owner !== undefined)).size
+  const keys = new Map<string, string>()
+  for (let tag = 0; tag < tagCount && keys.size < primaryCount; tag += 1) {
+    const key = toKey(tag)
+    const address = owners?.[slotOf(key)]
+    if (address !== undefined && !keys.has(address)) keys.set(address, key)
+  }
+  return keys
 }
 
 /** Some libraries return numbers as strings. */
