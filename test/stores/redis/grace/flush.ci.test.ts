@@ -121,6 +121,24 @@ describe.concurrent('after a flush', () => {
     expect(fleet.getWarnings('GRACE_PERIOD')).toEqual([expect.stringMatching(/Redis was flushed .* at the latest/)])
   })
 
+  test('a query reports the wait only after two seconds, because a first run begins with a short one', async (context) => {
+    const server = await startOwnRedis(context)
+    const fleet = new Fleet(context, { url: server.url })
+    const [worker, contender] = [await fleet.spawn(), await fleet.connect()]
+    await worker.acquire({ name: 'k', options: LONG_LEASE })
+    await worker.process.pause()
+    const startMs = Date.now()
+    await server.command('FLUSHALL')
+
+    const acquired = contender.acquire('k', { waitMs: 25_000 })
+    const observer = fleet.create()
+    await until(async () => (await observer.query()).gracePeriod?.cause === 'flush', { timeoutMs: HANG_MS })
+    expect(Date.now() - startMs).toBeGreaterThanOrEqual(2_000)
+    worker.process.resume()
+    await acquired
+    expect(await observer.query()).not.toHaveProperty('gracePeriod')
+  })
+
   test('a subscriber of a pattern is not awaited', async (context) => {
     const server = await startOwnRedis(context)
     const subscriber = await BareRedis.connect({ port: server.port })

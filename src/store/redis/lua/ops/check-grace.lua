@@ -20,6 +20,8 @@ local GRACE_RECORD_TTL_MS = '34560000000'
 local DESCRIBE_INTERVAL_MS, PRUNE_INTERVAL_MS = 1000, 60000
 -- A subscriber may leave before it answers, so the request is repeated. The interval doubles, so that a slow one can answer in time.
 local MIN_CALL_INTERVAL_MS, MAX_CALL_INTERVAL_MS = 100, 4000
+-- The first use of a prefix looks like a flush, so a query reports only a call that is not answered in this time.
+local BRIEF_CALL_MS = 2000
 
 -- Returns the reply of a command that locking does not need, or nil if it fails. A denied command would fill the server's ACL log.
 local function try_command(...)
@@ -87,7 +89,7 @@ local function continue_call(key, caller, channel, answered_call)
   -- If the clock was set back, the call must not last longer by as much.
   local remaining_ms = call_ms - math.abs(now - called)
   if awaited <= 0 or remaining_ms <= 0 then return 0 end
-  if caller == '-' then return remaining_ms end
+  if caller == '-' then return call_ms - remaining_ms >= BRIEF_CALL_MS and remaining_ms or 0 end
 
   bypass_oom(key)
   -- Only who has received the call was counted. Any other answer would stand in for that of a subscriber.
