@@ -278,7 +278,9 @@ class Session {
   /** After a restart or a failover, the ID may be that of another client. A server that waits for its client only has a dead socket. */
   private async findAbandoned(): Promise<string | undefined> {
     if (this.isEnded) throw new Error('the connection was closed')
-    const isOwn = `id = ${this.abandonedId} AND INSTR(info, x'${Buffer.from(this.settings.table).toString('hex')}') > 0`
+    const namesTable = `INSTR(info, x'${Buffer.from(this.settings.table).toString('hex')}') > 0`
+    // While another session is reading the text of a statement, MariaDB omits it, and reports the command `Busy`.
+    const isOwn = `id = ${this.abandonedId} AND (command = 'Busy' OR ${namesTable})`
     const sql = `SELECT state FROM information_schema.processlist WHERE ${isOwn} AND state NOT IN ('Writing to net', 'Sending to client')`
     // A proxy may not support the statement.
     const rows = await this.limit(this.query(sql), SETUP_STATEMENT_TIMEOUT_MS).catch((error) => (this.isEnded ? Promise.reject(error) : []))

@@ -120,7 +120,8 @@ describe('MySQL 5.7', () => {
   test('serves contended locks, and prunes their rows', async () => {
     const backend = new MysqlBackend(resolveMysqlOptions(target, {}, ''))
     onTestFinished(() => backend.close())
-    const tokens = await Promise.all([1, 2, 3, 4].map(() => create().using(['a', 'b'], (lock) => lock.fencingToken)))
+    // The grace record would be pruned too.
+    const tokens = await Promise.all([1, 2, 3, 4].map(() => create({ graceMs: 0 }).using(['a', 'b'], (lock) => lock.fencingToken)))
     expect(new Set(tokens).size).toBe(4)
     expect(await backend.guard.isLocked('a\tguard', 9e12)).toBe(false)
     expect(await backend.prune(9e12, 10)).toBe(2)
