@@ -42,8 +42,8 @@ export class ClientRunner implements CommandRunner {
     if (transaction === undefined) return own.send(this.databaseName, command)
 
     const session = own.client.startSession()
-    // Otherwise, the driver would send its own abort when the session ends or the client closes.
-    session.abortTransaction = async () => {}
+    // Otherwise, the driver would send its own abort when the session ends or the client closes. Driver 4 waits for a callback.
+    session.abortTransaction = async (done) => typeof done === 'function' && done()
     let isAnswered = true
     try {
       session.startTransaction(transaction)

@@ -16,7 +16,7 @@ export const CONNECT_TIMEOUT_MS = 10_000
 
 export interface Session {
   startTransaction(options: object): void
-  abortTransaction(): Promise<unknown>
+  abortTransaction(optionsOrCallback?: unknown): Promise<unknown>
   endSession(): Promise<unknown>
   once(event: 'ended', listener: () => void): unknown
 }
