@@ -45,10 +45,11 @@ export function translateGuardError(cause: unknown, lock: HeldLock, transaction:
       return new LockOptionError('transaction', transaction, reason, { key: lock.name, cause })
     }
     if (state === INSUFFICIENT_PRIVILEGE) {
-      // The code is the same for a table and a function, and the function's name is not translated.
-      if (/\bset_config\b/.test(`${message} ${originalMessage}`)) {
-        const grant = 'GRANT EXECUTE ON FUNCTION set_config TO <role>'
-        return createCheckError(lock, `the transaction's role may not call set_config(). Run: ${grant}. ${SEE_DOCS}`, { cause })
+      // The code is the same for a table and a function, and the function's name is not translated. Knex adds the statement, which calls it.
+      const [deniedFunction] = /\b(?:set_config|pg_postmaster_start_time)\b(?!\()/.exec(`${message} ${originalMessage}`) ?? []
+      if (deniedFunction !== undefined) {
+        const grant = `GRANT EXECUTE ON FUNCTION ${deniedFunction} TO <role>`
+        return createCheckError(lock, `the transaction's role may not call ${deniedFunction}(). Run: ${grant}. ${SEE_DOCS}`, { cause })
       }
       const remedy = `Grant the role USAGE on the table's schema, and run: GRANT SELECT, UPDATE ON ${table} TO <role>`
       return createCheckError(lock, `the transaction's role lacks privileges on the lock table. ${remedy}. ${SEE_DOCS}`, { cause })
