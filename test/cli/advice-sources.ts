@@ -48,7 +48,7 @@ export const FOLLOWED_ELSEWHERE: Readonly<Record<string, readonly Source[]>> = {
   ],
   'stores/mysql/operation.ci.test.ts': [['store/mysql/failures.ts', 'Have an administrator run']],
   'stores/postgres/cli.ci.test.ts': [['cli/commands/doctor/postgres/old-transaction.ts', 'pg_terminate_backend']],
-  'stores/postgres/guard/keepalive.ci.test.ts': [['fence/guard-errors.ts', 'may not call set_config()']],
+  'stores/postgres/guard/keepalive.ci.test.ts': [['fence/guard-errors.ts', "the transaction's role may not call"]],
   'stores/postgres/guard/transactions.ci.test.ts': [
     ['fence/guard-errors.ts', 'TO <role>'],
     ['fence/guard-errors.ts', 'row-level security hides'],

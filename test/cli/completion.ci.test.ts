@@ -9,6 +9,7 @@ import { useLocksmiths } from '../support/locksmiths.js'
 import { CLI_MAIN } from '../support/processes/cli.js'
 import { useRedis } from '../support/servers/redis.js'
 import { eventually } from '../support/util/until.js'
+import { PATIENT_COMPLETION } from './patient-completion.js'
 
 /** Tab completion in real shells, started without this machine's configuration. */
 
@@ -29,7 +30,7 @@ const SHELLS = {
 type Shell = keyof typeof SHELLS
 
 /** Starts a shell with the completions loaded, in a directory that contains an executable and a file named `showy`. */
-async function startShell(shell: Shell, skip: (reason: string) => void, url = redis.url): Promise<Terminal> {
+async function startShell(shell: Shell, skip: (reason: string) => void, env = {}): Promise<Terminal> {
   if (spawnSync(shell, ['--version']).error !== undefined) skip(`${shell} is not installed`)
   const dir = mkdtempSync(join(tmpdir(), 'halocksmith-shell-'))
   // The shell may still be writing its history file there.
@@ -37,7 +38,7 @@ async function startShell(shell: Shell, skip: (reason: string) => void, url = re
   writeFileSync(join(dir, 'halocksmith'), `#!/bin/sh\nexec "${process.execPath}" "${CLI_MAIN}" "$@"\n`, { mode: 0o755 })
   writeFileSync(join(dir, 'a-command-of-this-test'), '#!/bin/sh\necho "it $1"\n', { mode: 0o755 })
   writeFileSync(join(dir, 'showy'), '')
-  const terminal = new Terminal({ HALOCKSMITH_URL: url }, 120)
+  const terminal = new Terminal({ HALOCKSMITH_URL: redis.url, ...env }, 120)
   terminals.push(terminal)
   const [start, load] = SHELLS[shell]
   // The `halocksmith` shell function exists only in the outer shell.
@@ -80,7 +81,7 @@ describe.each(Object.keys(SHELLS) as Shell[])('%s', (shell) => {
     }
     const locksmith = createTestLocksmith()
     await Promise.all([...new Set(Object.values(names))].map((name) => locksmith.acquire(name)))
-    const screen = await startShell(shell, skip)
+    const screen = await startShell(shell, skip, PATIENT_COMPLETION)
     for (const [typed, name] of Object.entries(names)) {
       screen.type('clear', 'Enter')
       await screen.shows(/^[^\n]+$/)

@@ -41,9 +41,11 @@ test.for(['bash', 'zsh', 'dash'])('a %s script holds the lock until it exits, al
 
 describe('the process that owns the lock', () => {
   test('is the calling subshell, or the process given by --pid', async () => {
-    const inSubshell = (options: string) => `(halocksmith hold ${options} x; true); halocksmith run -w 2 x -- echo free || echo busy`
-    expect((await shell(inSubshell('')).exited).out).toBe('free\n')
-    expect((await shell(inSubshell('--pid $$')).exited).out).toBe('busy\n')
+    const inSubshell = (options: string, waitSeconds: number) =>
+      `(halocksmith hold ${options} x; true); halocksmith run -w ${waitSeconds} x -- echo free || echo busy`
+    // The wait is shorter than the lease, so only a release can end it.
+    expect((await shell(inSubshell('', 20)).exited).out).toBe('free\n')
+    expect((await shell(inSubshell('--pid $$', 2)).exited).out).toBe('busy\n')
   })
 
   test('can call hold again for a lock that it holds', async () => {

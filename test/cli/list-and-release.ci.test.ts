@@ -3,6 +3,7 @@ import type { HeldLock } from '../../src/index.js'
 import { useLocksmiths, waitForWaiters } from '../support/locksmiths.js'
 import { useCli } from '../support/processes/cli.js'
 import { useRedis } from '../support/servers/redis.js'
+import { eventually } from '../support/util/until.js'
 
 /** `halocksmith ls`, `show` and `release`, as users and scripts call them. */
 
@@ -76,13 +77,14 @@ describe('release', () => {
   })
 
   test('notifies the holder', async () => {
-    const lock = await makeLocksmith().acquire('x')
+    const lock = await makeLocksmith({ ttlMs: 600_000 }).acquire('x')
     expect(await call('release', '--yes', 'x')).toMatchObject({ code: 0, out: 'released x from 1 holder\n' })
-    await expect.poll(() => lock.signal.aborted).toBe(true)
+    await eventually(() => expect(lock.signal.aborted).toBe(true))
   })
 
   test('releases one of several holders by label or token, and leaves the others alone', async () => {
-    const workers = [makeLocksmith({ name: 'first' }), makeLocksmith({ name: 'second' }), makeLocksmith({ name: 'second' })]
+    // With a long lease, no renewal can stand in for the notification.
+    const workers = ['first', 'second', 'second'].map((name) => makeLocksmith({ name, ttlMs: 600_000 }))
     const locks = await Promise.all(workers.map((worker) => worker.semaphore('x', 3).acquire()))
     const states = () => locks.map(({ signal }) => signal.aborted)
     const releaseHolder = (holder: string | number) => call('release', '--yes', '--holder', String(holder), 'x')
@@ -91,9 +93,9 @@ describe('release', () => {
     expect(await releaseHolder('third')).toMatchObject({ code: 1, err: expect.stringMatching(/no holder matches "third"/) })
     expect(states()).toEqual([false, false, false])
     expect(await releaseHolder('first')).toMatchObject({ code: 0, out: 'released x from 1 holder\n' })
-    await expect.poll(states).toEqual([true, false, false])
+    await eventually(() => expect(states()).toEqual([true, false, false]))
     expect(await releaseHolder(locks[2]!.fencingToken)).toMatchObject({ code: 0 })
-    await expect.poll(states).toEqual([true, false, true])
+    await eventually(() => expect(states()).toEqual([true, false, true]))
   })
 
   test('with a token, spares the request that has got the lock by a local handoff', async () => {

@@ -4,6 +4,7 @@ import { expect, onTestFinished, test } from 'vitest'
 import { useLocksmiths, waitForWaiters } from '../support/locksmiths.js'
 import { useCli } from '../support/processes/cli.js'
 import { useRedis } from '../support/servers/redis.js'
+import { PATIENT_COMPLETION } from './patient-completion.js'
 
 /** What the commands say about a lock with an owner, which outlives the process that acquired it. */
 
@@ -79,7 +80,7 @@ test('ls and show explain the turn of an idempotent request, and nothing advises
   const [ls, show] = await Promise.all([call('ls', 'idempotent:'), call('show', name)])
   expect(ls.out).toMatch(/^idempotent:\S+ +attempt of owner run-42 to acquire cart:7 /m)
   expect(show.out).toContain('Attempts of owner run-42 to acquire cart:7 take turns under this lock.')
-  expect((await start(['__names', 'zsh'], { input: 'halocksmith\0show\0\0' }).exited).out).toBe('cart:7\0')
+  expect((await start(['__names', 'zsh'], { env: PATIENT_COMPLETION, input: 'halocksmith\0show\0\0' }).exited).out).toBe('cart:7\0')
 
   step.child.kill('SIGKILL')
   await step.exited

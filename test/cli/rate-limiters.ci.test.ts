@@ -5,6 +5,7 @@ import { createRateLimiter } from '../../src/rate-limit/index.js'
 import { useLocksmiths } from '../support/locksmiths.js'
 import { useCli } from '../support/processes/cli.js'
 import { useRedis } from '../support/servers/redis.js'
+import { PATIENT_COMPLETION } from './patient-completion.js'
 
 const redis = useRedis()
 const createTestLocksmith = useLocksmiths(redis)
@@ -76,6 +77,6 @@ test.each([
   ['release', 'll', ['llm:calls', 'llm:weight']],
 ])('completion of %s %j offers %j', async (command, word, names) => {
   await useLimiter('llm')
-  const { out } = await start(['__names', 'zsh'], { input: `halocksmith\0${command}\0${word}\0` }).exited
+  const { out } = await start(['__names', 'zsh'], { env: PATIENT_COMPLETION, input: `halocksmith\0${command}\0${word}\0` }).exited
   expect(out.split('\0').slice(0, -1)).toEqual(names)
 })

@@ -62,6 +62,8 @@ describe('the command', () => {
 describe('a busy lock', () => {
   test('fails immediately with --no-wait, with a configurable exit code', async () => {
     await start(['run', 'x', '--', ...HOLD]).waitForOutput(/ready/)
+    // The wait includes connecting. If it ends before the first reply, the store counts as unreachable.
+    const timedOut = call('run', '--wait', '2s', '--conflict-exit-code=9', 'x', '--', 'true')
     expect(await call('run', '--no-wait', 'x', '--', 'echo', 'never')).toEqual({
       code: 1,
       signal: null,
@@ -70,10 +72,9 @@ describe('a busy lock', () => {
     })
     // No output, because cron would mail it.
     expect(await call('run', '--no-wait', '--conflict-exit-code', '0', 'x', '--', 'true')).toMatchObject({ code: 0, err: '' })
-    const timedOut = await call('run', '--wait', '300ms', '--conflict-exit-code=9', 'x', '--', 'true')
-    expect(timedOut).toMatchObject({
+    expect(await timedOut).toMatchObject({
       code: 9,
-      err: expect.stringMatching(/^halocksmith: the lock "x" was busy for 300 ms: \S+:\d+ has held it for /),
+      err: expect.stringMatching(/^halocksmith: the lock "x" was busy for 2000 ms: \S+:\d+ has held it for /),
     })
   })
 

@@ -8,6 +8,7 @@ import { unpackRelease, V3_5_3 } from '../support/released.js'
 import { usePostgres } from '../support/servers/postgres.js'
 import { useRedis } from '../support/servers/redis.js'
 import { useReplicaSet } from '../support/servers/replicas.js'
+import { PATIENT_COMPLETION } from './patient-completion.js'
 
 type Env = Record<string, string>
 
@@ -67,7 +68,8 @@ describe('without a store', () => {
 
   test('completion is silent, unless the typed line names a store', async () => {
     await using _ = await createLocksmith().acquire('job')
-    const complete = (flags: string) => start(`printf '%s\\0' halocksmith show ${flags} '' | halocksmith __names fish`).exited
+    const complete = (flags: string) =>
+      start(`printf '%s\\0' halocksmith show ${flags} '' | halocksmith __names fish`, PATIENT_COMPLETION).exited
     expect(await complete('')).toMatchObject({ code: 0, out: '', err: '' })
     expect(await complete(`--url ${redis.url}`)).toMatchObject({ code: 0, out: 'job\0', err: '' })
   })

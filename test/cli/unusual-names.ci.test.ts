@@ -8,6 +8,7 @@ import { useLocksmiths } from '../support/locksmiths.js'
 import { CLI_MAIN, useCli } from '../support/processes/cli.js'
 import { requireRelease, V3_5_3 } from '../support/released.js'
 import { eventually } from '../support/util/until.js'
+import { PATIENT_COMPLETION } from './patient-completion.js'
 
 const FLAG = '--allow-unusual-names'
 
@@ -52,7 +53,7 @@ test('the advised flag keeps the locks of 3.5.3', async () => {
 test('completion is silent, and finds names with the flag', async () => {
   await createLocksmith().acquire('job')
   const complete = (...flags: string[]) =>
-    start(['__names', 'fish'], { input: ['halocksmith', 'show', ...flags, '', ''].join('\0') }).exited
+    start(['__names', 'fish'], { env: PATIENT_COMPLETION, input: ['halocksmith', 'show', ...flags, '', ''].join('\0') }).exited
   expect(await complete()).toMatchObject({ code: 0, out: '', err: '' })
   expect(await complete(FLAG)).toMatchObject({ code: 0, out: 'job\0', err: '' })
 })

@@ -25,18 +25,21 @@ export function findMarkedProcesses(envMarker: string): number[] {
 
   // A sandbox that imitates `/proc` may report no addresses. Every process would then seem to be in the middle of execve(2).
   const canDetectExec = getEnvironmentBytes('self') !== undefined
-  const deadlineMs = monotonicMs() + (canDetectExec ? EXEC_TIMEOUT_MS : 0)
 
   const pids = readdirSync('/proc').map(Number).filter(Number.isInteger)
   let undecided = pids.filter((pid) => readProcStat(pid)[SESSION_INDEX] === session)
   const marked: number[] = []
+  let deadlineMs: number | undefined
   while (true) {
+    // The time runs from the end of the first pass to the start of the last, so that a pause of this process cannot use it up.
+    const isLastPass = !canDetectExec || (deadlineMs !== undefined && monotonicMs() >= deadlineMs)
     // Each pass reads all undecided processes, so that one which stays undecided does not use up the time of the others.
     const states = undecided.map((pid) => readMarkerState(pid, envMarker))
     marked.push(...undecided.filter((_, index) => states[index] === 'present'))
     undecided = undecided.filter((_, index) => states[index] === 'unknown')
-    if (undecided.length === 0 || monotonicMs() >= deadlineMs) return marked
+    if (undecided.length === 0 || isLastPass) return marked
 
+    deadlineMs ??= monotonicMs() + EXEC_TIMEOUT_MS
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, EXEC_POLL_INTERVAL_MS)
   }
 }

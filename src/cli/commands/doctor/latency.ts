@@ -22,21 +22,13 @@ export async function measureLatency(locksmith: Locksmith, options: LocksmithOpt
   const name = createTestLockName()
   const waiter = createLocksmith(ALL_STORES, options)
   const findings: Finding[] = []
-  let unsubscribe = (): void => {}
   try {
     const startMs = monotonicMs()
     await locksmith.using(name, { waitMs: WAIT_MS }, () => undefined)
     findings.push(note(`acquiring and releasing a lock takes ${formatMs(monotonicMs() - startMs)}`))
-    const lock = await locksmith.acquire(name, { waitMs: WAIT_MS })
-    const queued = new Promise<void>((resolve) => {
-      unsubscribe = onLockEvent('halocksmith:waiting', (claim) => claim.name === name && resolve())
-    })
-    const next = waiter.acquire(name, { waitMs: WAIT_MS })
-    await Promise.race([queued, next])
-    const releasedMs = monotonicMs()
-    await lock.release()
-    await (await next).release()
-    const handoffMs = monotonicMs() - releasedMs
+    let handoffMs = await measureHandoffMs(locksmith, waiter, name)
+    // One slow handoff may be due to a pause of this process or of the server.
+    if (handoffMs >= MAX_WAKEUP_MS) handoffMs = await measureHandoffMs(locksmith, waiter, name)
     if (handoffMs < MAX_WAKEUP_MS || slowWakeup === undefined)
       return [...findings, note(`handing off a lock to a waiter takes ${formatMs(handoffMs)}`)]
     return [...findings, slowWakeup]
@@ -47,9 +39,22 @@ export async function measureLatency(locksmith: Locksmith, options: LocksmithOpt
     )
     return [...findings, ...skipped]
   } finally {
-    unsubscribe()
     await waiter.close()
   }
+}
+
+async function measureHandoffMs(holder: Locksmith, waiter: Locksmith, name: string): Promise<number> {
+  const lock = await holder.acquire(name, { waitMs: WAIT_MS })
+  let unsubscribe = (): void => {}
+  const queued = new Promise<void>((resolve) => {
+    unsubscribe = onLockEvent('halocksmith:waiting', (claim) => claim.name === name && resolve())
+  })
+  const next = waiter.acquire(name, { waitMs: WAIT_MS })
+  await Promise.race([queued, next]).finally(unsubscribe)
+  const releasedMs = monotonicMs()
+  await lock.release()
+  await (await next).release()
+  return monotonicMs() - releasedMs
 }
 
 const formatMs = (ms: number): string => `${ms.toFixed(ms < 10 ? 1 : 0)} ms`

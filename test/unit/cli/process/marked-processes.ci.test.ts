@@ -1,9 +1,21 @@
 import { spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { once } from 'node:events'
-import { describe, expect, onTestFinished, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { findMarkedProcesses, readMarkerState } from '../../../../src/cli/process/marked-processes.js'
 import { readProcessFile } from '../../../../src/cli/process/proc.js'
+
+const clock = vi.hoisted(() => ({ pausedMs: 0 }))
+
+vi.mock(import('../../../../src/cli/process/proc.js'), async (original) => {
+  const proc = await original()
+  return { ...proc, readProcessFile: vi.fn(proc.readProcessFile) }
+})
+// A search gives up after a second. A busy machine can pause either process for that long, so the clock is slowed down.
+vi.mock(import('../../../../src/util/time/native-timers.js'), async (original) => {
+  const node = await original()
+  return { ...node, monotonicMs: () => node.monotonicMs() / 20 + clock.pausedMs }
+})
 
 /** Replaces its own program again and again, so that a search often meets it in the middle of execve(2). */
 const EXEC_LOOP = 'exec sh -c "$0" "$0"'
@@ -23,6 +35,22 @@ describe.runIf(process.platform === 'linux')('a process that replaces its progra
     const marker = randomUUID()
     const pid = await startExecLoop({ PADDING: padding, MARKER: marker })
     for (let i = 0; i < 100; i++) expect(findMarkedProcesses(marker)).toEqual([pid])
+  })
+
+  test('is found although the search is paused for longer than it waits', async () => {
+    const marker = randomUUID()
+    const child = spawn('sh', ['-c', 'echo; read line'], { env: { PATH: process.env.PATH, MARKER: marker } })
+    onTestFinished(() => void child.kill('SIGKILL'))
+    await once(child.stdout, 'data')
+    const read = vi.mocked(readProcessFile)
+    const readFile = read.getMockImplementation() as typeof readProcessFile
+    read.mockImplementation((pid, name) => {
+      if (pid !== child.pid) return readFile(pid, name)
+      read.mockImplementation(readFile)
+      clock.pausedMs += 60_000
+      return ''
+    })
+    expect(findMarkedProcesses(marker)).toEqual([child.pid])
   })
 
   test('is never found without the marker', async () => {
