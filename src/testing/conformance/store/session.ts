@@ -158,10 +158,14 @@ export class TestSession implements SessionListener {
     return pushed
   }
 
-  /** Waits for a pushed grant and confirms it with a renewal, as a waiter does. On `changed`, resends the claim instead. */
-  async acceptGrant(claim: SentClaim<WaitingReply>): Promise<Grant> {
+  /**
+   * Waits for a pushed grant and confirms it with a renewal, as a waiter does. On `changed`, resends the claim instead.
+   *
+   * @param allowsHints a `changed` may precede the grant, for example to announce that a lease ahead of the claim ends soon
+   */
+  async acceptGrant(claim: SentClaim<WaitingReply>, allowsHints = false): Promise<Grant> {
     const { id, request } = claim
-    const resentGrant = this.fixture.harness.hintsOnly && (await this.resendOnHints(id))
+    const resentGrant = (this.fixture.harness.hintsOnly || allowsHints) && (await this.resendOnHints(id))
     if (resentGrant) return resentGrant
     if (this.fixture.harness.polls) await this.pollForGrant(id)
     const notification = await this.fixture.waitFor(`the grant of ${id}`, () => {

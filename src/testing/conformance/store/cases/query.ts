@@ -106,7 +106,8 @@ export const queryCases: StoreCase[] = [
       const ids = holders.map((holder) => holder.id).sort()
       // Count only notifications to the holders. Others may be hints, or may concern a grant that arrived too late to be used.
       const isRelevant = (id: string) => (fixture.harness.hintsOnly ? ids.includes(id) : id !== writer.id)
-      const getChangedIds = () => [...local.changedIds, ...remote.changedIds].filter(isRelevant).sort()
+      // A store that polls can find its own write before the reply, and then notifies a holder twice.
+      const getChangedIds = () => [...new Set([...local.changedIds, ...remote.changedIds])].filter(isRelevant).sort()
       await fixture.waitFor('the changed() notification', () => (getChangedIds().length >= 3 ? true : undefined))
       assert.deepEqual(getChangedIds(), ids)
       const grant = await remote.acceptGrant(writer)

@@ -66,7 +66,8 @@ async function runCycle(
       return
     }
     try {
-      token = (await session.acceptGrant({ request, id, reply })).fencingToken
+      // After a cancellation, the next waiter may be told of a grant whose claim window is about to end.
+      token = (await session.acceptGrant({ request, id, reply }, !fixture.harness.polls)).fencingToken
     } catch (error) {
       if (!(error instanceof TooSlowError)) throw error
       // The grant expired before it could be confirmed. Under this load, treat that as another cancellation.
