@@ -8,9 +8,12 @@ async function stopLeader() {
   const locksmith = createLocksmith({ url: process.env.REDIS_URL || 'file:.locks' })
   const { held } = await locksmith.query({ name: 'leader' })
   await locksmith.close()
-  workers.find(({ pid }) => pid === held[0]?.pid)?.kill('SIGTERM')
+  const leader = workers.find(({ pid }) => pid === held[0]?.pid)
+  if (leader === undefined) stopLeaderSoon()
+  else leader.kill('SIGTERM')
 }
-setTimeout(() => stopLeader().catch(console.error), 3_000).unref()
+const stopLeaderSoon = () => setTimeout(() => stopLeader().catch(console.error), 3_000).unref()
+stopLeaderSoon()
 
 for (const signal of ['SIGTERM', 'SIGINT']) {
   process.on(signal, () => workers.forEach((worker) => worker.kill(signal)))
