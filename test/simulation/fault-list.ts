@@ -250,7 +250,12 @@ export const FAULTS: Record<string, Fault> = {
     'remainingMs: ANNOUNCEMENT_TTL_MS + leaseMs',
     'remainingMs: (QuarantineReviewer.prototype.onQuarantined = () => {}, 1e11)',
   ],
-  'a renewal accepts the grant of a late request': [{ ...REDIS, ...LATE }, '(reply) > sharedGrant.lastToken', '(reply) < 0'],
+  // It rarely shows, so the search is limited to the seeds in which no grace period protects a deleted lock.
+  'a renewal accepts the grant of a late request': [
+    { ...REDIS, ...LATE, accepts: ({ eventFaults, graceMs }) => eventFaults.includes('deleteData') && graceMs === 0 },
+    '(reply) > sharedGrant.lastToken',
+    '(reply) < 0',
+  ],
   'a late yield takes back a newer vote': [{ ...QUORUM, ...LATE }, 'c.max_token and z.h.token <= c.max_token', 'c.max_token'],
   'a vote still counts after it was yielded': [
     { ...QUORUM, ...LATE },

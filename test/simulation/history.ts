@@ -211,6 +211,7 @@ export class History {
   readonly losses: DataLoss[] = []
   /** When a single server restarted or failed over, with settings which prove that it has lost nothing. */
   readonly losslessChangesMs: number[] = []
+  readonly graceRecordWritesMs: number[] = []
   readonly verificationCalls: VerificationCall[] = []
   /** Unhandled rejections, uncaught exceptions and failed assertions of the workload. */
   readonly crashes: unknown[] = []
@@ -225,6 +226,7 @@ export class History {
   }
 
   onGraceRecordWritten(process: SimulatedProcess): void {
+    this.graceRecordWritesMs.push(process.world.nowMs)
     for (const loss of this.losses.filter(({ checker }) => checker === undefined)) {
       loss.checkedAtMs = process.world.nowMs
       loss.checker = process

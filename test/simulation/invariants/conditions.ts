@@ -115,17 +115,17 @@ const gracePeriods = new WeakMap<History, Period[]>()
 
 /** When a grace period is due: after a possible loss of writes, and while the processes verify their locks after a flush. */
 export function getGracePeriods(history: History): readonly Period[] {
-  const { scenario, losses } = history
+  const { scenario, losses, losslessChangesMs } = history
   if (!isMonitored(scenario.store) || scenario.graceMs === 0) return []
 
   let periods = gracePeriods.get(history)
   if (periods === undefined) {
-    const pauses = losses.filter((loss) => causesPause(history, loss))
-    periods = [
-      ...pauses.map(({ atMs, checkedAtMs }) => getFullPause(history, atMs, checkedAtMs)),
+    const pauses = [
+      ...losses.filter((loss) => causesPause(history, loss)).map(({ atMs, checkedAtMs }) => getFullPause(history, atMs, checkedAtMs)),
       ...losses.flatMap((loss) => getApparentRestore(history, loss) ?? []),
-      ...getVerifications(history),
+      ...losslessChangesMs.flatMap((atMs) => getApparentReplacement(history, atMs) ?? []),
     ]
+    periods = [...pauses, ...pauses.flatMap((pause) => getRepetitions(history, pause)), ...getVerifications(history)]
     gracePeriods.set(history, periods)
   }
   return periods
@@ -147,9 +147,8 @@ function causesPause({ scenario, losses, losslessChangesMs }: History, { kind, c
  * remembers the predecessor can begin a pause, until the clock has caught up.
  */
 function getApparentRestore(history: History, { kind, atMs, checkedAtMs }: DataLoss): Period | undefined {
-  const { clockChanges, losses, losslessChangesMs, participants } = history
-  const changes = clockChanges.filter((change) => change.atMs < checkedAtMs)
-  const setBackMs = changes.reduce((sum, { byMs }) => sum + Math.max(0, -byMs), 0)
+  const { losses, losslessChangesMs, participants } = history
+  const setBackMs = getSetBackMs(history, 0, checkedAtMs)
   if (!isOnRunningServer(kind) || setBackMs === 0) return undefined
 
   // Each earlier loss or restart has given the record a new first use.
@@ -157,6 +156,40 @@ function getApparentRestore(history: History, { kind, atMs, checkedAtMs }: DataL
   const firstReplyMs = Math.min(...participants.map(({ link }) => link.repliesMs[0] ?? NEVER))
   const isBeforeFirstUse = checkedAtMs - setBackMs <= Math.max(firstReplyMs, ...earlierUsesMs) + getStepMs(history)
   return isBeforeFirstUse ? getFullPause(history, atMs, checkedAtMs + setBackMs) : undefined
+}
+
+/** A Redis server that seems to have started before the last use of its data cannot be told from another server. */
+function getApparentReplacement(history: History, restartMs: number): Period | undefined {
+  const { scenario, clockChanges, graceRecordWritesMs } = history
+  if (scenario.store !== 'redis') return undefined
+  const checkedAtMs = graceRecordWritesMs.find((atMs) => atMs > restartMs) ?? NEVER
+  // The last use was before the change of the clock. The server reports its age in whole seconds.
+  const isBeforeLastUse = clockChanges.some(({ atMs, byMs }) => {
+    const startedByMs = restartMs - getSetBackMs(history, atMs, checkedAtMs) - 1_000
+    return byMs < 0 && atMs < checkedAtMs && startedByMs <= atMs
+  })
+  return isBeforeLastUse ? getFullPause(history, restartMs, checkedAtMs) : undefined
+}
+
+/**
+ * The record keeps its last pause, which counts again if the clock returns to a time before its end. A pause that then begins more than
+ * `graceMs` ahead is moved to the present.
+ */
+function getRepetitions(history: History, pause: Period): Period[] {
+  const { scenario, clockChanges, graceRecordWritesMs } = history
+  return clockChanges.flatMap(({ atMs, byMs }) => {
+    const aheadMs = pause.untilMs + getSetBackMs(history, pause.untilMs, atMs) - atMs
+    if (byMs >= 0 || atMs < pause.untilMs || aheadMs <= 0) return []
+    const movedAtMs = graceRecordWritesMs.find((writtenAtMs) => writtenAtMs > atMs) ?? NEVER
+    const moved = getFullPause(history, atMs, movedAtMs + scenario.graceMs)
+    return [{ fromMs: atMs, untilMs: Math.min(atMs + aheadMs, moved.untilMs) }]
+  })
+}
+
+/** By how much the server's clock was set back in this time, including its ends. */
+function getSetBackMs({ clockChanges }: History, fromMs: number, untilMs: number): number {
+  const changes = clockChanges.filter(({ atMs }) => atMs >= fromMs && atMs <= untilMs)
+  return changes.reduce((sum, { byMs }) => sum + Math.max(0, -byMs), 0)
 }
 
 export const isOnRunningServer = (kind: DataLoss['kind']): boolean => ['flush', 'eviction', 'deletion'].includes(kind)

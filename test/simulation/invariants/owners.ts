@@ -145,14 +145,19 @@ export const OWNERS: Record<string, Invariant> = {
           const isReleased = sharesName(request, release) && (run.isIdempotent || token === release.hold.token)
           if (!isReleased || startMs > release.calledAtMs || endMs < release.calledAtMs || hold === release.hold) continue
           const isLocal = caller === release.caller && token === release.hold.token
+          const limitMs = (isLocal ? 0 : POLL_MS + 10 * getRoundTripMs(history.participants)) + TOLERANCE_MS
           const faults = {
             'recent fault': !isUndisturbed(history, history.participants, startMs, endMs),
             'impaired quorum': isOnImpairedQuorum(history, release),
+            // Older data can bring the lock back before the handle's next check.
+            snapshot: history.losses.some(
+              ({ kind, atMs }) =>
+                /restart|failover|restore/.test(kind) && atMs > release.calledAtMs && atMs < release.settledAtMs + limitMs,
+            ),
           }
           if (!tally.checks(isLocal ? {} : faults)) continue
           const lateMs = getRunningMs(caller, release.settledAtMs, endMs)
-          if (lateMs > (isLocal ? 0 : POLL_MS + 10 * getRoundTripMs(history.participants)) + TOLERANCE_MS)
-            yield [endMs, `${label} works for ${formatMs(lateMs)} after ${release.label}`]
+          if (lateMs > limitMs) yield [endMs, `${label} works for ${formatMs(lateMs)} after ${release.label}`]
         }
       }
     }
