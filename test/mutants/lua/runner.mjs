@@ -39,7 +39,7 @@ export async function createTestRunner(original) {
       testTimeout: 60_000,
       hookTimeout: 60_000,
       watch: false,
-      include: ['test/stores/redis/**/*.test.ts', CONFORMANCE_RUN],
+      include: ['test/{stores/redis,v2}/**/*.test.ts', CONFORMANCE_RUN],
       // A single failure may be flaky; a failure caused by a mutant repeats.
       retry: 1,
       maxWorkers: 1,

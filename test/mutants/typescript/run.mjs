@@ -89,6 +89,8 @@ async function run(sample, bail, report) {
     plugins: [fileURLToPath(import.meta.resolve('@stryker-mutator/vitest-runner')), here('chosen.mjs')],
     checkers: ['chosen'],
     concurrency: 2,
+    // The initial run keeps the instrumented modules of every test file, which exceeds the default heap of 4 GB.
+    testRunnerNodeArgs: ['--max-old-space-size=8192'],
     // A timeout counts as a kill, so it must not occur just because the machine is busy.
     timeoutMS: 20_000,
     dryRunTimeoutMinutes: 45,

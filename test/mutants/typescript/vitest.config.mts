@@ -27,7 +27,7 @@ export default defineConfig({
       'test/stores/redis/faults/quorum-votes.ci.test.ts',
       'test/stores/sqlite/event-loop.test.ts',
       'test/testing/{abandoned-stores,test-store}.test.ts',
-      'test/api/locksmith/{api,events,lead,on-warning,once,once-keep-time,once-scheduled-results,operators,printing,reentrant,using,web-locks/requests}.test.ts',
+      'test/api/locksmith/{api,events,lead,on-warning,once,once-keep-time,once-scheduled-results,once-shortened-interval,operators,printing,reentrant,using,web-locks/requests}.test.ts',
       'test/api/{locks/{downgrade,idempotent,multiple-names,owners,shared-modes},options/validation,rate-limit/{control,pools,rate-limiter}}.test.ts',
       'test/api/locksmith/{once-results,reentrant-concurrent,web-locks/*}.ci.test.ts',
     ],
@@ -36,6 +36,7 @@ export default defineConfig({
       'test/unit/store/sqlite/url.test.ts',
       // These take too long for each mutant.
       'test/unit/rate-limit/{distance,long-window}.ci.test.ts',
+      'test/unit/locksmith/once/large-results.ci.test.ts',
     ],
     globalSetup: './test/support/global-setup.ts',
     isolate: false,

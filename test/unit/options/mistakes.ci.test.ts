@@ -4,7 +4,7 @@ import { createLocksmith, type Locksmith } from '../../../src/index.js'
 import { getLockContext } from '../../../src/locksmith/section/lock-context.js'
 import { resolveLocksmithOptions } from '../../../src/options/locksmith.js'
 import { ALL_STORES } from '../../../src/store/all-stores.js'
-import { TestStore } from '../../../src/testing/index.js'
+import { FakeClock, TestStore } from '../../../src/testing/index.js'
 import { expectOptionError } from '../../support/option-error.js'
 
 /** Common mistakes in options and arguments get an error or a warning that says what to write instead. */
@@ -124,6 +124,9 @@ test('an undefined option keeps the default of a mutex', async () => {
 })
 
 test('methods accept computed durations, and send whole milliseconds to the store', async () => {
+  // A release deducts the time that passes before it is sent.
+  const store = new TestStore({ clock: new FakeClock() })
+  const locksmith = createLocksmith({ store })
   const renew = vi.spyOn(store, 'renew')
   const release = vi.spyOn(store, 'release')
   await locksmith.once('a', { keepMs: 1_000.9, waitMs: -3 }, (lock) => lock.extend(60_000.1))

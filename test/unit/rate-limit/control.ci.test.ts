@@ -388,6 +388,27 @@ test.each([{ maxCalls: 4 }, { maxWeight: 40 }, { maxCalls: 4, maxWeight: 1_000 }
   },
 )
 
+test.each([
+  { call: 'with a slot', concurrency: 1, isOfHolder: true },
+  { call: 'without a slot', concurrency: undefined, isOfHolder: undefined },
+])('a call $call requests its quota with isOfHolder: $isOfHolder', async ({ concurrency, isOfHolder }) => {
+  const flags: unknown[] = []
+  const { acquire } = store
+  store.acquire = (request) => {
+    if (request.name.endsWith(':calls')) flags.push(request.isOfHolder)
+    return acquire.call(store, request)
+  }
+  await create({ maxCalls: 1, concurrency }).using(now)
+  expect(flags).toEqual([isOfHolder])
+})
+
+test('the quota of a window of a minute is a conflict for a window of a second only within a call of the former', async () => {
+  const locksmith = open()
+  const [outer, inner] = [create({ maxCalls: 100 }, locksmith), create({ windowMs: 1_000, maxCalls: 1 }, locksmith)]
+  await expect(outer.using(() => inner.tryUsing(now))).rejects.toMatchObject({ code: 'LOCK_CONFLICT' })
+  expect(await inner.tryUsing(now)).toMatchObject({ ran: false })
+})
+
 test('a timeout names the concurrency limit if the quota has room, however many calls wait for a slot', async () => {
   const { using } = create({ maxCalls: 2, concurrency: 1 })
   const error = await using(() => {

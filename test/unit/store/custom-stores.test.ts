@@ -64,10 +64,14 @@ describe.each<[string, typeof createLocksmith, () => LockStore]>([
   })
 
   test('pushes a grant to the waiter of another locksmith', async () => {
+    // No time passes, so no poll finds the grant.
+    vi.useFakeTimers()
+    onTestFinished(() => void vi.useRealTimers())
     const store = createStore()
     const first = await open(store).acquire('a')
     const second = open(store).acquire('a', { waitMs: 1_500 })
-    await vi.waitUntil(async () => (await store.query({})).pending.length === 1, { interval: 1 })
+    await vi.advanceTimersByTimeAsync(0)
+    expect((await store.query({})).pending).toHaveLength(1)
     await first.release()
     expect((await second).fencingToken).toBeGreaterThan(first.fencingToken)
   })

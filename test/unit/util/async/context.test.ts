@@ -94,7 +94,7 @@ test('a claim that is unblocked by another claim sends its request in its own co
       return super.acquire(claim)
     }
   }
-  const locksmith = createLocksmith({ store: new Store() })
+  const locksmith = createLocksmith({ store: new Store({ clock: new FakeClock() }) })
   const first = await request.run('a', () => locksmith.acquire('k', { ttlMs: 1_000 }))
   // If two claims have different parameters, the second is not sent until the first has the lock.
   const second = request.run('b', () => locksmith.acquire('k', { ttlMs: 2_000 }))

@@ -159,6 +159,8 @@ describe('time that the monotonic clock does not count', () => {
       expect(storeClock.missedMs?.(before)).toBeGreaterThan(DAY_MS - 100)
       await early
       expect(storeClock.now() - before).toBeLessThan(DAY_MS)
+      // Time that passes between two readings of the clocks is added to the period, which could then include the gap.
+      using _now = vi.spyOn(storeClock, 'now').mockReturnValue(storeClock.now())
       expect(storeClock.missedMs?.(storeClock.now())).toBe(0)
     },
   )

@@ -3,6 +3,8 @@ import type {
   BackendListener,
   DocumentSnapshot,
   DocumentUpdate,
+  ListFilter,
+  LockDocument,
   OperationBatch,
 } from '../../../../../src/store/engine/documents/backend.js'
 import { MAX_BATCH_SIZE } from '../../../../../src/store/engine/documents/operation-batcher.js'
@@ -235,6 +237,18 @@ describe('a release on a server that may lag', () => {
     vi.spyOn(documents.backend, 'update').mockImplementationOnce(async (_name, apply) => apply(outdated).result)
     expect(await documents.store.release('k', 'a.1')).toEqual({ status: 'released' })
     expect((await documents.store.query({ name: 'k' })).held).toEqual([])
+  })
+
+  test('waits for the server to catch up before it reports a miss', async () => {
+    const { backend, store } = documents
+    const latest = backend.documents.get('k') as LockDocument
+    backend.documents.delete('k')
+    const list = backend.list.bind(backend)
+    backend.list = (filter: ListFilter) => {
+      if (filter.name === 'k' && filter.needsLatest) backend.documents.set('k', latest)
+      return list(filter)
+    }
+    expect(await store.release('k', 'a.1')).toEqual({ status: 'released' })
   })
 
   test.each([

@@ -49,3 +49,11 @@ test('a retry waits for its turn, and shares a batch with new jobs', async () =>
   await end(1)
   expect(getKeys().slice(3)).toEqual(['renewal,contended'])
 })
+
+test('has a backlog only while the jobs in progress exceed one batch', async () => {
+  const { batcher, add } = setUp()
+  await add(...Array.from({ length: 129 }, (_, i) => `${i}`))
+  expect(batcher.hasBacklog).toBe(true)
+  batcher.finish('0')
+  expect(batcher.hasBacklog).toBe(false)
+})
