@@ -21,6 +21,7 @@ import { type Application, type ApplicationKind, getApplicationKinds, type Setti
 import { createCustomAdapter } from '../support/clients/custom-adapter.js'
 import { connectNodeRedis, type RawClient, type Seed } from '../support/clients/libraries.js'
 import { createTempDir } from '../support/file/temp-dir.js'
+import { getRejection } from '../support/locksmiths.js'
 import { CliProcess, useCli } from '../support/processes/cli.js'
 import { unpackRelease, V3_5_3 } from '../support/released.js'
 import { COMMAND_PERMISSIONS } from '../support/servers/acl-rules.js'
@@ -331,7 +332,7 @@ describe('callbacks', () => {
 
   testRow('Leave a lock without a reference', async (_, limit) => {
     const waitForForgotten = (version: Version, prefix: string, options = '') => {
-      const program = `const open = () => halocksmith.createLocksmith({ url: '${redis.url}', prefix: '${prefix}', ttlMs: 1_500 })
+      const program = `const open = () => halocksmith.createLocksmith({ url: '${redis.url}', prefix: '${prefix}', ttlMs: 2_500 })
         await open().acquire('job', { ${options} }).then(() => {})
         setInterval(gc, 100).unref()
         await open().acquire('job', { waitMs: 6_000 })
@@ -502,6 +503,18 @@ describe('the command line', () => {
     await expectSameLocksInCommand(`--sentinels ${sentinelAddresses.join()}`, env, `${assignment} $CLI run`)
   })
 
+  testRow('Run `release --holder` with a fencing token', async () => {
+    const locksmith = after.open({ url: redis.url })
+    const release = async (version: Version, name: string, select: (lock: HeldLock) => number) => {
+      const holder = select(await locksmith.acquire(name))
+      return version.shell(`$CLI release --url ${redis.url} --yes --holder ${holder} ${name}`).exited
+    }
+    const out = expect.stringContaining('released')
+    expect(await release(before, 'a', (lock) => lock.fencingToken)).toMatchObject({ code: 0, out, err: '' })
+    expect(await release(after, 'b', (lock) => lock.fencingToken)).toMatchObject({ code: 0, out, err: expect.stringContaining('Waiting') })
+    expect(await release(after, 'c', () => process.pid)).toMatchObject({ code: 0, out, err: '' })
+  })
+
   testRow('Rely on `doctor` to fail', async (flag) => {
     const line = `$CLI doctor --url ${redis.url}`
     const out = expect.stringContaining('does not sync every write')
@@ -640,6 +653,49 @@ describe('databases', () => {
     await expect(commitInCopy(after, original.url())).rejects.toMatchObject(REFUSED)
     await commitInCopy(after, copyUrl)
   })
+
+  /** Resolves to the keepalive time of a guarded transaction, in seconds. */
+  async function runGuarded(version: Version, url: string, role = 'NONE'): Promise<number> {
+    const client = new pg.Client(url)
+    await client.connect()
+    onTestFinished(() => client.end())
+    return version.open({ url }).using('job', async (lock: HeldLock) => {
+      await client.query(`BEGIN; SET LOCAL ROLE ${role}`)
+      try {
+        await version.load('/fence').guard(lock, client)
+        return Number((await client.query('SHOW tcp_keepalives_idle')).rows[0].tcp_keepalives_idle)
+      } finally {
+        await client.query('COMMIT')
+      }
+    })
+  }
+
+  testRow('Call `guard()` on PostgreSQL behind RDS Proxy', async () => {
+    const url = await createDatabaseUrl()
+    expect(await runGuarded(before, url)).toBeGreaterThan(30)
+    expect(await runGuarded(after, url)).toBeLessThan(30)
+  })
+
+  testRow('Call `guard()` as a role that may not', async (privilege) => {
+    const url = await createDatabaseUrl()
+    const admin = new pg.Client(url)
+    await admin.connect()
+    onTestFinished(() => admin.end())
+    await runGuarded(before, url)
+    const functions = 'FUNCTION pg_postmaster_start_time, set_config'
+    await admin.query(`CREATE ROLE without_functions; REVOKE EXECUTE ON ${functions} FROM PUBLIC;
+      GRANT USAGE ON SCHEMA halocksmith TO without_functions; GRANT SELECT, UPDATE ON halocksmith.halocksmith TO without_functions`)
+
+    await runGuarded(before, url, 'without_functions')
+    // Each error names the grant for one of the two functions.
+    for (let count = 0; count < 2; count++) {
+      const { code, message } = await getRejection(runGuarded(after, url, 'without_functions'))
+      expect(code).toBe('LOCK_UNAVAILABLE')
+      const [grant = ''] = RegExp(`GRANT ${privilege} ON FUNCTION \\w+ TO `).exec(message) ?? []
+      await admin.query(`${grant} without_functions`)
+    }
+    await runGuarded(after, url, 'without_functions')
+  })
 })
 
 describe('the v2 API', () => {
@@ -724,6 +780,46 @@ describe('proxies, leaders, limiters and large inputs', () => {
     expect(await Promise.race([closing, clock.advance(1_000).then(() => 'open')])).toBe('open')
     await new Function('locksmith', 'clock', `return (async () => { ${step} })()`)(locksmith, clock)
     expect(await closing).toBe('closed')
+  })
+
+  testRow('Expect the state `held` until', async (check) => {
+    const handOffBeforeOutage = async (version: Version) => {
+      const { FakeClock, TestStore } = version.load('/testing')
+      const clock = new FakeClock()
+      const store = new TestStore({ clock })
+      const locksmith = version.open({ store })
+      const first = await locksmith.acquire('job')
+      const next = locksmith.acquire('job')
+      await clock.advance(10)
+      await first.release()
+      const lock = await next
+      await store.disconnect()
+      await clock.advance(6_000)
+      onTestFinished(() => store.reconnect())
+      return lock
+    }
+    expect((await handOffBeforeOutage(before)).state).toBe('held')
+    const lock = await handOffBeforeOutage(after)
+    expect(lock.state).toBe('unknown')
+    expect(new Function('lock', `return ${check}`)(lock)).toBe(true)
+  })
+
+  testRow('Assert the order in which callbacks', async () => {
+    const getOrder = async (version: Version) => {
+      const { FakeClock, TestStore } = version.load('/testing')
+      const clock = new FakeClock()
+      const locksmith = version.open({ store: new TestStore({ clock }) })
+      const { read, write } = locksmith.readWriteLock('a')
+      const [b, c] = [locksmith.mutex('b'), locksmith.mutex('c')]
+      const order: string[] = []
+      const calls = [b, write, c, read, b, b, read].map((lock, index) => lock.using(async () => void order.push(`${lock.name}${index}`)))
+      await Promise.all([...calls, clock.advance(100)])
+      return order
+    }
+    const [oldOrder, newOrder] = [await getOrder(before), await getOrder(after)]
+    expect(newOrder).not.toEqual(oldOrder)
+    const byLock = (order: string[]) => ['a', 'b', 'c'].map((name) => order.filter((call) => call.startsWith(name)))
+    expect(byLock(newOrder)).toEqual(byLock(oldOrder))
   })
 
   testRow('Use one name for rate limiters', async () => {

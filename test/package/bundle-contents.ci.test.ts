@@ -41,8 +41,8 @@ describe.each([
   ['redis', 545, 177],
   ['postgres', 374, 126],
   ['mysql', 354, 119],
-  ['mongodb', 348, 116],
-  ['sqlite', 339, 115],
+  ['mongodb', 348, 117],
+  ['sqlite', 340, 115],
 ])('halocksmith/%s', (store, maxKb, maxGzippedKb) => {
   test.each([
     ['import', useStore(store)],

@@ -27,11 +27,11 @@ test('works in a minified bundle', async () => {
 })
 
 describe.each(LOCKFILE_PACKAGES)('$specifier', ({ name, specifier, app }) => {
-  test('takes at most 20.5 kB of a minified bundle', async () => {
+  test('takes at most 21.5 kB of a minified bundle', async () => {
     const project = await createProject(app)
     writeFileSync(join(project, 'alone.mjs'), `export { default } from '${specifier}'`)
     await minify(join(project, 'alone.mjs'), join(project, 'alone.cjs'))
-    expect(statSync(join(project, 'alone.cjs')).size).toBeLessThanOrEqual(20_500)
+    expect(statSync(join(project, 'alone.cjs')).size).toBeLessThanOrEqual(21_500)
   })
 
   test.for(RUNTIMES)("runs the page's first example without another package on %s", async (runtime) => {

@@ -155,7 +155,7 @@ test('Jest reports no open handle after close(), and no warning about SQLite', a
 const createServerTest = (install: string, restore: string): string => `
 test('locks on a server', async () => {
   const locksmith = createLocksmith({ url: process.env.REDIS_URL })
-  const lock = await locksmith.acquire('held', { ttlMs: 1500 })
+  const lock = await locksmith.acquire('held', { ttlMs: 2000 })
   ${install}
   await locksmith.using('k', () => {})
   const taken = await locksmith.acquire('held', { waitMs: 2500 }).catch((error) => error.code)

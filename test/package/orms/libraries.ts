@@ -129,13 +129,14 @@ export const LIBRARIES: Record<string, Library> = {
     close: 'prisma.$disconnect()',
   },
   'Drizzle on pg': { ...drizzle('node-postgres', '(await tx.execute(text)).rows'), ci: true },
-  'Drizzle on postgres.js': drizzle('postgres-js', 'tx.execute(text)'),
+  'Drizzle on postgres.js': { ...drizzle('postgres-js', 'tx.execute(text)'), packages: ['drizzle-orm', 'postgres'] },
   Knex: {
     packages: ['knex'],
     connect: "import createKnex from 'knex'\nconst knex = createKnex({ client: 'pg', connection: url })",
     query: '(await tx.raw(text)).rows',
     root: 'knex',
     close: 'knex.destroy()',
+    ci: true,
   },
   Kysely: KYSELY,
   'Kysely, with a controlled transaction': {
