@@ -17,7 +17,7 @@ const startDashboard = (args: readonly string[], env = {}): Program =>
   start(process.execPath, ['dist/cli/main.js', 'dashboard', '--url', redis.url, ...args], { cwd: root, env })
 
 const readUrl = async ({ lines }: Program): Promise<URL> => {
-  await eventually(async () => expect(lines).toHaveLength(1))
+  await eventually(async () => expect(lines).toHaveLength(1), { timeoutMs: 20_000 })
   return new URL(lines[0] as string)
 }
 

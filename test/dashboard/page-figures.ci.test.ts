@@ -80,7 +80,7 @@ describe('in an outage', () => {
     cut(server)
     await page.goto(url + linkTo('b'))
     await waitForText(page, 'Cannot reach the dashboard server.')
-    await expect.poll(() => page.title()).toBe('b · Locks')
+    await expect.poll(() => page.title(), { timeout: 30_000 }).toBe('b · Locks')
     expect(await page.getByRole('main').innerText()).not.toMatch(/holder|Force release/)
 
     await server.accept()

@@ -127,6 +127,8 @@ test('on a phone, metadata is readable and the result of a release is in view', 
   await page.locator('#holding li').last().getByRole('button').click()
   await confirm(page)
   await waitForText(page, '11 holders')
+  // The reply to a poll can overtake that to the release.
+  await waitForText(page, 'Released 1 holder')
   expect(await page.getByRole('status').innerText()).toMatch(/^Released 1 holder/)
   expect(await isInViewport(page.getByRole('status'))).toBe(true)
   expect(await isInViewport(page.locator('#holding li').last().getByRole('button'))).toBe(true)

@@ -384,7 +384,8 @@ test('can be operated with the keyboard alone', async () => {
   await page.keyboard.press('Enter')
   await page.keyboard.press('Tab')
   await page.keyboard.press('Enter')
-  await waitUntilFree(locksmith, 'omega')
+  // A release first waits until the grant is eight seconds old.
+  await waitUntilFree(locksmith, 'omega', 30_000)
   await waitForText(page, 'No holders')
 })
 
@@ -400,14 +401,15 @@ test.each([
   )
   await waitForWaiters(locksmith, 'a')
   const page = await open(url, { colorScheme, viewport: { width, height: 740 } })
-  for (const hash of ['', linkTo('a')]) {
+  for (const [hash, text] of Object.entries({ '': /1 lock$/, [linkTo('a')]: /1 waiter$/ })) {
     await page.goto(url + hash)
-    await waitForText(page, /1 (waiter|lock)$/)
+    await waitForText(page, text)
     expect(await findLowContrastText(page)).toEqual([])
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(width)
   }
   // The card layout keeps its table roles.
   await page.goto(url)
+  await getRow(page, 'a').waitFor()
   expect(await page.getByRole('table').getByRole('row').first().getByRole('columnheader').count()).toBe(4)
   await Promise.all([locksmith.close(), page.close()])
   await makeLocksmith().forceRelease('a')

@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { cp, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -8,7 +8,6 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest'
 import { runNode } from '../package/run.js'
 import { compile, linkPackages, NEST_DECORATORS } from '../support/nestjs/project.js'
 import { useRedis } from '../support/servers/redis.js'
-import { until } from '../support/util/until.js'
 import { read } from '../tidy/project-files.js'
 
 // TypeScript programs, compiled and run as users would.
@@ -59,29 +58,31 @@ describe('examples/nestjs', () => {
   })
 
   /** Runs the example until it exits. Returns its output without Nest's log lines, and its exit code or signal. */
-  async function run(whileRunning: (child: ChildProcess, getOutput: () => string) => Promise<void>): Promise<[string, unknown]> {
-    const child = spawn(process.execPath, [program], { stdio: ['ignore', 'pipe', 'inherit'] })
+  async function run(...nodeArgs: string[]): Promise<[string, unknown]> {
+    const child = spawn(process.execPath, [...nodeArgs, program], { stdio: ['ignore', 'pipe', 'inherit'] })
     let output = ''
     child.stdout.on('data', (chunk) => {
       output += chunk
     })
-    const closed = once(child, 'close')
-    await whileRunning(child, () => output)
-    const [code, signal] = await closed
+    const [code, signal] = await once(child, 'close')
     return [output.replace(/^.*\[Nest\].*\n/gm, ''), code ?? signal]
   }
   const PAGES = 'invoice 42, page 1\ninvoice 42, page 2\ninvoice 42, page 3\n'
 
   test('runs', async () => {
-    expect(await run(async () => {})).toEqual([PAGES, 0])
+    expect(await run()).toEqual([PAGES, 0])
     await redis.expectOnlyTokens()
   })
 
   test('finishes its work after SIGTERM', async () => {
-    const [output, signal] = await run(async (child, getOutput) => {
-      await until(() => getOutput().includes('page 1'), { description: 'the first page', timeoutMs: 20_000 })
-      child.kill('SIGTERM')
-    })
+    // The example sends the signal to itself, because one from this process could arrive after the last page.
+    const signalAtFirstPage = `
+      const { log } = console
+      console.log = (line) => {
+        log(line)
+        if (line.endsWith('page 1')) process.kill(process.pid, 'SIGTERM')
+      }`
+    const [output, signal] = await run('--import', `data:text/javascript,${encodeURIComponent(signalAtFirstPage)}`)
     expect(output).toBe(PAGES)
     expect(signal).toBe('SIGTERM')
     await redis.expectOnlyTokens()

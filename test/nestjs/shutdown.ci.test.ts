@@ -9,7 +9,7 @@ import { currentLock, HalocksmithModule, InjectLocksmith, Locked } from '../../s
 import { TestStore } from '../../src/testing/index.js'
 import { getRejection } from '../support/locksmiths.js'
 import { useRedis } from '../support/servers/redis.js'
-import { until } from '../support/util/until.js'
+import { eventually, until } from '../support/util/until.js'
 
 /** A dependency that a locked method needs until it returns. It closes in the earliest shutdown hook. */
 @Injectable()
@@ -145,6 +145,6 @@ describe('on a client that another provider owns', () => {
     await app.close()
     expect(await running).toBe(true)
     await redis.expectOnlyTokens()
-    expect(await redis.clientList()).toEqual([])
+    await eventually(async () => expect(await redis.clientList()).toEqual([]))
   })
 })

@@ -150,6 +150,7 @@ async function useEveryPrimitive(locksmiths: readonly Locksmith[]): Promise<void
 test('counts no holders or waiters after each primitive has finished, or after close()', async () => {
   await makeLocksmith({ ttlMs: 60_000 }).acquire('busy')
   const locksmiths = [makeLocksmith(), makeLocksmith(), makeLocksmith()]
+  startWaitsAtFirstReply()
   await useEveryPrimitive(locksmiths)
   const last = locksmiths.map((locksmith) => locksmith.acquire('closed').catch(() => undefined))
   await Promise.all([...last, ...locksmiths.map((locksmith) => locksmith.close())])

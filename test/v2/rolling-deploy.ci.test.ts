@@ -4,6 +4,7 @@ import fc from 'fast-check'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import halocksmith, { type HalocksmithOptions, type LockFunction } from '../../src/index.js'
 import { getRejection, waitForWaiters } from '../support/locksmiths.js'
+import { useWaitsAfterReply } from '../support/real-clocks.js'
 import { requireRelease, V3_5_3 } from '../support/released.js'
 import { startQuorumServers } from '../support/servers/quorum.js'
 import { useRedis } from '../support/servers/redis.js'
@@ -15,6 +16,7 @@ import { NO_HAREDIS, V2Lock } from '../support/v2/v2-lock.js'
 /** A program for halocksmith 2 is upgraded one process at a time, with no change to its options. */
 
 const redis = useRedis()
+useWaitsAfterReply()
 const V2_KEY = '__halocksmith:a'
 
 function open(options: HalocksmithOptions = {}, create = halocksmith): LockFunction {
@@ -88,6 +90,8 @@ describe('on one server', () => {
 
   test('a cycle takes two calls and twelve commands', async () => {
     const lock = open()
+    // A holder subscribes in the background and then verifies its lock, unless it is already subscribed, as it is after `once`.
+    await lock.locksmith.once('warm-up', () => {})
     const cycle = async () => (await lock('a'))()
     await cycle()
     const { calls } = await redis.countCommands(cycle)

@@ -23,8 +23,10 @@ describeEachStore(
     const connections = async () => (await store.countConnections?.()) ?? 0
     test('keeps the lock while the event loop is blocked', async () => {
       const worker = await spawn(store.url, { renewInThread: true })
-      await worker.acquire({ name: 'first' })
+      // A fixed lease connects only the main thread, so the count cannot include the other one yet.
+      await worker.acquire({ name: 'fixed', options: { ttlMs: 600_000, autoExtend: false } })
       const initialConnections = await connections()
+      await worker.acquire({ name: 'first' })
       await until(async () => (await connections()) > initialConnections, { description: 'the thread is connected', timeoutMs: 30_000 })
       expect(await worker.acquireAndBlock({ name: 'k', handle: 'k' }, 4_000)).toMatchObject({ state: 'held', aborted: false, held: true })
       expect(await worker.release('k')).toMatchObject({ released: true })

@@ -49,7 +49,8 @@ describeEachStore((store) => {
       await writer.downgrade()
       expect(await locksmith.query({ name })).toMatchObject({ held: [{ mode: 'shared' }], pending: [{}, {}] })
       await writer.release()
-      for (const next of waiting) await (await next).release()
+      // The requests travel on separate connections, so either can be first in the queue.
+      await Promise.all(waiting.map(async (next) => (await next).release()))
     })
 
     test('gives later readers a larger token after a local handoff', async () => {

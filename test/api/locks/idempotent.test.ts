@@ -3,12 +3,15 @@
 import { expect, test } from 'vitest'
 import type { AcquireOptions, HeldLock, Locksmith } from '../../../src/index.js'
 import { getRejection, waitForWaiters } from '../../support/locksmiths.js'
+import { useWaitsAfterReply } from '../../support/real-clocks.js'
 import { describeEachStore } from '../../support/stores.js'
 import { eventually, until } from '../../support/util/until.js'
 
 const STEP = { owner: 'run-1', ttlMs: 60_000, idempotent: true }
 
 type Acquire = (locksmith: Locksmith, options: AcquireOptions) => Promise<HeldLock | null>
+
+useWaitsAfterReply()
 
 describeEachStore((store) => {
   const getHolders = async (locksmith: Locksmith) => (await locksmith.query()).held.map(({ name, owner }) => `${name} ${owner}`).sort()

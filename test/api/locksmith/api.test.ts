@@ -173,8 +173,9 @@ describeEachStore((store) => {
       const { total } = await store.countRequests(async () => {
         for (let i = 0; i < 2; i++) await a.using('other', () => {})
       })
-      // The waiter polls every two seconds, which matters only if the test took that long.
-      expect(total).toBeLessThanOrEqual(4 + Math.floor((performance.now() - requestedAtMs) / 1_500))
+      // The waiter polls every two seconds, or every 250 ms on `records`, which matters only if the test took that long.
+      const minPollIntervalMs = store.name === 'records' ? 200 : 1_500
+      expect(total).toBeLessThanOrEqual(4 + Math.floor((performance.now() - requestedAtMs) / minPollIntervalMs))
       await lock.release()
       await waiting
     })

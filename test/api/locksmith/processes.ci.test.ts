@@ -111,12 +111,12 @@ describeEachStore(
       const ttlMs = detectsProcessExit ? 600_000 : TTL_MS
       const sectionWorker = new SectionWorker(spawnWorker('section-worker.mjs', { locksmith: { url: store.url, ttlMs } }))
       await sectionWorker.process.next('ready')
-      let finish = (_: string) => {}
+      let finish: ((result: string) => void) | undefined
       const running = locksmith.once('result', () => new Promise<string>((resolve) => (finish = resolve)))
-      await until(async () => (await locksmith.query({ name: 'result' })).held.length === 1, { description: 'the callback runs' })
+      const finishRun = await until(() => finish, { description: 'the callback runs' })
       const remoteCall = sectionWorker.call({ method: 'once', name: 'result' })
       await waitForWaiters(locksmith, 'result')
-      finish('first result')
+      finishRun('first result')
       expect(await running).toBe('first result')
       expect((await remoteCall.settled).answers).toEqual([{ value: 'first result', times: 1 }])
 

@@ -43,7 +43,8 @@ describeEachStore((store) => {
 
     test('after its predecessor, or the callback of another lock, has blocked the event loop', async () => {
       const locksmith = create()
-      const options = { ttlMs: 1_500, autoExtend: false }
+      // The lease of the callback that blocks may expire before its release arrives.
+      const options = { ttlMs: 1_500, autoExtend: false, throwIfLost: false }
       await locksmith.once('warm-up', () => {})
       const leasesMs: number[] = []
       const work: Callback = (lock) => {

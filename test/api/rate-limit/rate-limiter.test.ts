@@ -1,10 +1,13 @@
 import { expect, test } from 'vitest'
 import { createRateLimiter, type RateLimiterOptions } from '../../../src/rate-limit/index.js'
 import { getRejection, waitForWaiters } from '../../support/locksmiths.js'
+import { useWaitsAfterReply } from '../../support/real-clocks.js'
 import { describeEachStore } from '../../support/stores.js'
 
 /** A window that does not end during a test. */
 const HOUR_MS = 3_600_000
+
+useWaitsAfterReply()
 
 describeEachStore((store) => {
   const create = (options: Partial<RateLimiterOptions>, locksmith = store.create()) =>

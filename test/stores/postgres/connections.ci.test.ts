@@ -1,15 +1,16 @@
 import postgresJs from 'postgres'
-import { describe, expect, onTestFinished, type TestContext, test } from 'vitest'
+import { describe, expect, onTestFinished, type TestContext, test, vi } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
 import { ReconnectingConnection } from '../../../src/store/postgres/connection/reconnecting-connection.js'
 import { createDriverForUrl } from '../../../src/store/postgres/drivers/drivers.js'
 import { StoreFailure } from '../../../src/store/store.js'
+import { systemClock } from '../../../src/util/time/clock.js'
 import { collectEvents, getRejection, useLocksmiths, waitForWaiters } from '../../support/locksmiths.js'
 import { skipAhead } from '../../support/real-clocks.js'
 import { findPgBouncer, NO_PGBOUNCER, type PgBouncerOptions, startPgBouncer } from '../../support/servers/pgbouncer.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { TcpProxy } from '../../support/servers/tcp-proxy.js'
-import { settles } from '../../support/util/settles.js'
+import { HANG_MS, settles } from '../../support/util/settles.js'
 import { until } from '../../support/util/until.js'
 
 /** What the first lock costs, and locking without a LISTEN connection. */
@@ -40,7 +41,7 @@ async function expectHandoff(waiter: Locksmith): Promise<void> {
 async function expectNotification(holder: Locksmith): Promise<void> {
   const lock = await holder.acquire('forced', { ttlMs: 3_600_000 })
   await createLocksmith({ url: getUrl() }).forceRelease('forced')
-  await until(() => lock.signal.aborted)
+  await until(() => lock.signal.aborted, { timeoutMs: HANG_MS })
 }
 
 test('a connection that is reset during its setup is replaced by exactly one', async () => {
@@ -139,6 +140,9 @@ test('keeps its locks if listenUrl becomes unreachable', async () => {
 test('reports LOCK_TIMEOUT if waitMs elapses while a distant server sets up the connection', async () => {
   const proxy = await TcpProxy.start(postgres.server.port)
   proxy.delay(75)
+  // Only round trips advance the clock, because a stalled machine would look like a server that does not respond.
+  const startMs = systemClock.now()
+  using _time = vi.spyOn(systemClock, 'now').mockImplementation(() => startMs + 150 * proxy.roundTripCount)
   const error = await getRejection(createLocksmith({ url: getUrl(proxy) }).acquire('distant', { waitMs: 700 }))
   expect(error.code).toBe('LOCK_TIMEOUT')
 })

@@ -206,7 +206,8 @@ describe.each([
 ])('if all rounds %s', (_, body) => {
   test.each([0, 1_200])('a request with waitMs %i gets LOCK_TIMEOUT', async (waitMs) => {
     const database = await postgres.createDatabase()
-    const locksmith = createLocksmith({ url: database.url() })
+    // No routine check of the server is due, which would lose its rounds too.
+    const locksmith = createLocksmith({ url: database.url(), graceMs: 3_600_000 })
     await (await locksmith.acquire('k')).release()
     await beforeUpdate(database, body)
     if (waitMs === 0) mockRetryDelay(0)

@@ -76,7 +76,8 @@ describe.each(Object.entries(POSTGRES_JS))('%s', (_, driver) => {
     const createClient = () => driver(postgres.server.url({ port: bypassed.port }), settings as Options)
     const oldClient = createClient()
     const older: Locksmith = requireRelease(V3_5_3, '.').createLocksmith({ client: oldClient, postgres: { table: 'locks' } })
-    onTestFinished(() => older.close().then(() => oldClient.end()))
+    // Without a timeout, version 3.4.9 waits forever for a connection that was terminated during a query.
+    onTestFinished(() => older.close().then(() => oldClient.end({ timeout: 1 })))
     const newer = createLocksmith({ client: createClient(), postgres: { table: 'locks', driver } })
     const handOff = async (from: Locksmith, to: Locksmith) => {
       const lock = await from.acquire('k', LONG_LEASE)

@@ -26,7 +26,9 @@ async function cycle(locksmith: Locksmith, names: string[]): Promise<void> {
 
 /** Returns a locksmith that knows the server's time. Its estimate does not become outdated, however slow the machine is. */
 async function connect(database: TestDatabase, port = postgres.port): Promise<Locksmith> {
-  const locksmith = createLocksmith({ url: database.url({ port }), postgres: { table: 'public.locks' }, ttlMs: 600_000 })
+  // No renewal and no routine check of the server is due during a test.
+  const periods = { ttlMs: 600_000, graceMs: HOUR_MS }
+  const locksmith = createLocksmith({ url: database.url({ port }), postgres: { table: 'public.locks' }, ...periods })
   await cycle(locksmith, ['first'])
   for (const getter of ['isSynchronized', 'isPrecise'] as const) {
     const spy = vi.spyOn(ServerClock.prototype, getter, 'get').mockReturnValue(true)

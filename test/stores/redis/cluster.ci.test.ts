@@ -34,7 +34,8 @@ describe.each(LIBRARIES)('$name', (library) => {
   }
 
   test('a rate limiter pools and refunds the permits of several locksmiths', async () => {
-    const [name, limits] = [`api ${library.name}`, { windowMs: 86_400_000, maxCalls: 20, maxWeight: 1_000 }]
+    // A new pool begins at each hundredth of the window, and would add shares if that happened during the test.
+    const [name, limits] = [`api ${library.name}`, { windowMs: 360 * 86_400_000, maxCalls: 20, maxWeight: 1_000 }]
     const fleet = [await createClusterLocksmith(), await createClusterLocksmith()] as const
     const call = (locksmith: Locksmith) =>
       createRateLimiter(locksmith, name, limits).tryUsing({ weight: 100, actualWeight: () => 7 }, () => {})

@@ -19,6 +19,8 @@ interface Server {
 const create = useLocksmiths()
 const METADATA = { note: 'm'.repeat(4_080) }
 const KEEP = { keepMs: 600_000, waitMs: 20_000 }
+/** For tests that count script calls: the periodic check for lost locks is one too. */
+const NO_SERVER_CHECKS = { graceMs: 0 }
 
 const range = (length: number): number[] => Array.from({ length }, (_, i) => i)
 const getResult = (i: number): string => `${i}é`.padEnd(500_000, 'x')
@@ -97,7 +99,7 @@ describe('a single server', () => {
     { count: 50, length: 500_000 },
     { count: 1, length: 1_000_000 },
   ])('reading $count results of $length bytes takes one call', async ({ count, length }) => {
-    const locksmith = create({ url: redis.url })
+    const locksmith = create({ url: redis.url, ...NO_SERVER_CHECKS })
     const runAll = () => Promise.all(range(count).map((i) => locksmith.once(`job:${i}`, KEEP, () => 'x'.repeat(length))))
     await runAll()
     await redis.command('CONFIG', 'RESETSTAT')
@@ -106,7 +108,7 @@ describe('a single server', () => {
   })
 
   test('one large result among many small ones takes no second call', async () => {
-    const locksmith = create({ url: redis.url })
+    const locksmith = create({ url: redis.url, ...NO_SERVER_CHECKS })
     const runAll = () => Promise.all(range(100).map((i) => locksmith.once(`job:${i}`, KEEP, () => 'x'.repeat(i === 0 ? 1_000_000 : 1))))
     await runAll()
     await redis.command('CONFIG', 'RESETSTAT')

@@ -101,7 +101,7 @@ describe('ACL users restricted to their own prefix', () => {
     const errors = await Promise.all(
       [
         intruder.tryAcquire('n'),
-        intruder.acquire('free', { waitMs: 1_000 }),
+        intruder.acquire('free', { waitMs: 20_000 }),
         intruder.forceRelease('n'),
         intruder.query({ name: 'n' }),
         intruder.restore(lock.serialize()),

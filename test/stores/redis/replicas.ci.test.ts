@@ -5,6 +5,7 @@ import { MemoryStore } from '../../../src/memory.js'
 import { connectNodeRedis, type RawClient } from '../../support/clients/libraries.js'
 import { getRejection, waitForWaiters } from '../../support/locksmiths.js'
 import { withModeOptions } from '../../support/mode.mjs'
+import { stopPolling } from '../../support/processes/polling.js'
 import { TestRedis } from '../../support/servers/redis.js'
 import { useReplicaSet } from '../../support/servers/replicas.js'
 import { until } from '../../support/util/until.js'
@@ -69,6 +70,14 @@ async function optionsVia(via: string): Promise<LocksmithOptions> {
   return { client }
 }
 
+/**
+ * Makes a locksmith subscribe, which `once()` does before its request. A subscription after the first grant would verify the locks that are
+ * held at that moment, with a WAIT of its own.
+ */
+async function subscribe(locksmith: Locksmith): Promise<void> {
+  await locksmith.once('warm-up', { minReplicas: 0 }, () => {})
+}
+
 async function pauseReplicas(count: number): Promise<void> {
   const primary = await waitForPrimary()
   const replicas = servers.set.nodes.filter((node) => node !== primary)
@@ -83,7 +92,7 @@ describe.for(['the built-in client', ...Object.keys(CLIENTS)])('%s', (via) => {
   test('grants the lock when enough replicas acknowledge, even if the script is not cached yet', async () => {
     const locksmith = await open({ ...(await optionsVia(via)), minReplicas: 2 })
     const redis = await inspectPrimary()
-    await locksmith.using('warm-up', { minReplicas: 0 }, () => {})
+    await subscribe(locksmith)
     await redis.command('SCRIPT', 'FLUSH')
     const { calls } = await redis.countCommands(async () => {
       const lock = await locksmith.acquire('a')
@@ -159,6 +168,8 @@ describe('tryAcquire and multi-name locks', () => {
 
 describe('a waiter', () => {
   test('acquires the lock only after the replicas acknowledge', async () => {
+    // A poll would have a WAIT of its own.
+    await stopPolling()
     const [holder, waiter] = [await open(), await open({ minReplicas: 2 })]
     const redis = await inspectPrimary()
     const lock = await holder.acquire('a')
@@ -233,9 +244,9 @@ describe('a held lock', () => {
   })
 
   test('keeps its minReplicas when it is serialized and restored', async () => {
-    const locksmith = await open()
+    const [locksmith, other] = [await open(), await open()]
+    await Promise.all([locksmith, other].map(subscribe))
     const serialized = (await locksmith.acquire('a', { minReplicas: 1 })).serialize()
-    const other = await open()
     const { result, calls } = await (await inspectPrimary()).countCommands(() => other.restore(serialized))
     expect(calls.wait).toBe(1)
     await result.release()

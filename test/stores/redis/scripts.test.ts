@@ -348,10 +348,13 @@ describe('a waiter that polls', () => {
     const { calls, result } = await redis.countCommands(() => firstReply(poll))
     expect(result).toMatch(new RegExp(`^0 ${ticket} \\d+ 2$`))
     expect(await members()).toEqual(queue)
-    expect((await record()).with(6, '')).toEqual(before.with(6, ''))
+    const after = await record()
+    expect(after.with(6, '')).toEqual(before.with(6, ''))
     expect(await until(async () => (await firstReply(poll)) && Number((await record())[6]) > Number(before[6]))).toBe(true)
     // Every waiter polls every few seconds, and there can be very many, so a poll must be cheap.
-    expect(calls).not.toHaveProperty('pexpire')
+    // Only the first poll in each 100 s of the server's clock refreshes the TTL of the two keys.
+    const isSamePeriod = after[6]?.slice(0, -5) === before[6]?.slice(0, -5)
+    expect(calls.pexpire).toBe(isSamePeriod ? undefined : 2)
   })
 
   test('regains its position if only the queue was lost', async () => {

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import type { RedisServer } from '../../../scripts/servers/redis-server.mjs'
+import { startWaitsAtFirstReply } from '../../support/faults/waits.js'
 import { collectEvents, getRejection, waitForWaiters } from '../../support/locksmiths.js'
 import { measureStall } from '../../support/processes/stall.js'
 import { readLockState, useFailoverLocksmiths, waitForSubscribers } from '../../support/servers/failover-locksmiths.js'
@@ -83,7 +84,14 @@ describe.each(FAILOVERS)('%s', (_, failOver) => {
 })
 
 describe('passwords', () => {
-  const protectedServers = useReplicaSet({ replicas: 1, sentinels: 1, password: 'of-the-nodes', sentinelPassword: 'of-the-sentinels' })
+  // The long timeout keeps a busy machine from triggering a failover.
+  const protectedServers = useReplicaSet({
+    replicas: 1,
+    sentinels: 1,
+    password: 'of-the-nodes',
+    sentinelPassword: 'of-the-sentinels',
+    downAfterMs: 60_000,
+  })
 
   test('for data nodes are shared, and sentinels have their own', async () => {
     const [sentinel] = protectedServers.set.sentinels as [RedisServer]
@@ -160,6 +168,7 @@ describe('the sentinels', () => {
     await Promise.all(servers.set.sentinels.map((sentinel) => sentinel.kill()))
     await lock.extend()
     expect(await lock.release()).toEqual({ released: true })
+    startWaitsAtFirstReply()
     const error = await getRejection(makeLocksmith().acquire('k', { waitMs: 100 }))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
     for (const address of servers.set.sentinelAddresses) expect(error.message).toContain(address)

@@ -48,10 +48,11 @@ test('a key of another type is not a halocksmith 2 lock and causes no conflict',
 
 test('skips the check for a name that was used in the last ten seconds', async () => {
   const locksmith = makeLocksmith()
-  const cycle = async () => (await locksmith.acquire('a')).release()
-  await cycle()
+  /** Resolves to the period of the grant. Periods are fixed steps of the server's clock, so one can begin between any two grants. */
+  const cycle = () => locksmith.using('a', ({ fencingToken }) => Math.floor(fencingToken / 10_000_000))
+  const firstPeriod = await cycle()
   const hot = await redis.countCommands(cycle)
-  expect(hot.calls.getrange).toBeUndefined()
+  expect(hot.calls.getrange).toBe(hot.result === firstPeriod ? undefined : 1)
   await redis.command('HSET', '__halocksmith:{a}', 'token', `${Date.now() - 10_500}000`)
   const cold = await redis.countCommands(cycle)
   expect(cold.calls.getrange).toBe(1)

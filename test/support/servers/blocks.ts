@@ -75,8 +75,10 @@ export function toBlockableMysql(server: MysqlServer): BlockableServer {
     },
     limits: { connections: 2, statements: 1 },
     async getUsage() {
-      const rows = await server.query("SELECT state FROM information_schema.processlist WHERE db = 'app' AND id <> CONNECTION_ID()")
-      return { connections: rows.length, statements: rows.filter(({ state }) => /wait|updat|commit|statistics/i.test(state)).length }
+      const rows = await server.query("SELECT state, info FROM information_schema.processlist WHERE db = 'app' AND id <> CONNECTION_ID()")
+      // Every statement passes through some of these states, including that with which the store polls for the end of the block.
+      const waiting = rows.filter(({ state, info }) => /wait|updat|commit|statistics/i.test(state) && !/processlist/.test(info))
+      return { connections: rows.length, statements: waiting.length }
     },
   }
 }

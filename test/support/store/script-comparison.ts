@@ -31,7 +31,7 @@ const LONG_STEPS_MS = [2_500, 5_000, 10_000, 10_001, 30_000, 100_000, 2 * HOUR_M
 const MAX_EXPIRY_SHORTFALL_MS = 120_000
 
 /** Precedes a script, so that it takes the time from its last argument, also for the TTLs of keys. */
-const MOCK_TIME = `local mock_us = table.remove(ARGV)
+export const MOCK_TIME = `local mock_us = table.remove(ARGV)
 local mock_ms = tonumber(string.sub(mock_us, 1, -4))
 local function with_mock_time(call)
   return function(command, key, ...)

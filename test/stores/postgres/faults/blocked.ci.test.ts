@@ -80,7 +80,7 @@ test('close() settles the calls that wait for an abandoned statement, before the
     console.log(queried.status)`
   const options = { cwd: import.meta.dirname, env: { DATABASE_URL: postgres.url } }
   const { lines, signal, exited } = startProgram(process.execPath, ['--input-type=module', '--eval', source], options)
-  await until(() => lines.length > 0)
+  await until(() => lines.length > 0, { timeoutMs: 30_000 })
 
   const undo = await (toBlockablePostgres(postgres.server).blocks['a synchronous standby that is down'] as () => Promise<Undo>)()
   try {

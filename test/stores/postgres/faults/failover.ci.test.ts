@@ -52,6 +52,8 @@ describe.each([true, false])('synchronous replication: %j', (synchronous) => {
     const database = await postgres.createDatabase()
     const replica = await startReplica()
     const locksmith = createLocksmith({ url: replica.url({ database: database.name }) })
+    // The first login on a new replica can take longer than the wait below.
+    await getRejection(locksmith.tryAcquire('other'))
     // The replica may be a demoted primary whose address will soon point elsewhere, so a call without a timeout keeps waiting.
     const waiting = locksmith.acquire('k')
     await expectPermanentError(() => locksmith.acquire('other', { waitMs: 1_000 }), /replica|read-only|standby/, /primary/)

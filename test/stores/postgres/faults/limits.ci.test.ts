@@ -5,6 +5,7 @@ import { processWarnings } from '../../../../src/warnings.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { stopPolling } from '../../../support/processes/polling.js'
 import { useWorkers } from '../../../support/processes/processes.js'
+import { useWaitsAfterReply } from '../../../support/real-clocks.js'
 import { type TestDatabase, usePostgres } from '../../../support/servers/postgres.js'
 import { expectNoSecret } from '../../../support/servers/postgres-locks.js'
 import type { Login } from '../../../support/servers/postgres-server.js'
@@ -69,6 +70,8 @@ test('statement_timeout and lock_timeout: a claim blocked by another transaction
 })
 
 describe('when max_connections is reached', () => {
+  useWaitsAfterReply()
+
   async function exhaustConnections(database: TestDatabase, app: Login) {
     const clients = []
     for (;;) {

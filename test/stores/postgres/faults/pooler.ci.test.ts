@@ -47,7 +47,8 @@ test('grants locks to waiters without notifications, and suggests listenUrl in a
   const waiting = b.acquire('k')
   await waitForWaiters(a, 'k')
   await settles(Promise.all([lock.release(), waiting]))
-  expect(warnings.filter((message) => message.includes('listenUrl')).length).toBeGreaterThan(0)
+  // If the test of the subscription is slow, the waiter polls before that has ended.
+  await until(() => warnings.some((message) => message.includes('listenUrl')), { timeoutMs: 30_000 })
 })
 
 test('a command that waits without a terminal prints nothing, so that cron sends no mail', async () => {

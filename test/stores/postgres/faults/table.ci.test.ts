@@ -100,7 +100,8 @@ describe('the table', () => {
 
   test('is rejected and not modified if its format is newer', async () => {
     const database = await postgres.createDatabase()
-    await createLocksmith({ url: database.url() }).using('k', () => {})
+    // No routine check of the server is due, which would update the grace record.
+    await createLocksmith({ url: database.url(), graceMs: 3_600_000 }).using('k', () => {})
     const before = await database.query('SELECT * FROM halocksmith.halocksmith')
     await database.query("COMMENT ON TABLE halocksmith.halocksmith IS 'halocksmith, format 99'")
     await expectPermanentError(() => createLocksmith({ url: database.url() }).acquire('k'), /format 99/, /[Uu]pdate/)

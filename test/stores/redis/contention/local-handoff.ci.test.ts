@@ -119,15 +119,15 @@ describe('a claim of another process', () => {
 test('a process killed during local handoff blocks others until its lease expires', async () => {
   const witnessFile = createTempFile('witness')
   const contender = await spawnLockWorker({ locksmith: { url: redis.url, handOverLimit: 1_000_000, handOverMs: NO_TIME_LIMIT_MS } })
-  startCycles([contender], () => ({ names: ['n'], forMs: 60_000, witnessFile, claims: 20, workMs: 1, options: { ttlMs: 4_000 } })).catch(
-    () => {},
-  )
-  await until(() => readHoldRecords(witnessFile).length > 100, { description: 'the contending process is running' })
   // Without polling, the waiter can only acquire the lock through its request at lease expiry.
   await stopPolling()
   const locksmith = createTestLocksmith()
   // Connect both first, because the following steps are time-critical.
   await Promise.all([locksmith.query({ name: 'n' }), observer.query('n')])
+  startCycles([contender], () => ({ names: ['n'], forMs: 60_000, witnessFile, claims: 20, workMs: 1, options: { ttlMs: 4_000 } })).catch(
+    () => {},
+  )
+  await until(() => readHoldRecords(witnessFile).length > 100, { description: 'the contending process is running' })
   const acquiring = locksmith.acquire('n').then((lock) => ({ lock, atNs: nowNs() }))
   await until(async () => (await observer.query('n')).pending.some(({ pid }) => pid === process.pid), {
     description: 'this process is queued',

@@ -3,6 +3,7 @@ import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../..
 import { Keyspace } from '../../../../src/store/redis/protocol/keys.js'
 import { getSessionId } from '../../../../src/util/claim-id.js'
 import { REPRESENTATIVE_CLUSTER_LIBRARIES } from '../../../support/clients/libraries.js'
+import { startWaitsAtFirstReply } from '../../../support/faults/waits.js'
 import { getRejection } from '../../../support/locksmiths.js'
 import { useCluster } from '../../../support/servers/cluster.js'
 import { isLastToken, type Leftover } from '../../../support/servers/redis.js'
@@ -163,6 +164,7 @@ describe.each(REPRESENTATIVE_CLUSTER_LIBRARIES.filter(({ name }) => !name.includ
   })
 
   test('acquires a free lock in a migrating slot once the migration completes', async () => {
+    await disableFailover()
     const name = 'on-its-way'
     const locksmith = await connect()
     const from = await cluster.getOwner(name)
@@ -180,6 +182,7 @@ describe.each(REPRESENTATIVE_CLUSTER_LIBRARIES.filter(({ name }) => !name.includ
   })
 
   test('reports or waits out CLUSTERDOWN, and keeps held locks', async () => {
+    startWaitsAtFirstReply()
     await disableFailover()
     const [name = ''] = await cluster.getNamePerPrimary('down')
     const locksmith = await connect({ ttlMs: 6_000 })
@@ -205,6 +208,7 @@ describe.each(REPRESENTATIVE_CLUSTER_LIBRARIES.filter(({ name }) => !name.includ
   })
 
   test('is unaffected by SCRIPT FLUSH on one node', async () => {
+    await disableFailover()
     const names = await cluster.getNamePerPrimary('flushed')
     const locksmith = await connect()
     for (const name of names) await locksmith.using(name, () => {})

@@ -25,6 +25,8 @@ async function startQuorum(middleArgs: readonly string[]): Promise<{ servers: Re
   const [holder, other] = [createLocksmith(withModeOptions({ nodes })), createLocksmith(withModeOptions({ nodes }))]
   onTestFinished(async () => void (await Promise.all([holder, other].map((locksmith) => locksmith.close()))))
   for (const locksmith of [holder, other]) await (await locksmith.acquire('before')).release()
+  // These locks need only a majority. A server that is killed before its admission would be quarantined, whatever it persists.
+  for (const server of servers) await until(() => server.command('HEXISTS', '__halocksmith:voter', 'run'))
   return { servers, holder, other }
 }
 

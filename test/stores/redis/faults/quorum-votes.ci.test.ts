@@ -25,6 +25,8 @@ async function setUp(skip: (reason: string) => never) {
   async function open(nodes = quorum.nodes): Promise<Locksmith> {
     const locksmith = quorum.createLocksmith({ nodes, onWarning() {} })
     await locksmith.using('start', () => {})
+    // The lock needs only a majority. A server that is killed before its admission would be quarantined when it returns.
+    for (const server of servers) await until(() => !server.alive || server.command('HEXISTS', '__halocksmith:voter', 'run'))
     return locksmith
   }
   const openServer = ({ host, port }: RedisServer) => quorum.createLocksmith({ nodes: [`${host}:${port}`], onWarning() {} })

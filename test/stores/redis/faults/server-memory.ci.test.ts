@@ -19,14 +19,17 @@ test.concurrent.for(CLIENT_KINDS)('out of memory, %s: acquire waits, and rejects
   const locksmith = await fixture.createLocksmith({ via })
   await fixture.warmUp(locksmith)
   await exhaustMemory(fixture)
-  for (const options of [{ waitMs: 0 }, { waitMs: 500 }]) {
-    const error = await settles(expectRejection(locksmith.acquire(fixture.name, options)))
+  const expectOomRejection = async (waitMs: number) => {
+    const error = await settles(expectRejection(locksmith.acquire(fixture.name, { waitMs })))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', key: fixture.name })
     expect(error.message).toContain("OOM command not allowed when used memory > 'maxmemory'")
   }
+  await expectOomRejection(0)
   const longWait = locksmith.acquire(fixture.name)
   const waiting = fixture.proxy.onCommand(fixture.matchOperation('A', fixture.name), 'pass')
   await waiting.hit(2)
+  // The first refusal has arrived by now, so this wait cannot end before the cause is known.
+  await expectOomRejection(500)
   await restoreMemory(fixture)
   expect(await (await longWait).release()).toEqual({ released: true })
 })

@@ -141,7 +141,7 @@ describe('a fence key is kept', () => {
 
   test('after its data key has expired', async () => {
     await fence(2, client).eval("redis.call('SET', KEYS[1], 'x', 'PX', 1)", ['a'], [])
-    await expect.poll(() => redis.command('EXISTS', 'a')).toBe(0)
+    await eventually(async () => expect(await redis.command('EXISTS', 'a')).toBe(0))
     expect(await fence(1, client).set('a', '1')).toBe(false)
   })
 })

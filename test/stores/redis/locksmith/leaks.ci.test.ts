@@ -99,8 +99,8 @@ describe('in this process', () => {
       }
       const added = Object.entries(getIncreases(before, listenerCounts(client))).filter(([name]) => !name.startsWith('Symbol('))
       expect(added).toEqual([])
-      expect(await redis.command('PUBSUB', 'CHANNELS', '*')).toEqual([])
       await until(async () => (await redis.clientList()).length === 1, { description: 'only the caller’s connection remains' })
+      expect(await redis.command('PUBSUB', 'CHANNELS', '*')).toEqual([])
     } finally {
       client.destroy()
     }

@@ -1,8 +1,9 @@
 import { expect, test } from 'vitest'
+import type { LocksmithOptions } from '../../../../src/index.js'
 import { useLocksmiths } from '../../../support/locksmiths.js'
 import { useObserver } from '../../../support/observer.js'
 import { useWorkers } from '../../../support/processes/processes.js'
-import { type CallResult, type SectionWorker, spawnSectionWorkers } from '../../../support/processes/section-worker.js'
+import { type CallResult, SectionWorker, spawnSectionWorkers } from '../../../support/processes/section-worker.js'
 import { useRedis } from '../../../support/servers/redis.js'
 import { until } from '../../../support/util/until.js'
 
@@ -11,14 +12,24 @@ import { until } from '../../../support/util/until.js'
 const redis = useRedis({ args: ['--appendonly', 'yes', '--appendfsync', 'always'] })
 const makeLocksmith = useLocksmiths(redis)
 const observer = useObserver(redis)
-useWorkers()
+const spawnWorker = useWorkers()
 
 const expectResultsFrom = (worker: SectionWorker, ...results: readonly CallResult[]) =>
   expect(results.map(({ value, error }) => value?.by ?? error)).toEqual(results.map(() => worker.process.pid))
 
+/** Like `spawnSectionWorkers`, but the process never polls or renews, however long it waits for the others. */
+async function spawnWithoutLongTimers(options: LocksmithOptions): Promise<SectionWorker> {
+  const longTimers = new URL('../../../support/processes/workers/long-timers.mjs', import.meta.url)
+  const code = `import { suspendLongTimers } from ${JSON.stringify(longTimers)}; suspendLongTimers(true)`
+  const execArgv = ['--import', `data:text/javascript,${encodeURIComponent(code)}`]
+  const worker = spawnWorker('section-worker.mjs', { locksmith: { url: redis.url, ...options } }, { execArgv })
+  await worker.next('ready')
+  return new SectionWorker(worker)
+}
+
 test('10,000 callers in 8 processes: the callback runs once, and each process sends three requests', async () => {
   // The checks of the grace record would count too. Their number does not depend on the callers.
-  const workers = await spawnSectionWorkers(redis, 8, { graceMs: 0 })
+  const workers = await Promise.all(Array.from({ length: 8 }, () => spawnWithoutLongTimers({ graceMs: 0 })))
   const { result: results, calls } = await redis.countCommands(async () => {
     const requests = workers.map((worker) => worker.call({ method: 'once', name: 'cold', callers: 1_250 }))
     const runner = await Promise.any(requests.map((pending, i) => pending.waitForStart().then(() => workers[i]!)))

@@ -2,6 +2,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, inject, test } from 'vitest'
 import { type RedisServer, startRedis } from '../../../../scripts/servers/redis-server.mjs'
 import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../../src/index.js'
+import { startWaitsAtFirstReply } from '../../../support/faults/waits.js'
 import { getRejection } from '../../../support/locksmiths.js'
 import { withModeOptions } from '../../../support/mode.mjs'
 import { useReplicaSet } from '../../../support/servers/replicas.js'
@@ -190,6 +191,7 @@ describe('with nodes that are unreachable at startup', () => {
   })
 
   test('without a majority, the error lists each node’s failure and no password', async () => {
+    startWaitsAtFirstReply()
     const nodes = [CLOSED_PORT, { host: '127.0.0.1', port: 2, password: 'secret' }, address(primary(0))]
     const error = await getRejection(createTestLocksmith({ nodes }).acquire('k', { waitMs: 100 }))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })

@@ -8,7 +8,8 @@ import { until } from '../../../support/util/until.js'
 
 /** A locksmith that follows a primary leaks no resources. */
 
-const servers = useReplicaSet({ replicas: 2, sentinels: 3 })
+// The long timeout keeps a busy machine from triggering a failover.
+const servers = useReplicaSet({ replicas: 2, sentinels: 3, downAfterMs: 60_000 })
 const spawnWorker = useWorkers()
 
 const CONFIGURATIONS: [string, () => LocksmithOptions][] = [

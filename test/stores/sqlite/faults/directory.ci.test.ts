@@ -81,8 +81,15 @@ describe('preserves mutual exclusion when', () => {
 })
 
 describe('while processes are running, the directory is', () => {
-  const CHANGES: Record<string, (dir: string) => void> = {
-    deleted: (dir) => rmSync(dir, { recursive: true }),
+  /** Stops the workers meanwhile. A health check would create its files again in the emptied directory, which could then not be removed. */
+  async function deleteDirectory(dir: string, workers: readonly LockWorker[]): Promise<void> {
+    await Promise.all(workers.map((worker) => worker.process.pause()))
+    rmSync(dir, { recursive: true })
+    for (const worker of workers) worker.process.resume()
+  }
+
+  const CHANGES: Record<string, (dir: string, workers: readonly LockWorker[]) => unknown> = {
+    deleted: deleteDirectory,
     'moved away': (dir) => renameSync(dir, `${dir}-old`),
     'replaced by an empty directory': (dir) => {
       renameSync(dir, `${dir}-old`)
@@ -98,7 +105,7 @@ describe('while processes are running, the directory is', () => {
     await holder.acquire({ name: 'k', handle: 'mine', options: LONG_LEASE })
     const waiting = [waiter.acquire({ name: 'k', handle: 'next' }), locksmith.acquire('k')]
     await waitForWaiters(locksmith, 'k', 2)
-    change(dir)
+    await change(dir, [holder, waiter])
 
     const [lost, first] = await settles(Promise.all([holder.waitForLoss('mine', 30_000), Promise.race(waiting)]))
     expect(lost.error.code).toBe('LOCK_LOST')
@@ -118,7 +125,7 @@ describe('while processes are running, the directory is', () => {
     await other.acquire({ name: 'k', handle: 'mine' })
     await other.release('mine')
     await locksmith.using('k', () => {})
-    rmSync(dir, { recursive: true })
+    await deleteDirectory(dir, [other])
     const lock = await locksmith.acquire('k')
     expect(await other.tryAcquire({ name: 'k' })).toBeNull()
     await lock.release()

@@ -89,14 +89,12 @@ async function repeat(step, pauseMs = 10) {
 }
 
 const semaphore = locksmith.semaphore('semaphore', args.permits)
-const useMutex = () => locksmith.using('mutex', { signal }, (lock) => hold(lock, true))
 
 await runOnce('migration')
-// On Redis, the first process that keeps a grace record checks for holders as after a flush, and a query reports that until its first grant.
-await useMutex()
 await Promise.all([
-  repeat(useMutex),
-  repeat(() => semaphore.using({ signal }, (lock) => hold(lock, false))),
+  repeat(() => locksmith.using('mutex', { signal }, (lock) => hold(lock, true))),
+  // Each process could use all permits, so any two that do not share them exceed the limit.
+  ...Array.from({ length: args.permits }, () => repeat(() => semaphore.using({ signal }, (lock) => hold(lock, false)), 0)),
   repeat(() => limiter.using({ signal }, () => record('call', { notBeforeNs: `${lastTickNs}` }))),
   // All processes of a machine read the same clock, and so ask for the same jobs.
   repeat(() => runOnce(`job ${process.hrtime.bigint() / JOB_INTERVAL_NS}`), 40),
