@@ -4,7 +4,7 @@ import type { ServerIdentity, ServerObserver, StampedServer } from '../engine/do
 import type { GraceRecord, Loss } from '../grace-record.js'
 import { StoreFailure } from '../store.js'
 import type { PostgresSettings, StoreConnections } from './connection/store-connections.js'
-import { getColumn, READ_TIMELINE_SQL } from './table/lock-table.js'
+import { getColumn } from './table/lock-table.js'
 
 /** The SQLSTATE classes of errors that concern any statement: connection, transaction state, rollback, resources and operator intervention. */
 const OUTAGE_CLASSES = /^(08|25|40|53|57)/
@@ -19,7 +19,7 @@ interface PostgresServer extends StampedServer {
 }
 
 /** A stamp has the server's start time, which is empty if the role may not read it, and the table's OID. */
-function parseStamp({ stamp }: PostgresServer): { startTime: string; table: string } {
+function parseStamp({ stamp }: StampedServer): { startTime: string; table: string } {
   const [startTime = '', table = ''] = stamp.split('/')
   return { startTime, table }
 }
@@ -27,6 +27,7 @@ function parseStamp({ stamp }: PostgresServer): { startTime: string; table: stri
 export class PostgresIdentity implements ServerIdentity<PostgresServer> {
   observer: ServerObserver | undefined
   private canReadTimeline = true
+  private last: Pick<PostgresServer, 'stamp' | 'timeline'> | undefined
 
   constructor(
     private readonly connections: StoreConnections,
@@ -34,11 +35,15 @@ export class PostgresIdentity implements ServerIdentity<PostgresServer> {
   ) {}
 
   async describe(): Promise<PostgresServer> {
-    const [[row], timeline] = await Promise.all([this.connections.query(() => this.table.current.describeSql, ''), this.readTimeline()])
-    // A refusal of both statements, as by a pooler in an outage, says nothing about the functions.
-    if (timeline === '') this.canReadTimeline = false
+    // This goes first, so that a refusal of all statements, as by a pooler in an outage, is not blamed on the timeline's functions.
+    const [row] = await this.connections.query(() => this.table.current.describeSql, '')
     const stamp = getColumn(row, 'stamp')
     this.observer?.onStamp(stamp)
+
+    // A primary keeps its timeline until it stops. Each statement costs a round trip, for which the requests of locks wait.
+    const { startTime } = parseStamp({ stamp })
+    const timeline = this.last?.stamp === stamp && startTime !== '' ? this.last.timeline : await this.readTimeline(startTime)
+    this.last = { stamp, timeline }
     const isTrue = (column: string) => getColumn(row, column) === 'true'
     return { stamp, timeline, isUnlogged: isTrue('unlogged'), usesFsync: isTrue('fsync'), hasSynchronousStandbys: isTrue('synchronous') }
   }
@@ -69,14 +74,18 @@ export class PostgresIdentity implements ServerIdentity<PostgresServer> {
   }
 
   /** Some hosts deny these functions, each with another error. Locking goes on, but a restart then counts as a failover. */
-  private async readTimeline(): Promise<string> {
+  private async readTimeline(startTime: string): Promise<string> {
     if (!this.canReadTimeline) return ''
     try {
-      const [row] = await this.connections.connection.query(READ_TIMELINE_SQL)
+      const [row] = await this.connections.connection.query(() => this.table.current.timelineSql)
+      // With the new server's timeline under the old one's stamp, a failover would count as a restart.
+      if (getColumn(row, 'start') !== startTime)
+        throw new StoreFailure('unreachable', 'the server changed while it was checked. Retry later')
       return getColumn(row, 'timeline')
     } catch (error) {
       const isRefused = error instanceof StoreFailure && error.replyCode !== '' && !OUTAGE_CLASSES.test(error.replyCode)
       if (!isRefused) throw error
+      this.canReadTimeline = false
       return ''
     }
   }

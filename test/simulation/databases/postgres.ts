@@ -11,7 +11,6 @@ import type {
   PostgresRow,
   SqlParameters,
 } from '../../../src/store/postgres/drivers/driver-connection.js'
-import { READ_TIMELINE_SQL } from '../../../src/store/postgres/table/lock-table.js'
 import type { LockStore } from '../../../src/store/store.js'
 import { findRequestId, withRequestId } from '../../support/store/guard-replies.js'
 import { atomically, Connection, type Link, PROBE } from '../world/network.js'
@@ -37,6 +36,7 @@ const TABLE = {
     listPageSql: 'listPage',
     pageCountSql: 'SELECT',
     describeSql: 'describe',
+    timelineSql: 'timeline',
     buildPruneSql: () => 'prune',
   },
 } as unknown as PostgresSettings['table']
@@ -117,8 +117,6 @@ export class PostgresDatabase extends Database {
   }
 
   private execute(session: Session, sql: string, parameters: any): PostgresRow[] {
-    if (sql === READ_TIMELINE_SQL) return [{ timeline: `1/${this.server.number}` }]
-
     const { link } = session.connection
     const [statement, argument = ''] = sql.split(/[ ;]/, 2)
     const time = { number: `${this.nowMs}`, state: `${this.nowMs}` }
@@ -127,6 +125,8 @@ export class PostgresDatabase extends Database {
         const { isUnlogged, syncsLog, hasSynchronousStandby } = link.scenario.setup
         return [{ stamp: this.stamp, unlogged: `${isUnlogged}`, fsync: `${syncsLog}`, synchronous: `${hasSynchronousStandby}` }]
       }
+      case 'timeline':
+        return [{ timeline: `1/${this.server.number}`, start: `${this.server.startedMs}` }]
       case 'read': {
         const rows = JSON.parse(parameters).flatMap(([name, lines]: string[]) => this.read(name as string, lines === 'all'))
         return [{ ...time, state: this.stamp }, ...rows]

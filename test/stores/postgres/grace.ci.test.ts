@@ -2,6 +2,7 @@ import { join } from 'node:path'
 import { describe, expect, type TestContext, test, vi } from 'vitest'
 import { findPostgres, HOST, NO_POSTGRES, runProgram } from '../../../scripts/servers/postgres-server.mjs'
 import { DatabaseLossMonitor } from '../../../src/store/engine/documents/database-loss-monitor.js'
+import { PostgresIdentity } from '../../../src/store/postgres/server-identity.js'
 import { expectConstantCost, expectPause, FAILOVER, Fleet, RESTART, RESTORE, SHORT_GRACE_MS } from '../../support/grace.js'
 import { findPgBouncer, NO_PGBOUNCER, startPgBouncer } from '../../support/servers/pgbouncer.js'
 import { PASSWORD, PostgresServer, type Settings } from '../../support/servers/postgres-server.js'
@@ -183,6 +184,50 @@ describe.concurrent('there is no grace period', () => {
 test.concurrent('no call can change the grace record through its name', async (context) => {
   const { server, url } = await startServer(context, { fsync: 'off' })
   await expectReservedName(context, url, () => crash(server))
+})
+
+describe('the description of a server', () => {
+  /** Returns the identity of a store that has described its server once, and has no routine check due. */
+  async function connectIdentity(context: TestContext, url: string): Promise<PostgresIdentity> {
+    const spy = vi.spyOn(PostgresIdentity.prototype, 'describe')
+    context.onTestFinished(() => spy.mockRestore())
+    await new Fleet(context, { url, graceMs: 3_600_000 }).connect()
+    return spy.mock.contexts.at(-1) as PostgresIdentity
+  }
+
+  test('takes one round trip while the server keeps running, and still shows a changed setting', async (context) => {
+    const { server, proxy, url } = await startServer(context)
+    const identity = await connectIdentity(context, url)
+    const first = await identity.describe()
+    await server.query(`ALTER TABLE ${TABLE} SET UNLOGGED`)
+
+    // Other traffic can only add to a count.
+    const counts: number[] = []
+    while (counts.length < 10) {
+      const before = proxy.roundTripCount
+      expect(await identity.describe()).toEqual({ ...first, isUnlogged: true })
+      counts.push(proxy.roundTripCount - before)
+    }
+    expect(Math.min(...counts)).toBe(1)
+  })
+
+  test("does not combine one server's stamp with another's timeline", async (context) => {
+    const { url, stopReplication, failOver } = await startPair(context, false)
+    const { connections, table } = (await connectIdentity(context, url)) as any
+    const former = await new PostgresIdentity(connections, table).describe()
+    await stopReplication()
+
+    const query = async (...args: unknown[]) => {
+      const rows = await connections.query(...args)
+      await failOver()
+      await until(() => connections.connection.query('SELECT 1').then(Boolean, () => false))
+      return rows
+    }
+    const interrupted = new PostgresIdentity({ connection: connections.connection, query } as any, table)
+    await expect(interrupted.describe()).rejects.toThrow('the server changed while it was checked')
+    const promoted = await new PostgresIdentity(connections, table).describe()
+    expect(promoted.timeline).not.toBe(former.timeline)
+  })
 })
 
 test('a lock and a check take as many requests among 30 locksmiths as among 3', async (context) => {

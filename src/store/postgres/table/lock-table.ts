@@ -30,8 +30,7 @@ export const DATABASE_ID_SQL = `concat('database-', encode(convert_to(current_da
 export const READ_DATABASE_ID_SQL = `SELECT ${DATABASE_ID_SQL} AS id WHERE ${REQUIRE_PRIMARY_SQL}`
 
 /** The name of a WAL file begins with the timeline. */
-export const READ_TIMELINE_SQL = `SELECT concat(system_identifier, '/', left(pg_walfile_name(pg_current_wal_lsn()), 8)) AS timeline
-  FROM pg_control_system() WHERE ${REQUIRE_PRIMARY_SQL}`
+const TIMELINE_SQL = "concat(system_identifier, '/', left(pg_walfile_name(pg_current_wal_lsn()), 8))"
 const START_TIME_SQL = "(date_part('epoch', pg_postmaster_start_time()) * 1000)::bigint"
 
 /** The server knows the size of a value without reading it. */
@@ -68,6 +67,8 @@ export class LockTable {
   readonly pageCountSql: string
   /** Returns what `server-identity.ts` needs, apart from the timeline. */
   readonly describeSql: string
+  /** Also returns the start time of the stamp. It is a separate statement because some hosts deny its functions. */
+  readonly timelineSql: string
 
   /**
    * @param hasChangedSql a condition that is true once the table has to be selected and checked again. Reads and writes then fail as if the
@@ -79,8 +80,9 @@ export class LockTable {
     const qualifiedName = qualify(location)
     const isUnchanged = `(CASE WHEN ${hasChangedSql} THEN '"halocksmith: the lock table must be checked again"' END)::regclass IS NULL`
     const mayWrite = isPooled ? `${isUnchanged} AND ${SET_LOCK_TIMEOUT_SQL}` : isUnchanged
+    const startTime = hasStartTime ? START_TIME_SQL : "''"
     // Another server has another start time, and a restored table another OID.
-    const stamp = `concat(${hasStartTime ? START_TIME_SQL : "''"}, '/', ${quoteLiteral(qualifiedName)}::regclass::oid)`
+    const stamp = `concat(${startTime}, '/', ${quoteLiteral(qualifiedName)}::regclass::oid)`
     this.qualifiedName = qualifiedName
     this.createAndGrantSql = buildCreateAndGrantSql(location)
     this.readSql = buildReadSql(qualifiedName, isUnchanged, stamp, 'NULL')
@@ -91,6 +93,7 @@ export class LockTable {
     this.describeSql = `SELECT ${stamp} AS stamp, (${buildIsUnloggedSql(quoteLiteral(qualifiedName))})::text AS unlogged,
         (current_setting('fsync') = 'on')::text AS fsync, (current_setting('synchronous_standby_names') <> '')::text AS synchronous
       WHERE ${isUnchanged} AND ${REQUIRE_PRIMARY_SQL}`
+    this.timelineSql = `SELECT ${TIMELINE_SQL} AS timeline, ${startTime}::text AS start FROM pg_control_system() WHERE ${REQUIRE_PRIMARY_SQL}`
 
     const guardRow = `SELECT name FROM ${qualifiedName} WHERE part = 1 AND name = g`
     this.isGuardedSql = `SELECT g AS name
