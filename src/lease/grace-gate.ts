@@ -228,6 +228,7 @@ export class GraceGate {
 
   private report(watch: ServerWatch, pause: Pause, { name }: GatedClaim, role: Role | undefined): GraceFailure {
     const failure = new GraceFailure(pause)
+    watch.use()
     if (this.reported.has(watch)) return failure
     this.reported.add(watch)
     this.warnings.warn('GRACE_PERIOD', `No lock is granted, because ${failure.message}`, role?.shownName ?? name)
@@ -255,6 +256,8 @@ export class GraceGate {
       onChecked: () => {
         const hasOpened = watch.isCurrent && watch.pause === undefined
         if (hasOpened && this.reported.delete(watch)) host.onOpened()
+        // The wait after a flush can end at any time, so the checks go on while a failed request waits for its retry.
+        if (watch.pause?.cause === 'flush' && this.reported.has(watch)) watch.use()
       },
     })
     watches.set(server, watch)

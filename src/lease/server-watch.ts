@@ -187,11 +187,12 @@ export class ServerWatch {
     if (this.hasNewDoubt && !this.isClosed) return this.start()
 
     this.isCurrent = !this.isWaitingForOthers
+    const pausedMs = this.pause?.remainingMs ?? Number.POSITIVE_INFINITY
     if (this.isCurrent && this.report?.stamp === this.verifiedStamp) {
       this.delayMs = 0
-      this.schedule(Math.min(getCheckIntervalMs(this.graceMs), this.pause?.remainingMs ?? Number.POSITIVE_INFINITY))
+      this.schedule(Math.min(getCheckIntervalMs(this.graceMs), pausedMs))
     } else {
-      this.schedule(this.report?.settleMs || this.backOff(this.isCurrent ? FIRST_RETRY_MS : FIRST_POLL_MS))
+      this.schedule(this.report?.settleMs || Math.min(this.backOff(this.isCurrent ? FIRST_RETRY_MS : FIRST_POLL_MS), pausedMs))
     }
     this.wakeWaiters()
     this.host.onChecked()

@@ -573,6 +573,42 @@ describe('after a flush', () => {
     await clock.advance(MAX_WITHHELD_MS + 500)
     expect(call.outcome?.message).toMatch(/flushed.* at the latest/)
   })
+
+  test('failed requests are repeated soon after a late answer, and then the checks end', async () => {
+    const { clock, monitor, host, acquire, change } = setUp()
+    await change('flush')
+    const call = await acquire()
+    await clock.advance(10_000)
+    expect(call.outcome).toBeInstanceOf(GraceFailure)
+
+    monitor.endPause()
+    await clock.advance(500)
+    expect(host.onOpened).toHaveBeenCalledOnce()
+    const checkCount = monitor.checks.length
+    await clock.advance(GRACE_MS)
+    expect(monitor.checks).toHaveLength(checkCount)
+  })
+
+  test('failed requests are repeated after graceMs if an answer never comes', async () => {
+    const { clock, host, acquire, change } = setUp()
+    await change('flush')
+    await acquire()
+    await clock.advance(GRACE_MS - 1)
+    expect(host.onOpened).not.toHaveBeenCalled()
+    await clock.advance(1)
+    expect(host.onOpened).toHaveBeenCalledOnce()
+  })
+
+  test('a failed request does not keep the checks going in an outage', async () => {
+    const { clock, monitor, acquire, change } = setUp()
+    await change('flush')
+    await acquire()
+    await clock.advance(10_000)
+    monitor.failure = new StoreFailure('unreachable', 'down')
+    const checkCount = monitor.checks.length
+    await clock.advance(GRACE_MS)
+    expect(monitor.checks.length - checkCount).toBeLessThanOrEqual(1)
+  })
 })
 
 describe('if the check fails', () => {
