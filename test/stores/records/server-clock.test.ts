@@ -1,4 +1,5 @@
-import { beforeEach, expect, onTestFinished, test, vi } from 'vitest'
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest'
+import { getOwnerFilter } from '../../../src/locksmith/owner-holds.js'
 import { openRecordStore } from '../../../src/store/engine/records/record-engine.js'
 import { createRecordStore, type RecordBackend, type RecordWrite } from '../../../src/store/index.js'
 import { systemClock } from '../../../src/util/time/clock.js'
@@ -89,6 +90,56 @@ test.each([
   await runner.store.release('k', 'a.1', { outcome: { text: 'result', keepMs } })
   if (keepMs > 0) await runner.store.forget?.('k')
   await expectGrant(other.store, 'b.1', { acceptCachedResult: true })
+})
+
+describe("after an owner's lease has expired", () => {
+  const INFO = '["run"]'
+  const LOOKUP = { name: 'k', ...getOwnerFilter('run') }
+
+  test('a lookup that has missed the lock makes a late renewal fail', async () => {
+    const [step, lastStep] = [await open(), await open()]
+    await expectGrant(step.store, 'a.1', { ttlMs: TTL_MS, info: INFO })
+    localMs += TTL_MS / 2
+    let found: unknown
+    step.backend.write.mockImplementationOnce(async (writes) => {
+      localMs += TTL_MS / 2 + 10
+      found = (await lastStep.store.query(LOOKUP)).held
+      return write(writes)
+    })
+
+    expect(await step.store.renew('k', 'a.1', TTL_MS)).toEqual({ status: 'lost' })
+    expect([found, (await lastStep.store.query(LOOKUP)).held]).toEqual([[], []])
+  })
+
+  test('a lookup finds the lock if a late renewal precedes its removal', async () => {
+    const [step, lastStep] = [await open(), await open()]
+    await expectGrant(step.store, 'a.1', { ttlMs: TTL_MS, info: INFO })
+    localMs += TTL_MS / 2
+    let found: unknown
+    step.backend.write.mockImplementationOnce(async (renewal) => {
+      localMs += TTL_MS / 2 + 10
+      lastStep.backend.write.mockImplementationOnce((removal) => write(renewal).then(() => write(removal)))
+      found = (await lastStep.store.query(LOOKUP)).held
+      return renewal.length
+    })
+
+    await step.store.renew('k', 'a.1', TTL_MS)
+    expect(found).toMatchObject([{ id: 'a.1' }])
+  })
+
+  test('only the first lookup of that owner writes', async () => {
+    const [step, { store, backend }] = [await open(), await open()]
+    await expectGrant(step.store, 'a.1', { ttlMs: TTL_MS, info: INFO })
+    await store.query(LOOKUP)
+    localMs += TTL_MS + 10
+    await store.query({ name: 'k' })
+    await store.query({ name: 'k', ...getOwnerFilter('other') })
+    expect(backend.write).not.toHaveBeenCalled()
+
+    await store.query(LOOKUP)
+    await store.query(LOOKUP)
+    expect(backend.write).toHaveBeenCalledOnce()
+  })
 })
 
 test('a slow process writes a busy record after its first reservation', async () => {
