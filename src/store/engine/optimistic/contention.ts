@@ -70,6 +70,7 @@ export class Contender {
   private reservationId: number | undefined
   private hasReserved = false
   private hasLostRace = false
+  private isRaceExpensive = false
   private wasRefused = false
   private isOvertaking = false
   private isUrgent = false
@@ -85,7 +86,9 @@ export class Contender {
   get shouldReserve(): boolean {
     // A refused reservation returns no row, so a release would never learn its deadline.
     if (this.lacksReleaseDeadline && this.wasRefused) return false
-    return (this.hasLostRace || this.losses >= LOSSES_BEFORE_RESERVING) && !this.isOvertaking
+    // A slow process would lose the next race too, and has no time for that if it must accept a grant within the claim window.
+    const avoidsRace = this.hasLostRace && (this.isRaceExpensive || this.isSlow)
+    return (avoidsRace || this.losses >= LOSSES_BEFORE_RESERVING) && !this.isOvertaking
   }
 
   /** A holder that is running out of time ignores reservations in every other round, because their owner may be paused. */
@@ -129,8 +132,9 @@ export class Contender {
   }
 
   /** Another process wrote between a read and its write. Where failed writes are expensive, all losers should not try that again. */
-  recordLostRace(): void {
+  recordLostRace(isExpensive: boolean): void {
     this.hasLostRace = true
+    this.isRaceExpensive = isExpensive
   }
 
   recordReservation(): void {
@@ -167,7 +171,10 @@ export class Contender {
 
     // This update has lost a reservation, and gets the level of urgent ones so that they cannot starve it. If it is slow, they become
     // overdue during its round, so it needs that level.
-    const isSlow = this.longestRoundMs > OVERDUE_MS
-    return isSlow ? OVERDUE_LEVEL : URGENT_LEVEL
+    return this.isSlow ? OVERDUE_LEVEL : URGENT_LEVEL
+  }
+
+  private get isSlow(): boolean {
+    return this.longestRoundMs > OVERDUE_MS
   }
 }

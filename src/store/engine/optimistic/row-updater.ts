@@ -475,7 +475,7 @@ export class RowUpdater {
     } else {
       entry.guard.recordUnlocked()
       const wasBasedOnRead = base === entry.lastRead
-      if (this.storage.reservesEarly && wasBasedOnRead) entry.contender.recordLostRace()
+      if (wasBasedOnRead) entry.contender.recordLostRace(this.storage.reservesEarly === true)
     }
 
     // A grant without a read fails whenever the name is in use, which does not show that another process is writing.

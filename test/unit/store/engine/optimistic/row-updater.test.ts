@@ -63,6 +63,17 @@ test.each([
 })
 
 test.each([
+  [1_000, 'read'],
+  [1_001, 'reserve'],
+])('after one lost race in a round of %i ms, the next round begins with: %s', async (roundMs, step) => {
+  const { steps, update } = setUp({ failedWrites: [LOST] })
+  const startMs = Math.ceil(systemClock.now())
+  using _now = vi.spyOn(systemClock, 'now').mockImplementation(() => startMs + (steps.includes('write') ? roundMs : 0))
+  await update()
+  expect(steps).toEqual(['read', 'write', step, 'write'])
+})
+
+test.each([
   ['a renewal', 1, {}, true],
   ['a handoff', 0, { newToken: 7, messages: [{ session: 's', payload: '' }] }, true],
   ['the grant of a free lock', 0, { newToken: 7 }, false],
