@@ -212,6 +212,8 @@ export class History {
   /** When a single server restarted or failed over, with settings which prove that it has lost nothing. */
   readonly losslessChangesMs: number[] = []
   readonly graceRecordWritesMs: number[] = []
+  /** When a database's deleted grace record was replaced by one whose first use is no later than that of a predecessor. */
+  readonly backdatedGraceRecordsMs: number[] = []
   readonly verificationCalls: VerificationCall[] = []
   /** Unhandled rejections, uncaught exceptions and failed assertions of the workload. */
   readonly crashes: unknown[] = []

@@ -47,6 +47,8 @@ export abstract class Database implements SimulatedStore {
   protected readonly server = { number: 1, startedMs: EPOCH_MS - 60_000, table: 1 }
   private readonly throughput: Throughput | undefined
   private recordWrittenMs = -NEVER
+  /** The latest first use that any grace record has had. */
+  private recordSinceMs = -NEVER
   private isLagging = false
 
   constructor(
@@ -124,6 +126,10 @@ export abstract class Database implements SimulatedStore {
   /** @param document undefined if the write has failed */
   protected onWrite({ process }: Link, key: string, document: string | undefined): void {
     if (key === GRACE_KEY && document?.includes('"outcome"')) {
+      const sinceMs = Number(/sinceMs\\":(\d+)/.exec(document)?.[1])
+      const followsDeletion = this.recordWrittenMs === -NEVER && this.history.losses.at(-1)?.kind === 'deletion'
+      if (followsDeletion && sinceMs <= this.recordSinceMs) this.history.backdatedGraceRecordsMs.push(this.world.nowMs)
+      this.recordSinceMs = Math.max(this.recordSinceMs, sinceMs)
       this.recordWrittenMs = this.nowMs
       this.history.onGraceRecordWritten(process)
     }

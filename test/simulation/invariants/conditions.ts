@@ -123,6 +123,7 @@ export function getGracePeriods(history: History): readonly Period[] {
     const pauses = [
       ...losses.filter((loss) => causesPause(history, loss)).map(({ atMs, checkedAtMs }) => getFullPause(history, atMs, checkedAtMs)),
       ...losses.flatMap((loss) => getApparentRestore(history, loss) ?? []),
+      ...history.backdatedGraceRecordsMs.map((atMs) => getPauseAfterBackdatedRecord(history, atMs)),
       ...losslessChangesMs.flatMap((atMs) => getApparentReplacement(history, atMs) ?? []),
     ]
     periods = [...pauses, ...pauses.flatMap((pause) => getRepetitions(history, pause)), ...getVerifications(history)]
@@ -156,6 +157,15 @@ function getApparentRestore(history: History, { kind, atMs, checkedAtMs }: DataL
   const firstReplyMs = Math.min(...participants.map(({ link }) => link.repliesMs[0] ?? NEVER))
   const isBeforeFirstUse = checkedAtMs - setBackMs <= Math.max(firstReplyMs, ...earlierUsesMs) + getStepMs(history)
   return isBeforeFirstUse ? getFullPause(history, atMs, checkedAtMs + setBackMs) : undefined
+}
+
+/**
+ * A delayed write can create a grace record after a later one was created and deleted. It then looks like a restored predecessor of that one.
+ * A process that remembers the later record begins a pause, unless another has refreshed the new one first.
+ */
+function getPauseAfterBackdatedRecord(history: History, createdAtMs: number): Period {
+  const checkedAtMs = history.graceRecordWritesMs.find((atMs) => atMs > createdAtMs) ?? createdAtMs
+  return getFullPause(history, createdAtMs, checkedAtMs)
 }
 
 /** A Redis server that seems to have started before the last use of its data cannot be told from another server. */
