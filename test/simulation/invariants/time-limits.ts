@@ -26,6 +26,8 @@ import {
 const FIRST_RESPONSE_MS = 250
 const HOLDER_LOOKUP_MS = 100
 const STEP_MS = 1_000
+/** A skipped call of a scheduled job waits this long for the check whether its cached result has a longer interval. */
+const INTERVAL_CHECK_MS = 2_000
 /** A single attempt ends after this long without a response, if the connection was in use. */
 export const SILENCE_LIMIT_MS = 2_000
 /** An idempotent attempt does not watch for silence while it waits for its turn or for the release of it, each time for at most this long. */
@@ -200,7 +202,13 @@ function getWaitLimitMs(history: History, request: LockRequest): number {
   const isInOutage = history.outages.some(({ fromMs, untilMs }) => fromMs < calledAtMs && endMs < untilMs)
   if (holds.length === 0 && (isInOutage || history.holds.some(isBlocking))) return rejectedAfterMs
   const confirmationMs = names.length > 1 ? STEP_MS : 0
-  return rejectedAfterMs + confirmationMs + STEP_MS + responseMs + confirmationMs
+  const grantedAfterMs = rejectedAfterMs + confirmationMs + STEP_MS + responseMs + confirmationMs
+  return checksInterval(request) ? Math.max(grantedAfterMs, rejectedAfterMs + INTERVAL_CHECK_MS) : grantedAfterMs
+}
+
+/** Whether a scheduled job has received a cached value. Unlike the result of a job that returns nothing, a value does not show its interval. */
+function checksInterval({ options, holds, result }: LockRequest): boolean {
+  return options.everyMs !== undefined && holds.length === 0 && result !== undefined
 }
 
 /** The time that a call gets to read its reply after a stall. A stall while the timer is being set looks like one at its end. */
