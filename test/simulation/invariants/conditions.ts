@@ -39,6 +39,7 @@ const REVOKING_METHODS = new Set(['forceRelease', 'forceReleaseHolder', 'steal']
 export const sharesName = (a: Call, b: Call): boolean => a.names.some((name) => b.names.includes(name))
 /** The holds of a transferred lock count as one holder, and so do the handles of an owner. */
 export const getHolder = (hold: Hold): object => hold.request.run ?? hold.origin ?? hold
+export const isOnDatabase = ({ scenario }: History): boolean => scenario.store !== 'redis' && scenario.store !== 'quorum'
 export const isJob = ({ method }: Call): boolean => method === 'once' || method === 'tryOnce'
 export const hasWorked = ({ startMs, endMs }: Hold): boolean => endMs > startMs
 export const formatMs = (durationMs: number): string => `${durationMs.toFixed(0)} ms`
@@ -197,7 +198,7 @@ function getRepetitions(history: History, pause: Period): Period[] {
 }
 
 /** By how much the server's clock was set back in this time, including its ends. */
-function getSetBackMs({ clockChanges }: History, fromMs: number, untilMs: number): number {
+export function getSetBackMs({ clockChanges }: History, fromMs: number, untilMs: number): number {
   const changes = clockChanges.filter(({ atMs }) => atMs >= fromMs && atMs <= untilMs)
   return changes.reduce((sum, { byMs }) => sum + Math.max(0, -byMs), 0)
 }

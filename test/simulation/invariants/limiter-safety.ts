@@ -3,7 +3,7 @@
 import type { RateLimitStatus } from '../../../src/rate-limit/index.js'
 import { type LimitedCall, NEVER } from '../history.js'
 import { getOverlapMs } from '../world/world.js'
-import { formatMs, type Invariant, isOnImpairedQuorum, MIN_RATE, TOLERANCE_MS } from './conditions.js'
+import { formatMs, getSetBackMs, type Invariant, isOnDatabase, isOnImpairedQuorum, MIN_RATE, TOLERANCE_MS } from './conditions.js'
 import {
   findPause,
   getFirstGrantMs,
@@ -81,9 +81,12 @@ export const LIMITER_SAFETY: Record<string, Invariant> = {
       const { calledAtMs, settledAtMs, result, label } = call
       // A quorum lists a holder only if a majority reports it, and one of its servers may not reply.
       if (!tally.checks({ 'impaired quorum': isOnImpairedQuorum(history, call) })) continue
-      const { calls, weight } = getMinUsage(history, calledAtMs, settledAtMs, calledAtMs)
-      const pause = findPause(history, calledAtMs, settledAtMs)
-      const pausedMs = pause === undefined ? 0 : MIN_RATE * (getMinPauseEndMs(pause) - settledAtMs)
+      // A database reads its clock before the rows. If the clock is set back in between, their times seem earlier by as much.
+      const aheadMs = isOnDatabase(history) ? getSetBackMs(history, calledAtMs, settledAtMs) : 0
+      const untilMs = settledAtMs + tally.allow({ 'clock set back during a lookup': aheadMs })
+      const { calls, weight } = getMinUsage(history, calledAtMs, untilMs, calledAtMs)
+      const pause = findPause(history, calledAtMs, untilMs)
+      const pausedMs = pause === undefined ? 0 : MIN_RATE * (getMinPauseEndMs(pause) - untilMs)
       const isUnderstated = (maxCalls !== undefined && result.calls < calls) || (maxWeight !== undefined && result.weight < weight)
       if (isUnderstated || result.retryAfterMs < pausedMs - TOLERANCE_MS)
         yield [

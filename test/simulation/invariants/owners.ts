@@ -15,6 +15,7 @@ import {
   getWaitEndMs,
   hasWorked,
   type Invariant,
+  isOnDatabase,
   isOnImpairedQuorum,
   isOrderly,
   isUndisturbed,
@@ -239,8 +240,7 @@ function hasRival(request: LockRequest): boolean {
 
 /** A database reads its clock before the lock. If the clock is set back in between, a holder seems to have expired. */
 function mayMissHolder(history: History, request: LockRequest): boolean {
-  const isDatabase = history.scenario.store !== 'redis' && history.scenario.store !== 'quorum'
-  return isDatabase && getClockRollbacksMs(history, request).length > 0
+  return isOnDatabase(history) && getClockRollbacksMs(history, request).length > 0
 }
 
 /** Returns the times at which a server's clock was set back during the request. */
