@@ -19,7 +19,7 @@ import {
   TOLERANCE_MS,
 } from './conditions.js'
 import { applies, type Exceptions } from './tally.js'
-import { mayLackVotes } from './votes.js'
+import { mayBeSplitByExpiry, mayLackVotes } from './votes.js'
 
 /** A single attempt or a short wait can fail if the steps of a request take this many round trips. */
 const ROUND_TRIPS_PER_REQUEST = 30
@@ -226,6 +226,7 @@ function getErrorExceptions(history: History, call: Call & Partial<LockRequest &
     // A new instance briefly waits for every server of a quorum.
     'new instance': hasMinorityFailed(history, settledAtMs) && settledAtMs < (caller.link.repliesMs[0] ?? NEVER) + TOLERANCE_MS,
     'bare majority': lacksVotes,
+    'expiry while a server is down': method === 'restore' && mayBeSplitByExpiry(history, request),
   }
 }
 

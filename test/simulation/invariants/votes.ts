@@ -1,12 +1,14 @@
-/** The one way in which a fault of a quorum's minority may cost a lock: a server fails soon after a contended grant. */
+/** What a fault of a quorum's minority may cost: a lock, if a server fails soon after a contended grant, or the answer whether one has expired. */
 
-import { type History, type LockRequest, NEVER } from '../history.js'
+import { type History, type Hold, type LockRequest, NEVER } from '../history.js'
+import { getOverlapMs } from '../world/world.js'
 import {
   type Grant,
   getRoundTripMs,
   getStepMs,
   getWaitEndMs,
   isUndisturbed,
+  MIN_RATE,
   sharesName,
   TOLERANCE_MS,
   WAITER_LIFE_MS,
@@ -32,6 +34,23 @@ export function mayLackVotes(history: History, hold: Grant, untilMs: number): bo
     const endMs = Math.min(untilMs, isCopied ? copiedAtMs : NEVER)
     return failsBetween(history, [request, hold.request], fromMs, endMs) && isContended(history, request, fromMs, startMs)
   })
+}
+
+/**
+ * A lease ends at a slightly different time on each server. If `restore()` meets an owner's lease between those times, the servers disagree,
+ * and only the one that is down could decide.
+ */
+export function mayBeSplitByExpiry(history: History, request: LockRequest): boolean {
+  const { run, calledAtMs, settledAtMs } = request
+  const { failuresMs, minorityFaults, participants } = history
+  const lacksServer = failuresMs.some((atMs) => atMs < settledAtMs) || getOverlapMs(minorityFaults, calledAtMs, settledAtMs) > 0
+  if (run === undefined || !lacksServer) return false
+
+  const holds = run.requests.filter((other) => sharesName(other, request)).flatMap((other) => other.holds)
+  const earlier = holds.filter(({ startMs }) => startMs < calledAtMs)
+  const getLatestEndMs = ({ startMs, extendedUntilMs = 0 }: Hold) => Math.max(startMs + run.ttlMs / MIN_RATE, extendedUntilMs)
+  const mayHaveEnded = earlier.every(({ guaranteedUntilMs }) => guaranteedUntilMs < settledAtMs)
+  return mayHaveEnded && earlier.some((hold) => getLatestEndMs(hold) + getRoundTripMs(participants) > calledAtMs)
 }
 
 /** A server that was already down has not voted. One that was slow, or reachable in one direction, may have. */
