@@ -4,6 +4,7 @@
  */
 
 import { ClientError, type NodeCommand } from '../client.js'
+import { toClientError } from './library-errors.js'
 
 /** No server has this database. */
 const IMPOSSIBLE_DATABASE = '2147483647'
@@ -13,6 +14,9 @@ const IGNORED = 'the server or its proxy ignores SELECT, and uses database 0. Re
 export function assertSelectWorks(send: NodeCommand): Promise<void> {
   return send(['SELECT', IMPOSSIBLE_DATABASE]).then(
     () => Promise.reject(new ClientError('REPLY', IGNORED, 'ERR')),
-    () => {},
+    (error) => {
+      // A connection that was lost during the check must not count as open.
+      if (toClientError(error).code !== 'REPLY') throw error
+    },
   )
 }
