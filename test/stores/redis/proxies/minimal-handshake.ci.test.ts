@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto'
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { RawClient } from '../../../support/clients/libraries.js'
 import { useLocksmiths } from '../../../support/locksmiths.js'
@@ -5,6 +6,7 @@ import { useRedis } from '../../../support/servers/redis.js'
 import { TWEMPROXY, useShardingProxy, useShards } from '../../../support/servers/shards.js'
 import { NO_TWEMPROXY, startTwemproxy } from '../../../support/servers/twemproxy.js'
 import { settles } from '../../../support/util/settles.js'
+import { eventually, until } from '../../../support/util/until.js'
 import { acquireAtOnce, CI_LIBRARIES, createNames, findFreeNames, getClientLibrary } from './applications.js'
 
 /** The application's client has a minimal handshake, so it may be behind a proxy that closes the connection on a command without a key. */
@@ -68,6 +70,29 @@ describe('on a single server', () => {
 
     await client.select(3)
     expect(await locksmith.tryAcquire('report')).toBeNull()
+  })
+
+  test.each(CI_LIBRARIES)('%s also does if the server accepts no more connections at its first request', async (id) => {
+    const client = await connectClient(id, redis)
+    await client.select(2)
+    const locksmith = makeLocksmith({ client })
+    const countRejections = async () => Number(/rejected_connections:(\d+)/.exec(await redis.command('INFO', 'stats'))?.[1])
+    const earlierCount = await countRejections()
+    await redis.command('CONFIG', 'SET', 'maxclients', '1')
+    try {
+      // The detection of twemproxy takes five connections.
+      const isRejectedOften = async () => {
+        await locksmith.query({ name: 'report' }).catch(() => {})
+        return (await countRejections()) > earlierCount + 5
+      }
+      await until(isRejectedOften, { timeoutMs: 20_000 })
+    } finally {
+      await redis.command('CONFIG', 'SET', 'maxclients', '1000')
+    }
+
+    const name = await eventually(async () => (await locksmith.acquire(randomUUID(), { ttlMs: 600_000 })).name, { timeoutMs: 20_000 })
+    const { held } = await eventually(() => makeLocksmith({ url: `${redis.url}/2` }).query({ name }), { timeoutMs: 20_000 })
+    expect(held).toHaveLength(1)
   })
 
   test.each(CI_LIBRARIES)('%s lists the locks, and writes nothing for that', async (id) => {

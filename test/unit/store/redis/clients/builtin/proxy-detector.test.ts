@@ -28,7 +28,7 @@ test('a late reply on another connection does not undo the detection', async () 
     detector.recordConnectFailure(await detector.probe(createTransport(Promise.resolve())).catch((error) => error))
 
   sendReply(null)
-  await expect(lateProbe).rejects.toBe(RESET)
+  await expect(lateProbe).rejects.toThrow(RESET.message)
   expect(detector.isDetected).toBe(true)
 })
 
