@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterAll, describe, expect, test } from 'vitest'
 import { createTempDir } from '../support/file/temp-dir.js'
 import { getGuideBlock, replaceInExample } from '../support/guides.js'
-import { type CliResult, useCli } from '../support/processes/cli.js'
+import { type CliResult, PATIENT_REPLIES, useCli } from '../support/processes/cli.js'
 import { useRedis } from '../support/servers/redis.js'
 
 /** Runs every command in docs/cli.md verbatim, and provokes every documented exit code. */
@@ -61,7 +61,7 @@ describe('the crontab', () => {
     const home = createTempDir()
     writeFileSync(join(home, 'report.sh'), `#!/bin/sh\n${script}\n`, { mode: 0o755 })
     const text = replaceInExample(crontab, replacements, 'the crontab').replace(/redis:\/\/\S+/, redis.url)
-    return shell(`cd '${home}'\n${extractCommands({ kind: 'crontab', text })}`)
+    return shell(`cd '${home}'\n${extractCommands({ kind: 'crontab', text })}`, PATIENT_REPLIES)
   }
 
   test('names a store that hosts can share, and waits for longer than a run but not until the next tick', () => {
@@ -98,7 +98,7 @@ test('run, unlike hold, keeps the lock for the command of a killed script whose 
   const running = shell(`cd '${home}'\nexec < /dev/null\n${getGuideBlock('cli', '`halocksmith hold`', 'sh', 1)}`)
   const [scriptPid, commandPid] = (await running.waitForOutput(/ready (\d+ \d+)/)).split(' ').map(Number) as [number, number]
   process.kill(scriptPid, 'SIGKILL')
-  expect(await call('run', '--wait', '1s', 'deploy', '--', 'true')).toMatchObject({ code: 1 })
+  expect(await start(['run', '--wait', '1s', 'deploy', '--', 'true'], PATIENT_REPLIES).exited).toMatchObject({ code: 1 })
   process.kill(commandPid, 'SIGKILL')
   expect(await call('run', 'deploy', '--', 'true')).toMatchObject({ code: 0 })
 })

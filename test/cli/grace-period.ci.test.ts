@@ -5,7 +5,7 @@ import { hasTerminal, Terminal } from '../../scripts/terminal.mjs'
 import type { LocksmithOptions } from '../../src/index.js'
 import { beginGracePeriod, LONG_GRACE_MS } from '../support/faults/grace-period.js'
 import { useLocksmiths } from '../support/locksmiths.js'
-import { useCli } from '../support/processes/cli.js'
+import { PATIENT_REPLIES, useCli } from '../support/processes/cli.js'
 import { ACL_RULES } from '../support/servers/acl-rules.js'
 import { useCluster } from '../support/servers/cluster.js'
 import { usePostgres } from '../support/servers/postgres.js'
@@ -102,7 +102,7 @@ describe('Redis', () => {
     '%s exits as in an outage',
     async (command) => {
       await pause()
-      const { code, out, err } = await shell(`halocksmith ${command}; exit`).exited
+      const { code, out, err } = await shell(`halocksmith ${command}; exit`, PATIENT_REPLIES).exited
       expect({ code, out }).toEqual({ code: 69, out: '' })
       expect(err).toMatch(new RegExp(`^halocksmith: Failed to acquire lock "job": ${REASON.source}`, 'm'))
     },

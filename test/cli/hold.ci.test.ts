@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, test } from 'vitest'
 import { createTempDir } from '../support/file/temp-dir.js'
-import { useCli } from '../support/processes/cli.js'
+import { PATIENT_REPLIES, useCli } from '../support/processes/cli.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
@@ -33,7 +33,7 @@ test('excludes a script with the same process ID on another host', async () => {
   // One script stands for both. Its first call reports another host name.
   const preload = join(createTempDir('host'), 'other-host.cjs')
   writeFileSync(preload, "require('node:os').hostname = () => 'other-host'")
-  const script = shell(`NODE_OPTIONS='--require "${preload}"' ${HOLD_LINE}; halocksmith hold -n x; echo "code $?"`)
+  const script = shell(`NODE_OPTIONS='--require "${preload}"' ${HOLD_LINE}; halocksmith hold -n x; echo "code $?"`, PATIENT_REPLIES)
   expect(await script.exited).toMatchObject({ out: 'code 1\n', err: expect.stringContaining('is busy: other-host:') })
 })
 

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { expect, onTestFinished, test } from 'vitest'
 import { useLocksmiths, waitForWaiters } from '../support/locksmiths.js'
-import { useCli } from '../support/processes/cli.js'
+import { PATIENT_REPLIES, useCli } from '../support/processes/cli.js'
 import { useRedis } from '../support/servers/redis.js'
 import { PATIENT_COMPLETION } from './patient-completion.js'
 
@@ -26,7 +26,11 @@ test('ls, show and run name the owner first', async () => {
   await locksmith.acquire('cart:7', { owner: 'run-42', ttlMs })
   locksmith.acquire('cart:7', { owner: 'run-43', ttlMs, waitMs: ttlMs }).catch(() => {})
   await waitForWaiters(locksmith, 'cart:7')
-  const [ls, show, run] = await Promise.all([call('ls'), call('show', 'cart:7'), call('run', '--no-wait', 'cart:7', '--', 'true')])
+  const [ls, show, run] = await Promise.all([
+    call('ls'),
+    call('show', 'cart:7'),
+    start(['run', '--no-wait', 'cart:7', '--', 'true'], PATIENT_REPLIES).exited,
+  ])
   expect(ls.out).toMatch(/^cart:7 +owner run-42 +\d/m)
   expect(show.out).toMatch(
     /^cart:7: held by owner run-42\nSTATE +OWNER OR PROCESS.*\nholds +owner run-42, acquired by api \(\S+\) .*\nwaits 1 +owner run-43, requested by api \(\S+\) /,

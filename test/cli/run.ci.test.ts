@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, test } from 'vitest'
-import { CLI_MAIN, useCli } from '../support/processes/cli.js'
+import { CLI_MAIN, PATIENT_REPLIES, useCli } from '../support/processes/cli.js'
 import { useRedis } from '../support/servers/redis.js'
 import { until } from '../support/util/until.js'
 
@@ -62,9 +62,8 @@ describe('the command', () => {
 describe('a busy lock', () => {
   test('fails immediately with --no-wait, with a configurable exit code', async () => {
     await start(['run', 'x', '--', ...HOLD]).waitForOutput(/ready/)
-    // The wait includes connecting. If it ends before the first reply, the store counts as unreachable.
-    const timedOut = call('run', '--wait', '2s', '--conflict-exit-code=9', 'x', '--', 'true')
-    expect(await call('run', '--no-wait', 'x', '--', 'echo', 'never')).toEqual({
+    const timedOut = start(['run', '--wait', '2s', '--conflict-exit-code=9', 'x', '--', 'true'], PATIENT_REPLIES).exited
+    expect(await start(['run', '--no-wait', 'x', '--', 'echo', 'never'], PATIENT_REPLIES).exited).toEqual({
       code: 1,
       signal: null,
       out: '',
@@ -82,7 +81,7 @@ describe('a busy lock', () => {
     await start(['run', '--slots', '2', 'x', '--', ...HOLD]).waitForOutput(/ready/)
     const firstPid = JSON.parse((await call('ls', '--json')).out).held[0].pid
     await start(['run', '--slots', '2', 'x', '--', ...HOLD]).waitForOutput(/ready/)
-    const { err } = await call('run', '--slots', '2', '--no-wait', 'x', '--', 'true')
+    const { err } = await start(['run', '--slots', '2', '--no-wait', 'x', '--', 'true'], PATIENT_REPLIES).exited
     expect(err).toMatch(new RegExp(`^halocksmith: the lock "x" is busy: \\S+:${firstPid} has held it for .* \\(oldest of 2 holders\\)\n$`))
   })
 

@@ -597,7 +597,7 @@ describe('a waiting request', { timeout: 180_000 }, () => {
 
       // A timeout describes the holders only if the store lists them within 100 ms.
       const getTimeout = () => getRejection(request(scene.other, { waitMs: row.moves ? 2_000 : 50 }))
-      await eventually(async () => expect((await getTimeout()).message).toMatch(row.timeout), { timeoutMs: 5_000, intervalMs: 250 })
+      await eventually(async () => expect((await getTimeout()).message).toMatch(row.timeout), { ...PATIENT, intervalMs: 250 })
       if (row.warning) await until(() => scene.warnings.some((message) => row.warning!.test(message)), PATIENT)
 
       const dashboard = await serve(createDashboard(scene.other))

@@ -1,7 +1,7 @@
 import pg from 'pg'
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { send } from '../../support/dashboard/http.js'
-import { type CliResult, useCli } from '../../support/processes/cli.js'
+import { type CliResult, PATIENT_REPLIES, useCli } from '../../support/processes/cli.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 
 /** The CLI on the PostgreSQL store. */
@@ -18,7 +18,7 @@ const { start } = useCli(store)
 
 /** Runs the CLI, and expects its output not to contain the password in any encoding. */
 async function call(...args: string[]): Promise<CliResult> {
-  const result = await start(args).exited
+  const result = await start(args, PATIENT_REPLIES).exited
   for (const text of [PASSWORD, encodeURIComponent(PASSWORD), 'word@']) expect(result.out + result.err).not.toContain(text)
   return result
 }

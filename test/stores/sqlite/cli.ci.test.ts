@@ -7,7 +7,7 @@ import { createDashboard } from '../../../src/dashboard/index.js'
 import { send, useHttpServer } from '../../support/dashboard/http.js'
 import { createTempDir } from '../../support/file/temp-dir.js'
 import { useLocksmiths } from '../../support/locksmiths.js'
-import { useCli } from '../../support/processes/cli.js'
+import { PATIENT_REPLIES, useCli } from '../../support/processes/cli.js'
 import { settles } from '../../support/util/settles.js'
 
 /** The CLI with the SQLite store, without a server. */
@@ -34,7 +34,7 @@ describe('run', () => {
     const first = start(['run', 'x', '--', 'sh', '-c', `echo ready; until [ -e ${triggerFile} ]; do sleep 0.05; done; echo end`])
     await first.waitForOutput(/ready/)
     expect(existsSync(dir)).toBe(true)
-    expect(await call('run', '--no-wait', 'x', '--', 'true')).toMatchObject({
+    expect(await start(['run', '--no-wait', 'x', '--', 'true'], PATIENT_REPLIES).exited).toMatchObject({
       code: 1,
       err: expect.stringMatching(/^halocksmith: the lock "x" is busy: \S+:\d+ has held it/),
     })

@@ -10,6 +10,15 @@ import { until } from '../util/until.js'
 
 export const CLI_MAIN = fileURLToPath(new URL('../../../dist/cli/main.js', import.meta.url))
 
+/**
+ * Options for a process that must report what the store replies. A timeout names the holder only if the store lists it within 100 ms, and
+ * a `--wait` that ends while the process is still connecting counts as an outage. With these options, both may take 20 seconds, and so may
+ * the self-test of PostgreSQL notifications.
+ */
+export const PATIENT_REPLIES = {
+  env: { NODE_OPTIONS: `--require ${JSON.stringify(fileURLToPath(new URL('patient-replies.cjs', import.meta.url)))}` },
+} as const satisfies CliOptions
+
 export interface CliResult {
   readonly code: number | null
   readonly signal: NodeJS.Signals | null

@@ -3,7 +3,7 @@ import postgresJs from 'postgres'
 import { beforeEach, expect, onTestFinished, test } from 'vitest'
 import { createDriverForClient } from '../../../../src/store/postgres/drivers/drivers.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
-import { useCli } from '../../../support/processes/cli.js'
+import { PATIENT_REPLIES, useCli } from '../../../support/processes/cli.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { skipAhead } from '../../../support/real-clocks.js'
 import { findPgBouncer, NO_PGBOUNCER, type PgBouncer, startPgBouncer } from '../../../support/servers/pgbouncer.js'
@@ -145,7 +145,7 @@ test('doctor notes a pooler in session mode, and exits with 0', async () => {
   const database = await postgres.createDatabase()
   const sessionPooler = await startPgBouncer(postgres.server, { mode: 'session' })
   onTestFinished(() => sessionPooler.close())
-  const { code, out } = await cli.start(['doctor', '--json', '--url', database.url({ port: sessionPooler.port })]).exited
+  const { code, out } = await cli.start(['doctor', '--json', '--url', database.url({ port: sessionPooler.port })], PATIENT_REPLIES).exited
   expect(JSON.parse(out)).toContainEqual({
     level: 'note',
     what: expect.stringMatching(/^connected through a pooler or proxy.*crashed waiter/),
