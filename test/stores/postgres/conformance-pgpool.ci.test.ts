@@ -1,3 +1,4 @@
+import { usePatientListenSelfTest } from '../../support/faults/listen-self-test.js'
 import { useSharedPgpool } from '../../support/servers/pgpool.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { postgresSuite } from '../../support/servers/postgres-suite.js'
@@ -5,6 +6,7 @@ import { testCases } from '../../support/store/store-cases.js'
 
 const postgres = usePostgres()
 const getUrl = useSharedPgpool(postgres)
+usePatientListenSelfTest()
 
 testCases(
   'Pgpool-II, with a URL',

@@ -5,6 +5,7 @@ import { ReconnectingConnection } from '../../../src/store/postgres/connection/r
 import { createDriverForUrl } from '../../../src/store/postgres/drivers/drivers.js'
 import { StoreFailure } from '../../../src/store/store.js'
 import { systemClock } from '../../../src/util/time/clock.js'
+import { usePatientListenSelfTest } from '../../support/faults/listen-self-test.js'
 import { collectEvents, getRejection, useLocksmiths, waitForWaiters } from '../../support/locksmiths.js'
 import { skipAhead } from '../../support/real-clocks.js'
 import { findPgBouncer, NO_PGBOUNCER, type PgBouncerOptions, startPgBouncer } from '../../support/servers/pgbouncer.js'
@@ -17,6 +18,7 @@ import { until } from '../../support/util/until.js'
 
 const postgres = usePostgres()
 const createLocksmith = useLocksmiths()
+usePatientListenSelfTest()
 /** What a password adds to the login. */
 const SCRAM_ROUND_TRIPS = 2
 const getUrl = ({ port }: { port: number } = postgres.server) => postgres.server.url({ port })
