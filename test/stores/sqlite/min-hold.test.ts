@@ -1,6 +1,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
 import { SqliteBackend } from '../../../src/store/sqlite/sqlite-backend.js'
+import { startWaitsAtFirstReply } from '../../support/faults/waits.js'
 import { useFileLocksmiths } from '../../support/file/locks.js'
 import { createTempDir } from '../../support/file/temp-dir.js'
 
@@ -20,6 +21,7 @@ test.each<[string, number, (locksmith: Locksmith) => Promise<void>]>([
   await locksmith.using('warm-up', () => {})
   const update = vi.spyOn(SqliteBackend.prototype, 'update')
   onTestFinished(() => update.mockRestore())
+  startWaitsAtFirstReply()
   await request(locksmith)
   expect(update.mock.calls.length).toBeLessThanOrEqual(maxCount)
 })

@@ -10,6 +10,7 @@ import { MutexRecovery } from '../../../src/store/sqlite/database/mutex-recovery
 import { MARKER_FILE } from '../../../src/store/sqlite/directory/file-names.js'
 import { PeerMonitor } from '../../../src/store/sqlite/peers/peer-monitor.js'
 import { PeerSockets } from '../../../src/store/sqlite/peers/peer-sockets.js'
+import { startWaitsAtBlockedWrite } from '../../support/faults/waits.js'
 import { spawnLockWorkers, useFileLocksmiths } from '../../support/file/locks.js'
 import { createTempDir } from '../../support/file/temp-dir.js'
 import { getRejection } from '../../support/locksmiths.js'
@@ -130,6 +131,7 @@ test('times out with LOCK_TIMEOUT while other processes keep committing', async 
   const unlock = lockMutex()
   let commits = 0
   const timer = setInterval(() => utimesSync(join(dir, 'locks.db-wal'), 0, ++commits), 1)
+  startWaitsAtBlockedWrite()
   const error = await getRejection(makeLocksmith(dir).acquire('k', { waitMs: 300 })).finally(() => clearInterval(timer))
   unlock()
   expect(error).toMatchObject({ code: 'LOCK_TIMEOUT' })

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest'
+import { startWaitsAtFirstReply } from '../../../support/faults/waits.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { spawnLockWorker } from '../../../support/processes/lock-worker.js'
 import { stopPolling } from '../../../support/processes/polling.js'
@@ -55,6 +56,7 @@ describe('values too large for a notification or an index', () => {
     const locksmith = createTestLocksmith({ url: database.url() })
     // The name has no repetitions, so PostgreSQL cannot compress it.
     const name = Array.from({ length: 3_000 }, (_, i) => Math.sin(i).toString(36).slice(-8)).join('')
+    startWaitsAtFirstReply()
     const result = await settles(locksmith.acquire(name).catch((error) => error))
     if (result instanceof Error) expect(result).toMatchObject({ code: expect.stringMatching(/LOCK_(OPTION|UNAVAILABLE)/) })
     else expect(await getRejection(locksmith.acquire(name, { waitMs: 100 }))).toMatchObject({ code: 'LOCK_TIMEOUT' })

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import type { RedisServer } from '../../../../scripts/servers/redis-server.mjs'
 import type { Locksmith } from '../../../../src/index.js'
+import { startWaitsAtFirstReply } from '../../../support/faults/waits.js'
 import { getRejection } from '../../../support/locksmiths.js'
 import { spawnLockWorker } from '../../../support/processes/lock-worker.js'
 import { useWorkers } from '../../../support/processes/processes.js'
@@ -114,6 +115,7 @@ test('new servers vote immediately if all are reachable, even with concurrent fi
 test('new servers wait for an unreachable server, and the error says so', async ({ skip }) => {
   const group = await startQuorumServers(3, skip)
   const { locksmith, accept } = await createPartitioned(group, 2)
+  startWaitsAtFirstReply()
   const error = await getRejection(locksmith.acquire('x', { waitMs: 1_500 }))
   expect(error.code).toBe('LOCK_UNAVAILABLE')
   expect(error.message).toMatch(/NOVOTE until \d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ: .*once all are reachable/)

@@ -1,8 +1,10 @@
 import { readdir, stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
-import { describe, expect, test, vi } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import type { RedisServer } from '../../../../scripts/servers/redis-server.mjs'
+import { WaitTimeouts } from '../../../../src/acquire/wait-timeouts.js'
 import halocksmith from '../../../../src/index.js'
+import { type Clock, systemClock } from '../../../../src/util/time/clock.js'
 import { PERSISTENCE_ARGS } from '../../../support/faults/fixture.js'
 import { expectNoPause, expectPause, Fleet, LONG_LEASE, RESTART, SHORT_GRACE_MS, startOwnRedis } from '../../../support/grace.js'
 import { TcpProxy } from '../../../support/servers/tcp-proxy.js'
@@ -175,12 +177,29 @@ describe.concurrent('there is no grace period', () => {
   })
 })
 
-// A call with a short wait gives the first reply only 250 ms, so this test is not concurrent, and loads the script first.
+/** A short wait gives each reply only 250 ms. Until the test ends, only the time for which a new server's grant is withheld counts. */
+function countOnlySettlingTime(): void {
+  const { arm } = WaitTimeouts.prototype
+  const spy = vi.spyOn(WaitTimeouts.prototype, 'arm').mockImplementation(function (this: WaitTimeouts, pending, delayMs) {
+    const gate = Reflect.get(this, 'graceGate')
+    const { claim, startedAtMs } = pending
+    const getSettledAtMs = () => (gate.withheld.has(claim.name) ? gate.findWatch(claim.name).settledAtMs : startedAtMs)
+    const clock: Clock = {
+      now: () => Math.min(systemClock.now(), Math.max(startedAtMs, getSettledAtMs())),
+      after: (...args) => systemClock.after(...args),
+    }
+    arm.call(Object.create(this, { clock: { value: clock } }), pending, delayMs)
+  })
+  onTestFinished(() => spy.mockRestore())
+}
+
+// This test spies on a prototype, so it is not concurrent.
 test.for([0, 20])('a first run on a server that has just started gets its lock, with waitMs: %i', async (waitMs, context) => {
   const server = await startOwnRedis(context)
   const fleet = new Fleet(context, { url: server.url })
   const locksmith = fleet.create()
   await locksmith.query({ name: 'k' })
+  countOnlySettlingTime()
 
   const lock = await (waitMs === 0 ? locksmith.tryAcquire('k') : locksmith.acquire('k', { waitMs }))
   expect(lock?.state).toBe('held')

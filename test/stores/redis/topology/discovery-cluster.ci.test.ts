@@ -3,6 +3,7 @@ import { createLocksmith, type LocksmithOptions } from '../../../../src/index.js
 import { getRejection } from '../../../support/locksmiths.js'
 import { withModeOptions } from '../../../support/mode.mjs'
 import { useCluster } from '../../../support/servers/cluster.js'
+import { eventually } from '../../../support/util/until.js'
 
 // No node fails in these tests. The long timeout keeps a busy machine from triggering a failover.
 const cluster = useCluster({ nodeTimeoutMs: 60_000 })
@@ -35,8 +36,11 @@ test('claims wait while no node accepts another connection', async () => {
     await setMaxClients(1)
     for (const node of cluster.servers.nodes) await cluster.on(node).killClients()
     const longWait = locksmith.acquire('a', { waitMs: 20_000 })
-    const error = await getRejection(locksmith.acquire('a', { waitMs: 1_000 }))
-    expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('clients + cluster connections') })
+    // Until a node has refused the new connection, the error can only report the lost one.
+    await eventually(async () => {
+      const error = await getRejection(locksmith.acquire('a', { waitMs: 1_000 }))
+      expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringContaining('clients + cluster connections') })
+    })
     await setMaxClients(1_000)
     expect(await (await longWait).release()).toEqual({ released: true })
   } finally {

@@ -1,12 +1,14 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, inject, test } from 'vitest'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, inject, test, vi } from 'vitest'
 import { type RedisServer, startRedis } from '../../../../scripts/servers/redis-server.mjs'
 import { createLocksmith, type Locksmith, type LocksmithOptions } from '../../../../src/index.js'
+import { systemClock } from '../../../../src/util/time/clock.js'
 import { startWaitsAtFirstReply } from '../../../support/faults/waits.js'
 import { getRejection } from '../../../support/locksmiths.js'
 import { withModeOptions } from '../../../support/mode.mjs'
 import { useReplicaSet } from '../../../support/servers/replicas.js'
 import { activeResources, expectNoMoreResources } from '../../../support/util/leaks.js'
+import { settles } from '../../../support/util/settles.js'
 import { until } from '../../../support/util/until.js'
 
 /** Topology discovery from a list of nodes, on real servers. */
@@ -187,7 +189,12 @@ describe('with nodes that are unreachable at startup', () => {
   test('an unresponsive node causes only a short delay', async () => {
     const [hung] = await replicaSet.set.replicas()
     await hung?.pause()
-    await (await createTestLocksmith({ nodes: replicaSet.set.addresses }).acquire('k', { waitMs: 1_000 })).release()
+    // Timers of a second or more never fire, so the request hangs if it depends on one. Unlike a limit on its duration, this allows stalls.
+    const after = systemClock.after.bind(systemClock)
+    using _timers = vi
+      .spyOn(systemClock, 'after')
+      .mockImplementation((delayMs, ...rest) => (delayMs < 1_000 ? after(delayMs, ...rest) : { cancel() {} }))
+    await (await settles(createTestLocksmith({ nodes: replicaSet.set.addresses }).acquire('k'))).release()
   })
 
   test('without a majority, the error lists each node’s failure and no password', async () => {

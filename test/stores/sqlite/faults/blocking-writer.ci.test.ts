@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { beforeEach, expect, test } from 'vitest'
 import type { Locksmith } from '../../../../src/index.js'
+import { startWaitsAtBlockedWrite } from '../../../support/faults/waits.js'
 import { spawnLockWorkers, useFileLocksmiths } from '../../../support/file/locks.js'
 import { RemoteDatabase } from '../../../support/file/remote-database.js'
 import { createTempDir } from '../../../support/file/temp-dir.js'
@@ -63,6 +64,7 @@ test.each([
   ['query', () => locksmith.query()],
   ['the first call of a process', () => createLocksmith(dir).acquire('k', { waitMs: 500 })],
 ] as const)('reports the cause and the fix when the call times out: %s', async (_, call) => {
+  startWaitsAtBlockedWrite()
   const error = await settles(getRejection(call()))
   expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE' })
   for (const pattern of [dir, /stalled in a write transaction/, /resume it/]) expect(error.message).toMatch(pattern)

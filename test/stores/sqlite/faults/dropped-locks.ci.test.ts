@@ -3,6 +3,7 @@ import { appendFileSync, readdirSync, readFileSync, rmSync, statSync, truncateSy
 import { join } from 'node:path'
 import { beforeEach, describe, expect, test } from 'vitest'
 import { MUTEX_FILE } from '../../../../src/store/sqlite/database/database-mutex.js'
+import { startWaitsAtBlockedWrite } from '../../../support/faults/waits.js'
 import { spawnLockWorkers, useFileLocksmiths } from '../../../support/file/locks.js'
 import { createTempDir } from '../../../support/file/temp-dir.js'
 import { getRejection } from '../../../support/locksmiths.js'
@@ -90,6 +91,7 @@ describe("the database's mutex", () => {
     writeFileSync(join(dir, file), '')
     appendFileSync(join(dir, MUTEX_FILE), `[>${file.slice(0, -'.life'.length)} 1000000]`)
     const locksmith = createLocksmith(dir)
+    startWaitsAtBlockedWrite()
     const error = await getRejection(locksmith.acquire('k', { waitMs: 700 }))
     expect(error).toMatchObject({ code: 'LOCK_UNAVAILABLE', message: expect.stringMatching(/stalled/) })
     await owner.process.kill()

@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process'
 import { chmodSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeEach, describe, expect, onTestFinished, type TestContext, test } from 'vitest'
+import { startWaitsAtFirstReply } from '../../../support/faults/waits.js'
 import { spawnLockWorkers, useFileLocksmiths } from '../../../support/file/locks.js'
 import { RemoteDatabase } from '../../../support/file/remote-database.js'
 import { createTempDir } from '../../../support/file/temp-dir.js'
@@ -149,6 +150,7 @@ describe('on a separate file system', () => {
     const disk = mount(skip)
     fill(disk)
     const locksmith = createLocksmith(join(disk, 'locks'))
+    startWaitsAtFirstReply()
     const waiting = locksmith.acquire('k', { waitMs: 30_000 })
     waiting.catch(() => {})
     const error = await getRejection(locksmith.acquire('k', { waitMs: 1_000 }))
