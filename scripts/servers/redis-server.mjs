@@ -4,6 +4,7 @@
  * outlives the process that started it, even if that process is killed.
  */
 import { spawn } from 'node:child_process'
+import { randomInt } from 'node:crypto'
 import { closeSync, existsSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { createServer } from 'node:net'
@@ -37,6 +38,14 @@ const PORT_ATTEMPTS = 10
  */
 const MIN_PORT = 12_000
 const MAX_PORT = 32_000
+const BUS_PORT_OFFSET = 10_000
+/**
+ * A port looks free until its server has started, and while that server is down. So each Vitest worker uses only every eighth port, which
+ * includes the bus ports of its Cluster nodes.
+ */
+const PORT_STEP = 8
+const FIRST_PORT = MIN_PORT + (Number(process.env.VITEST_POOL_ID ?? 0) % PORT_STEP)
+const MAX_RECENT_PORTS = 250
 /**
  * Kills the server at EOF on stdin, which occurs when the parent process exits, even by SIGKILL. It ignores terminal signals, so that
  * Ctrl-C does not kill it before it has cleaned up.
@@ -69,6 +78,19 @@ export async function startRedis({ port, redis, ...options } = {}) {
   }
 }
 
+/** @type {number[]} the ports that this process has picked last */
+const recentPorts = []
+
+/** Returns a random port of this worker that is neither a recent one, nor in conflict with one as a Cluster bus port. */
+function pickPort() {
+  for (;;) {
+    const port = FIRST_PORT + PORT_STEP * randomInt((MAX_PORT - MIN_PORT) / PORT_STEP)
+    if (recentPorts.some((recent) => (recent - port) % BUS_PORT_OFFSET === 0)) continue
+    if (recentPorts.push(port) > MAX_RECENT_PORTS) recentPorts.shift()
+    return port
+  }
+}
+
 /**
  * Returns an unused port on 127.0.0.1, outside the ephemeral range.
  *
@@ -76,7 +98,7 @@ export async function startRedis({ port, redis, ...options } = {}) {
  */
 export async function freePort() {
   for (let attempt = 0; attempt < PORT_ATTEMPTS; attempt++) {
-    const port = MIN_PORT + Math.floor(Math.random() * (MAX_PORT - MIN_PORT))
+    const port = pickPort()
     if (await isPortFree(port)) return port
   }
   throw new Error(`no free port found between ${MIN_PORT} and ${MAX_PORT}`)
