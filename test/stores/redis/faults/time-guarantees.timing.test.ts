@@ -16,7 +16,7 @@ useWorkers()
 
 test.each([
   ['ttlMs without renewal', { ttlMs: 300, autoExtend: false }, 300],
-  ['maxHoldMs despite renewals', { ttlMs: 1_500, maxHoldMs: 2_500 }, 2_500],
+  ['maxHoldMs despite renewals', { ttlMs: 3_300, maxHoldMs: 4_500 }, 4_500],
 ])('expires a lock after %s, and aborts its signal before the next holder acquires it', async (_, options, heldMs) => {
   const [a, b] = [makeLocksmith(), makeLocksmith()]
   await Promise.all([a, b].map((locksmith) => locksmith.using('warm-up', () => {})))
