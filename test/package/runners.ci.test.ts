@@ -44,6 +44,10 @@ const parseJsonReport = (output: string): RunResult => {
 }
 const vitest = join(dirname(createRequire(import.meta.url).resolve('vitest/package.json')), 'vitest.mjs')
 
+/** The default of Jest and Vitest is 5 s, which on a busy machine catches more than hangs. */
+const TIMEOUT_FLAG = '--testTimeout=60000'
+const JEST = ['../node_modules/jest/bin/jest.js', TIMEOUT_FLAG]
+
 const IMPORT = "import { createLocksmith } from 'halocksmith'"
 /** Kept separate from the rest of the pragma, which vitest would otherwise apply to this file. */
 const ENVIRONMENT = 'environment jsdom'
@@ -75,7 +79,7 @@ const RUNNERS: Runner[] = [
     extension: '.test.mjs',
     translate: (example) => adaptSuiteLoop(example.replace('node:test', 'vitest')),
     fakeTimers: { vi: [`import { test, vi } from 'vitest'\n${IMPORT}`, 'vi.useFakeTimers()', 'vi.useRealTimers()'] },
-    run: async (file) => parseJsonReport(await captureOutput(inject('appWithTools'), vitest, 'run', '--reporter=json', file)),
+    run: async (file) => parseJsonReport(await captureOutput(inject('appWithTools'), vitest, 'run', '--reporter=json', TIMEOUT_FLAG, file)),
   },
   {
     name: 'jest',
@@ -87,7 +91,7 @@ const RUNNERS: Runner[] = [
       jest: [REQUIRE, 'jest.useFakeTimers()', 'jest.useRealTimers()'],
       'jest in jsdom': [`/** @jest-${ENVIRONMENT} */\n${REQUIRE}`, 'jest.useFakeTimers()', 'jest.useRealTimers()'],
     },
-    run: async (file) => parseJsonReport(await captureOutput(inject('appWithTools'), '../node_modules/jest/bin/jest.js', '--json', file)),
+    run: async (file) => parseJsonReport(await captureOutput(inject('appWithTools'), ...JEST, '--json', file)),
   },
 ]
 
@@ -145,7 +149,7 @@ test('Jest reports no open handle after close(), and no warning about SQLite', a
       await locksmith.close()
     })`,
   )
-  const args = ['../node_modules/jest/bin/jest.js', '--detectOpenHandles', 'handles.test.js']
+  const args = [...JEST, '--detectOpenHandles', 'handles.test.js']
   const { stderr } = await promisify(execFile)(inject('runtimes')['Node.js 22'], args, { cwd: app, env: userEnv() })
   expect(stderr).toContain('2 passed')
   expect(stderr).not.toMatch(/open handle|Warning/)
@@ -155,10 +159,10 @@ test('Jest reports no open handle after close(), and no warning about SQLite', a
 const createServerTest = (install: string, restore: string): string => `
 test('locks on a server', async () => {
   const locksmith = createLocksmith({ url: process.env.REDIS_URL })
-  const lock = await locksmith.acquire('held', { ttlMs: 2000 })
+  const lock = await locksmith.acquire('held', { ttlMs: 5000 })
   ${install}
   await locksmith.using('k', () => {})
-  const taken = await locksmith.acquire('held', { waitMs: 2500 }).catch((error) => error.code)
+  const taken = await locksmith.acquire('held', { waitMs: 5500 }).catch((error) => error.code)
   if (taken !== 'LOCK_TIMEOUT') throw new Error('it is taken: ' + taken)
   ${restore}
   const abort = new AbortController()

@@ -102,7 +102,7 @@ test.concurrent.for(['Node.js 24', 'Deno'] as const)('on SQLite, a probe does no
 })
 
 test.concurrent.for(RUNTIMES)('renewInThread keeps a lock while the event loop is blocked on %s', async (runtime, context) => {
-  const ttlMs = 3_000
+  const ttlMs = 6_000
   const remote = spawnRemote(runtime, { url: redis.url, renewInThread: true }, context)
   // The worker thread's clock may start at zero, more than a lease behind the main thread's.
   await remote.call('reachUptime', 1.5 * ttlMs)

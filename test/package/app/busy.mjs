@@ -4,9 +4,9 @@ import { createLocksmith } from 'halocksmith'
 
 // CommonJS has no top-level `await`.
 async function main() {
-  const locksmith = createLocksmith({ url: process.env.REDIS_URL, ttlMs: 3_000, renewInThread: true })
+  const locksmith = createLocksmith({ url: process.env.REDIS_URL, ttlMs: 6_000, renewInThread: true })
   const lock = await locksmith.acquire('busy')
-  const endMs = performance.now() + 5_000
+  const endMs = performance.now() + 10_000
   while (performance.now() < endMs);
   console.log(lock.state)
   await locksmith.close()

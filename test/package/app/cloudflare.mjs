@@ -8,7 +8,7 @@ import postgres from 'postgres'
 import postgres3 from 'postgres-3'
 import { stepWallClock } from './cloudflare-clock.mjs'
 
-const TTL_MS = 3_000
+const TTL_MS = 6_000
 const STORES = {
   redis: (url) => ({ url }),
   pg: (url) => ({ client: new pg.Pool({ connectionString: url }) }),

@@ -6,7 +6,7 @@ import postgres from 'postgres'
 import postgres3 from 'postgres-3'
 import { handOff } from './handoff.mjs'
 
-const TTL_MS = 3_000
+const TTL_MS = 6_000
 const POOL_SIZE = 2
 
 function getRefusal(options) {
