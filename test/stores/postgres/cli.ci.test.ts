@@ -3,6 +3,7 @@ import { beforeEach, describe, expect, onTestFinished, test } from 'vitest'
 import { send } from '../../support/dashboard/http.js'
 import { type CliResult, PATIENT_REPLIES, useCli } from '../../support/processes/cli.js'
 import { usePostgres } from '../../support/servers/postgres.js'
+import { TcpProxy } from '../../support/servers/tcp-proxy.js'
 
 /** The CLI on the PostgreSQL store. */
 
@@ -134,6 +135,13 @@ describe('doctor', () => {
       expect(await doctor()).toEqual({ code: 2, findings: [SERVER_NOTE, 'problem: no synchronous replica is connected: second'] })
     },
   )
+
+  test('says that it has not checked the server if only its first connection fails', async () => {
+    const proxy = await TcpProxy.start(postgres.port)
+    proxy.dropReplies()
+    const { findings } = await doctor('--url', store.url.replace(`:${postgres.port}/`, `:${proxy.port}/`))
+    expect(findings).toEqual(["note: could not check the server's settings: a connection failed", SUCCESS_NOTES[0]])
+  })
 
   test('reports a server that is a replica', async () => {
     await call('ls')

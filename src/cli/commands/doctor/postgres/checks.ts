@@ -19,6 +19,7 @@ import { checkOtherRoles, checkPrivileges } from './table.js'
 const REMEDY = 'Fix the error above, then run doctor again.'
 const ACQUIRE_REMEDY = `${REMEDY} If the server does not respond, check that its synchronous replicas are connected.`
 const PAGE = 'docs/postgres.md'
+const NOT_CONNECTED = unchecked("the server's settings: a connection failed", 'A crash or a failover may lose locks.', 'Run doctor again.')
 const SLOW_WAKEUP = warning(
   'waiters are not notified promptly of a release',
   'Waiters acquire locks late.',
@@ -35,8 +36,11 @@ export async function checkPostgres(locksmith: Locksmith, config: PostgresSettin
   const connections: DriverConnection[] = []
   try {
     const first = await tryConnect(config, connections)
-    // Without a connection the acquire fails too, and its finding has the reason.
-    if (first === undefined) return await checkAcquire(locksmith, REMEDY, PAGE)
+    if (first === undefined) {
+      // Usually the acquire fails too, and its finding has the reason.
+      const acquired = await checkAcquire(locksmith, REMEDY, PAGE)
+      return hasProblem(acquired) ? acquired : [NOT_CONNECTED, ...acquired]
+    }
     const [settings] = await first.query(SETTINGS_SQL, '')
     const findings = await checkServer(first, settings, config, connections, getGraceMs(options))
     if (!hasProblem(findings)) findings.push(...(await checkLocking(locksmith, options)))
