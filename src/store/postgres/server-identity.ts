@@ -26,7 +26,6 @@ function parseStamp({ stamp }: StampedServer): { startTime: string; table: strin
 
 export class PostgresIdentity implements ServerIdentity<PostgresServer> {
   observer: ServerObserver | undefined
-  private canReadTimeline = true
   private last: Pick<PostgresServer, 'stamp' | 'timeline'> | undefined
 
   constructor(
@@ -42,7 +41,10 @@ export class PostgresIdentity implements ServerIdentity<PostgresServer> {
 
     // A primary keeps its timeline until it stops. Each statement costs a round trip, for which the requests of locks wait.
     const { startTime } = parseStamp({ stamp })
-    const timeline = this.last?.stamp === stamp && startTime !== '' ? this.last.timeline : await this.readTimeline(startTime)
+    const known = this.last?.stamp === stamp ? this.last.timeline : undefined
+    // Without a start time, the stamp does not show a failover. A denied statement is still not repeated.
+    const isKnown = known !== undefined && (startTime !== '' || known === '')
+    const timeline = isKnown ? known : await this.readTimeline(startTime)
     this.last = { stamp, timeline }
     const isTrue = (column: string) => getColumn(row, column) === 'true'
     return { stamp, timeline, isUnlogged: isTrue('unlogged'), usesFsync: isTrue('fsync'), hasSynchronousStandbys: isTrue('synchronous') }
@@ -75,7 +77,6 @@ export class PostgresIdentity implements ServerIdentity<PostgresServer> {
 
   /** Some hosts deny these functions, each with another error. Locking goes on, but a restart then counts as a failover. */
   private async readTimeline(startTime: string): Promise<string> {
-    if (!this.canReadTimeline) return ''
     try {
       const [row] = await this.connections.connection.query(() => this.table.current.timelineSql)
       // With the new server's timeline under the old one's stamp, a failover would count as a restart.
@@ -85,7 +86,6 @@ export class PostgresIdentity implements ServerIdentity<PostgresServer> {
     } catch (error) {
       const isRefused = error instanceof StoreFailure && error.replyCode !== '' && !OUTAGE_CLASSES.test(error.replyCode)
       if (!isRefused) throw error
-      this.canReadTimeline = false
       return ''
     }
   }
