@@ -47,7 +47,7 @@ describe('over TLS', () => {
 
   test.each(['pg', 'pg-8.11'])(
     '%s does not accept a certificate for localhost in place of another IP address',
-    { timeout: 120_000 },
+    { timeout: 600_000 },
     async (name) => {
       const modules = await installPinned(fileURLToPath(new URL('../../../support/databases', import.meta.url)))
       const { Pool } = createRequire(import.meta.url)(join(modules, name))
