@@ -1,4 +1,3 @@
-import { usePatientListenSelfTest } from '../../support/faults/listen-self-test.js'
 import { useSharedPgpool } from '../../support/servers/pgpool.js'
 import { usePostgres } from '../../support/servers/postgres.js'
 import { postgresSuite } from '../../support/servers/postgres-suite.js'
@@ -6,7 +5,6 @@ import { testCases } from '../../support/store/store-cases.js'
 
 const postgres = usePostgres()
 const getUrl = useSharedPgpool(postgres)
-usePatientListenSelfTest()
 
 testCases(
   'Pgpool-II, with a URL',

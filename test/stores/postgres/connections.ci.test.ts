@@ -1,11 +1,11 @@
 import postgresJs from 'postgres'
 import { describe, expect, onTestFinished, type TestContext, test, vi } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
+import { ListenConnection } from '../../../src/store/postgres/connection/listen-connection.js'
 import { ReconnectingConnection } from '../../../src/store/postgres/connection/reconnecting-connection.js'
 import { createDriverForUrl } from '../../../src/store/postgres/drivers/drivers.js'
 import { StoreFailure } from '../../../src/store/store.js'
 import { systemClock } from '../../../src/util/time/clock.js'
-import { usePatientListenSelfTest } from '../../support/faults/listen-self-test.js'
 import { collectEvents, getRejection, useLocksmiths, waitForWaiters } from '../../support/locksmiths.js'
 import { skipAhead } from '../../support/real-clocks.js'
 import { findPgBouncer, NO_PGBOUNCER, type PgBouncerOptions, startPgBouncer } from '../../support/servers/pgbouncer.js'
@@ -18,7 +18,6 @@ import { until } from '../../support/util/until.js'
 
 const postgres = usePostgres()
 const createLocksmith = useLocksmiths()
-usePatientListenSelfTest()
 /** What a password adds to the login. */
 const SCRAM_ROUND_TRIPS = 2
 const getUrl = ({ port }: { port: number } = postgres.server) => postgres.server.url({ port })
@@ -118,6 +117,16 @@ test('polls with a warning while listenUrl is unreachable, and subscribes when i
   expect(warnings).toMatchObject([{ code: 'NO_WAKE_UP', message: expect.stringMatching(`at [^ ]+:${proxy.port}.*listenUrl`) }])
   await proxy.accept()
   await expectNotification(locksmith)
+})
+
+test('subscribes although listenUrl is much slower than the main connection', async () => {
+  const proxy = await TcpProxy.start(postgres.server.port)
+  proxy.delay(250)
+  const locksmith = createLocksmith({ url: getUrl(), postgres: { listenUrl: getUrl(proxy) } })
+  using selfTest = vi.spyOn(ListenConnection.prototype as any, 'runSelfTest')
+  await locksmith.acquire('held')
+  await until(() => selfTest.mock.settledResults[0]?.type === 'fulfilled', { timeoutMs: HANG_MS })
+  expect(selfTest.mock.settledResults[0]?.value).toBe(true)
 })
 
 test('runs once() although listenUrl does not respond', async () => {

@@ -12,8 +12,7 @@ export const CLI_MAIN = fileURLToPath(new URL('../../../dist/cli/main.js', impor
 
 /**
  * Options for a process that must report what the store replies. A timeout names the holder only if the store lists it within 100 ms, and
- * a `--wait` that ends while the process is still connecting counts as an outage. With these options, both may take 20 seconds, and so may
- * the self-test of PostgreSQL notifications.
+ * a `--wait` that ends while the process is still connecting counts as an outage. With these options, both may take 20 seconds.
  */
 export const PATIENT_REPLIES = {
   env: { NODE_OPTIONS: `--require ${JSON.stringify(fileURLToPath(new URL('patient-replies.cjs', import.meta.url)))}` },

@@ -6,7 +6,6 @@ const DIST = join(__dirname, '../../../dist')
 /** The constants of each file. The bundler adds a suffix such as `$1` to a name that occurs twice. */
 const LIMITS = {
   [join(DIST, 'chunks/core.js')]: [/(const FIRST_REPLY_GRACE_MS =) 250;/, /(const LOOKUP_TIMEOUT_MS(?:\$\d+)? =) 100;/],
-  [join(DIST, 'store/postgres/open.js')]: [/(const SELF_TEST_TIMEOUT_MS =) 100;/],
 }
 
 const { _compile } = Module.prototype

@@ -3,9 +3,8 @@ import pg from 'pg'
 import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { guard } from '../../../../src/fence/index.js'
 import type { Locksmith, LocksmithOptions } from '../../../../src/index.js'
-import { usePatientListenSelfTest } from '../../../support/faults/listen-self-test.js'
 import { getRejection, useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
-import { PATIENT_REPLIES, useCli } from '../../../support/processes/cli.js'
+import { useCli } from '../../../support/processes/cli.js'
 import { useWorkers } from '../../../support/processes/processes.js'
 import { usePgpool } from '../../../support/servers/pgpool.js'
 import { usePostgres } from '../../../support/servers/postgres.js'
@@ -22,7 +21,6 @@ const postgres = usePostgres({ settings: { fsync: 'on' } })
 const startPgpool = usePgpool()
 const createLocksmith = useLocksmiths()
 useWorkers()
-usePatientListenSelfTest()
 const cli = useCli({ url: '' })
 
 const CLIENTS = Object.entries(POSTGRES_CLIENTS)
@@ -220,7 +218,7 @@ describe('with a standby that gets all balanced reads, and has stopped replaying
 test('doctor notes Pgpool-II, and exits with 0', async () => {
   const database = await postgres.createDatabase()
   const { port } = await startPgpool([postgres.server])
-  const { code, out } = await cli.start(['doctor', '--json', '--url', database.url({ port })], PATIENT_REPLIES).exited
+  const { code, out } = await cli.start(['doctor', '--json', '--url', database.url({ port })]).exited
   expect(JSON.parse(out)).toContainEqual({ level: 'note', what: expect.stringMatching(/^connected through Pgpool-II [\d.]+ .*detaches/) })
   expect(code).toBe(0)
 })

@@ -1,6 +1,5 @@
 import { describe, expect, onTestFinished, test } from 'vitest'
 import type { Locksmith, LocksmithOptions } from '../../../../src/index.js'
-import { usePatientListenSelfTest } from '../../../support/faults/listen-self-test.js'
 import { useLocksmiths, waitForWaiters } from '../../../support/locksmiths.js'
 import { expectNoFailures } from '../../../support/processes/contention.js'
 import type { LockWorker } from '../../../support/processes/lock-worker.js'
@@ -15,7 +14,6 @@ import { settles } from '../../../support/util/settles.js'
 
 const postgres = usePostgres()
 const createLocksmith = useLocksmiths()
-usePatientListenSelfTest()
 useWorkers()
 
 const PRIVILEGES = ['SELECT', 'INSERT', 'UPDATE', 'DELETE']
