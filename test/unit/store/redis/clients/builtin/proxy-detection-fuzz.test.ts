@@ -19,7 +19,7 @@ const CONNECT_TIMEOUT_MS = 5_000
 /** More than the round trips of a detection, and of the failed attempt before it. */
 const SETTLING_STEP_COUNT = 30
 
-/** What happens to a new connection. A server that is `full` has reached `maxclients`: it sends an error, and closes the connection. */
+/** What happens to a new connection. A server that is `full` accepts no more clients: it sends some error, and closes the connection. */
 const FATES = ['healthy', 'refused', 'full', 'reset on connect', 'reset on GET', 'reset on HELLO', 'reset on EVAL'] as const
 type Fate = (typeof FATES)[number]
 
@@ -59,7 +59,7 @@ class ManualTransport implements Transport {
     if (name === 'SUBSCRIBE') for (const channel of args) this.channels.add(channel)
     if (name === 'SELECT' && args[0] !== `${DATABASE}`) return request?.reject(replyError('ERR DB index is out of range'))
     if (this.fate !== 'full' || name === 'connect') return request?.resolve('OK')
-    request?.reject(replyError('ERR max number of clients reached'))
+    request?.reject(replyError('ERR too many connections'))
     this.fail()
   }
 
