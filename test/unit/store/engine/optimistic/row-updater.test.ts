@@ -16,6 +16,12 @@ const LOST: WriteOutcomes = { versions: new Map(), guarded: new Set() }
 const GUARDED: WriteOutcomes = { versions: new Map(), guarded: new Set(['k']) }
 
 function setUp({ isReserved = false, refusalCount = 0, refusesUntilMs = 0, failedWrites = [] as WriteOutcomes[] }) {
+  // A stall would make a round slow, and the update would reserve the row earlier.
+  if (!vi.isMockFunction(systemClock.now)) {
+    const startMs = systemClock.now()
+    const now = vi.spyOn(systemClock, 'now').mockReturnValue(startMs)
+    onTestFinished(() => now.mockRestore())
+  }
   const serverClock = new ServerClock(HOUR_MS)
   const steps: string[] = []
   const ranksMs: number[] = []
