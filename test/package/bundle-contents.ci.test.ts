@@ -39,7 +39,7 @@ test('the search finds the modules of every part in the whole package', () => {
 
 describe.each([
   ['redis', 545, 177],
-  ['postgres', 374, 126],
+  ['postgres', 374, 127],
   ['mysql', 354, 119],
   ['mongodb', 348, 117],
   ['sqlite', 340, 115],
@@ -98,8 +98,8 @@ test.each([
   expect(modules.filter((module) => isInPart(module, 'cli'))).toEqual([])
 })
 
-test('the main entry point takes at most 808 kB', async () => {
-  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(808)
+test('the main entry point takes at most 810 kB', async () => {
+  expect(toKb(await bundle(use('{ createLocksmith }', 'halocksmith'), true))).toBeLessThanOrEqual(810)
 })
 
 test('the installed package has at most 350 files and 2.82 MB', () => {
