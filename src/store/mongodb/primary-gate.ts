@@ -31,9 +31,10 @@ export class PrimaryGate {
     return isOpen
   }
 
-  /** The primary has responded on the driver's monitoring connection, and commands need a second one. */
+  /** The driver is still loading. Or the primary has responded on its monitoring connection, and commands need a second one. */
   get isConnecting(): boolean {
-    return this.attempt !== undefined && this.isOpen && systemClock.now() < this.attempt.startedMs + MAX_CONNECTING_MS
+    if (this.attempt === undefined || systemClock.now() >= this.attempt.startedMs + MAX_CONNECTING_MS) return false
+    return this.isOpen || this.runner.load?.() !== undefined
   }
 
   /** Resolves when the primary has responded. If the servers are silent, it settles only at {@link cancel}. */
