@@ -211,6 +211,18 @@ describe('the description of a server', () => {
     expect(Math.min(...counts)).toBe(1)
   })
 
+  test('has a timeline after a restart, although it was denied before', async (context) => {
+    const { server, proxy } = await startServer(context)
+    await server.query(`CREATE ROLE app LOGIN PASSWORD 'secret'; GRANT CREATE ON DATABASE postgres TO app;
+      REVOKE EXECUTE ON FUNCTION pg_control_system() FROM PUBLIC`)
+    const identity = await connectIdentity(context, server.url({ user: 'app', password: 'secret', port: proxy.port }))
+    expect((await identity.describe()).timeline).toBe('')
+
+    await server.query('GRANT EXECUTE ON FUNCTION pg_control_system() TO PUBLIC')
+    await crash(server)
+    await until(async () => Boolean((await identity.describe().catch(() => undefined))?.timeline), { intervalMs: 50 })
+  })
+
   test("does not combine one server's stamp with another's timeline", async (context) => {
     const { url, stopReplication, failOver } = await startPair(context, false)
     const { connections, table } = (await connectIdentity(context, url)) as any
