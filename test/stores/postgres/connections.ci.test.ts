@@ -1,3 +1,6 @@
+import { randomUUID } from 'node:crypto'
+import { once } from 'node:events'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import postgresJs from 'postgres'
 import { describe, expect, onTestFinished, type TestContext, test, vi } from 'vitest'
 import type { Locksmith } from '../../../src/index.js'
@@ -119,14 +122,38 @@ test('polls with a warning while listenUrl is unreachable, and subscribes when i
   await expectNotification(locksmith)
 })
 
-test('subscribes although listenUrl is much slower than the main connection', async () => {
-  const proxy = await TcpProxy.start(postgres.server.port)
-  proxy.delay(250)
-  const locksmith = createLocksmith({ url: getUrl(), postgres: { listenUrl: getUrl(proxy) } })
-  using selfTest = vi.spyOn(ListenConnection.prototype as any, 'runSelfTest')
-  await locksmith.acquire('held')
-  await until(() => selfTest.mock.settledResults[0]?.type === 'fulfilled', { timeoutMs: HANG_MS })
-  expect(selfTest.mock.settledResults[0]?.value).toBe(true)
+describe('the self-test of notifications', () => {
+  async function runSelfTest(listenUrl: string): Promise<boolean> {
+    using selfTest = vi.spyOn(ListenConnection.prototype as any, 'runSelfTest')
+    await createLocksmith({ url: getUrl(), postgres: { listenUrl } }).acquire(randomUUID())
+    const findResult = () => selfTest.mock.settledResults.find(({ type }) => type === 'fulfilled')
+    await until(() => findResult() !== undefined, { timeoutMs: HANG_MS })
+    return findResult()?.value
+  }
+
+  test('passes although listenUrl is much slower than the main connection', async () => {
+    const proxy = await TcpProxy.start(postgres.server.port)
+    proxy.delay(250)
+    expect(await runSelfTest(getUrl(proxy))).toBe(true)
+  })
+
+  test('fails behind a proxy that reads from the server only after a request', async () => {
+    const proxy = createServer((client) => {
+      const server = connect(postgres.server.port, '127.0.0.1')
+      client.pipe(server)
+      client.on('data', () => server.resume())
+      server.on('data', (bytes) => {
+        client.write(bytes)
+        const isReadyForQuery = bytes.toString('latin1').endsWith('Z\0\0\0\x05I')
+        if (isReadyForQuery) server.pause()
+      })
+      for (const socket of [client, server]) socket.on('error', () => {})
+      client.on('close', () => server.destroy())
+    })
+    onTestFinished(() => void proxy.close())
+    await once(proxy.listen(0, '127.0.0.1'), 'listening')
+    expect(await runSelfTest(getUrl(proxy.address() as AddressInfo))).toBe(false)
+  })
 })
 
 test('runs once() although listenUrl does not respond', async () => {
